@@ -5,18 +5,18 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 .PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz
 
 help:
-	@echo "make quickstart   private MariaDB shards, the proxy and a demo database on this machine"
-	@echo "make build        fully optimized binaries in target/release"
-	@echo "make test         every behaviour and kind of fault once, on MariaDB; ONLY=reshard:: selects tests"
-	@echo "make test-mysql   a short suite on MySQL 8.0 and 8.4 (needs micromamba)"
-	@echo "make soak         many repetitions and all server versions; PARTS=list names the parts"
-	@echo "make lint         format, clippy and rustdoc; changes nothing"
+	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
+	@echo "make build        build optimized binaries in target/release"
+	@echo "make test         run the functional and fault tests on MariaDB; ONLY=reshard:: selects tests"
+	@echo "make test-mysql   run a short suite on MySQL 8.0 and 8.4 (needs micromamba)"
+	@echo "make soak         run long tests and all server versions; PARTS=list lists the parts"
+	@echo "make lint         check formatting, clippy and rustdoc without changing files"
 	@echo "make verify       lint and test"
-	@echo "make fix          format, and repair what lints can"
-	@echo "make fuzz         packets, logins and statements, SECONDS_EACH=60 each"
-	@echo "make bench        the proxy beside the server itself and haproxy"
+	@echo "make fix          format and apply clippy's fixes"
+	@echo "make fuzz         fuzz packets, handshakes and statements; SECONDS_EACH=60 per target"
+	@echo "make bench        compare the proxy with direct connections and haproxy"
 
-# Debian packages that are missing; as root, or with sudo.
+# Installs missing Debian packages, given as program:package pairs; needs root or sudo.
 define install
 	@missing=; for pair in $(1); do command -v "$${pair%%:*}" >/dev/null 2>&1 \
 	  || [ -x "/usr/sbin/$${pair%%:*}" ] || missing="$$missing $${pair##*:}"; done; \
@@ -29,11 +29,11 @@ endef
 install-servers:
 	$(call install,mariadbd:mariadb-server mariadb-install-db:mariadb-server mariadb:mariadb-client cc:gcc)
 
-# A browser, and tools that read what the proxy writes. Tests say what they leave out without them.
+# A browser and tools that parse the proxy's output. Without them, tests report what they skip.
 install-reading-tools:
 	-$(call install,chromium:chromium pt-query-digest:percona-toolkit promtool:prometheus)
 
-# For cuts in a real network; that test says so if it cannot run.
+# For the network partition test, which reports if it cannot run.
 install-network-tools:
 	-$(call install,tc:iproute2 nsenter:util-linux)
 
@@ -78,6 +78,6 @@ bench: install-bench-tools build
 	cargo bench --bench plan
 	benches/oltp.sh
 
-# Coverage-guided fuzzing of everything that parses; SECONDS_EACH=60 a target.
+# Coverage-guided fuzzing of all parsers; SECONDS_EACH=60 per target.
 fuzz:
 	tests/fuzz/run.sh

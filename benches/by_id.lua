@@ -1,8 +1,8 @@
--- What an object-relational mapper does to a table that is sharded by another column than its id: a
--- transaction changes one row by that id, and adds one.
+-- A typical ORM workload on a table whose sharding key is not its id: each
+-- transaction updates one row by id and inserts one.
 sysbench.cmdline.options = {
-  rows = {"Rows at the start; the sharding key of each is its id modulo 100", 20000},
-  all_columns = {"The UPDATE sets the sharding key too, to what it is", false},
+  rows = {"Initial row count; a row's sharding key is its id modulo 100", 20000},
+  all_columns = {"The UPDATE also sets the sharding key to its current value", false},
 }
 
 function thread_init()

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Transactions that change a row by an id which is not its sharding key, over three shards: how many commit in
-# a second, and how many end in a deadlock. Binaries take turns.
+# Measures commits per second and deadlocks for transactions that update a row by an id that is not the sharding key,
+# on three shards. Alternates between the given binaries.
 #
 #   benches/by_id.sh BINARY...
 #
@@ -25,5 +25,5 @@ for all_columns in off on; do for clients in 1 8; do for n in "${!binaries[@]}";
     --all_columns=$all_columns --threads=$clients --time=4 run |
     awk -v what="all columns $all_columns, $clients clients, ${binaries[n]}" '
       /transactions:/ { rate = substr($3, 2) } /ignored errors:/ { errors = $3 }
-      END { printf "%s: %.0f a second, %d deadlocks\n", what, rate, errors }'
+      END { printf "%s: %.0f transactions/s, %d deadlocks\n", what, rate, errors }'
 done; done; done

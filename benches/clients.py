@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Do very many clients all make progress on few server connections?
+"""Checks that many clients all make progress on few server connections.
 
     target/release/shardwright quickstart --shards 1 --connections 32 --mysql-port 23907 --admin-port 23980 \
         --dir /tmp/many --no-demo --detach
     benches/clients.py 23907 [CLIENTS, default 10000] [SECONDS, default 20]
 
-Every client updates a row of its own, one statement after the other: writes are never shared, so each waits
-for one of the 32 connections. Prints statements a second, the fewest and most of any client, and latencies.
+Every client updates its own row in a loop. Writes never share a connection, so each waits
+for one of the 32 connections. Prints QPS, the minimum and maximum statement count per client, and latencies.
 """
 import selectors
 import socket
@@ -33,9 +33,9 @@ def log_in(port):
 
 
 def run(s, sql):
-    answer = command(s, 0, b"\x03" + sql.encode())
-    assert answer[4] == 0, answer
-    return answer
+    response = command(s, 0, b"\x03" + sql.encode())
+    assert response[4] == 0, response
+    return response
 
 
 port = int(sys.argv[1])
@@ -71,15 +71,15 @@ errors = 0
 while time.monotonic() < start + seconds:
     for key, _ in poll.select(timeout=1):
         i = key.data
-        answer = sockets[i].recv(4096)
-        if answer[4:5] != b"\0":
+        response = sockets[i].recv(4096)
+        if response[4:5] != b"\0":
             errors += 1
-            print(answer[7:200])
+            print(response[7:200])
         times.append(time.monotonic() - sent[i])
         done[i] += 1
         go(i)
 times.sort()
 at = lambda f: times[int((len(times) - 1) * f)] * 1000
-print(f"{len(times) / seconds:.0f} statements/s, {errors} errors; the fewest of a client {min(done)}, the most "
+print(f"{len(times) / seconds:.0f} statements/s, {errors} errors; statements per client: min {min(done)}, max "
       f"{max(done)}; p50 {at(.5):.0f} ms, p99 {at(.99):.0f} ms, slowest {at(1):.0f} ms")
 sys.exit(1 if errors or min(done) == 0 else 0)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""How much memory does an idle client cost the proxy?
+"""Measures the proxy's memory per idle client.
 
     benches/idle.py PORT PID [CLIENTS]
 
 PORT and PID are those of a running quickstart (the pid is in its quickstart.pid). Each client logs in as
-root without a password, runs one statement and stays; prints the growth of resident memory for each.
+root without a password, runs one statement and stays connected. Prints the resident memory per client.
 """
 import socket
 import struct

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Large tables over four shards: a join off the sharding key that gives 100 rows, beside one server; ORDER BY and
-# GROUP BY of all rows, beside the slowest shard while all four do their own part; and the proxy's memory.
+# Large tables on four shards. Compares a 100-row join on a non-key column with a single server, and ORDER BY and
+# GROUP BY over all rows with the slowest shard (all four running their part at once). Also reports the proxy's memory.
 #
-#   benches/large.sh [rows of each shard, and of each joined table; default 1000000]
+#   benches/large.sh [rows per shard and per joined table; default 1000000]
 set -euo pipefail
 rows=${1:-1000000}
 cd "$(dirname "$0")/.."
@@ -15,7 +15,7 @@ trap '"$bin" quickstart --stop --dir "$dir/q" >/dev/null || true; rm -rf "$dir"'
 at() { mariadb --no-defaults -h127.0.0.1 -uroot -N --quick -P"$1" "${@:2}"; }
 mapfile -t shards < <(awk 1 "$dir"/q/shards/s[1-4]/port)
 columns="id INT PRIMARY KEY, g INT NOT NULL, v INT NOT NULL"
-# Straight into a server: table, last id, which of them.
+# Builds an INSERT to run directly on a server. Arguments: table, last id, row filter.
 fill() { echo "INSERT INTO $1 SELECT seq, seq % $rows, CRC32(-seq) >> 1 FROM seq_1_to_$2 WHERE $3;"; }
 at $port -e "CREATE DATABASE b; USE b; CREATE TABLE t ($columns) SHARD BY HASH (id);
   CREATE TABLE x ($columns, KEY (g)) SHARD BY HASH (id); CREATE TABLE y LIKE x"
@@ -53,4 +53,4 @@ for statement in "SELECT id, v FROM t ORDER BY v" "SELECT g, COUNT(*), SUM(v) FR
   read -r c d < <(first_and_last_ms $port "$statement")
   echo "$statement: first and last row after $c and $d ms; the slowest shard $a and $b ms"
 done
-echo "the proxy's largest memory is $(($(memory_kib VmHWM) - idle)) KiB above idle"
+echo "the proxy's peak memory is $(($(memory_kib VmHWM) - idle)) KiB above idle"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What do reads over several shards cost? A table of 2 x N rows over two shards, and the same rows on one server;
-# each statement on both in turn, one client, rows taken in full. Prints the median of each and their ratio.
-# "alone" is the same text sent straight to both shards at once, with nothing merged: what the machine gains by two servers.
+# Measures cross-shard queries: a table of 2 x N rows on two shards against the same rows on one server. One client runs
+# each statement on both alternately and fetches all rows. Prints both medians and their ratio.
+# "alone" sends the same SQL directly to both shards at once, without merging: the speedup this machine gets from two servers.
 #
 #   [BIN=target/release] benches/merge.sh [rounds, default 7] [rows per shard, default 100000]
 set -euo pipefail
@@ -37,7 +37,7 @@ awk -v n="$rows" 'BEGIN {
   }
   print ";"
 }' >"$dir/rows.sql"
-# The same rows by another key: what looks at one key at a time needs no others.
+# The same rows sharded by g: statements that process one key at a time need no other shard.
 by_g="${columns/ PRIMARY KEY/}, PRIMARY KEY (g, id)"
 two b -e "CREATE TABLE k ($by_g) SHARD BY HASH (g)"
 one b -e "CREATE TABLE k ($by_g)"
@@ -46,8 +46,8 @@ for side in one two; do
   sed 's/INSERT INTO t/INSERT INTO k/' "$dir/rows.sql" | $side b
 done
 for side in one two; do $side b -e "SELECT COUNT(*), SUM(v) FROM t" -N; done
-# Short statements are repeated in one client, whose start varies by more than they differ.
-seconds() { # side statement [times]: one execution, in seconds, without that start
+# Short statements are repeated in one client, because its startup time varies more than their durations differ.
+seconds() { # side statement [times]: seconds per execution, excluding client startup
   local times=${3:-1} from to text idle=idle_$1
   text=$(for _ in $(seq "$times"); do echo "$2;"; done)
   from=$EPOCHREALTIME
@@ -98,4 +98,4 @@ SELECT id, RANK() OVER (PARTITION BY g ORDER BY v) FROM k
 SELECT id FROM k WHERE EXISTS (SELECT 1 FROM k o WHERE o.g = k.g AND o.v > k.v)
 SELECT g, GROUP_CONCAT(id ORDER BY v) FROM k GROUP BY g
 SQL
-echo "the proxy's largest memory grew by $(($(peak) - before)) KiB"
+echo "the proxy's peak memory grew by $(($(peak) - before)) KiB"

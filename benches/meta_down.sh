@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What do clients notice of the metadata service? sysbench point selects with three nodes up, then with all
-# three frozen (SIGSTOP), then up again, in every round; then a minute in which one node after the other is
-# killed. Prints the throughput ratio and every client error.
+# Measures how metadata service outages affect clients. Each round runs sysbench point selects with all three nodes up,
+# frozen (SIGSTOP), and up again. Then the nodes are killed one after another for a minute. Prints the throughput
+# ratio and every client error.
 #
 #   benches/meta_down.sh [rounds, default 5]
 set -euo pipefail
@@ -23,7 +23,7 @@ pids() { for f in "$dir"/q/meta/n*/pid; do cat "$f"; echo; done; }
 rate() { bench oltp_point_select 5 run | awk '/queries:/ { gsub(/[()]/, ""); print $3 }'; }
 bench oltp_point_select 5 run >/dev/null
 ratios=
-# Up, down, up: a machine that drifts drifts through both.
+# The order up, down, up cancels out drift in the machine's speed.
 for _ in $(seq "$rounds"); do
   up=$(rate)
   # shellcheck disable=SC2046

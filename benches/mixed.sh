@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Do slow statements hold up fast ones? 64 clients of point selects, alone and beside clients whose statements
-# take 50 ms each (about 5 % of what is under way), with shared connections and without (exclusive leases).
-# Prints the p99 of the fast ones; sharing must not make it more than twice that of exclusive leases.
+# Checks whether slow statements delay fast ones. Runs 64 point select clients, alone and alongside clients with 50 ms
+# statements (about 5 % of those in flight), with shared connections and with exclusive leases. Prints the p99 of the
+# point selects; with sharing it must be at most twice that with exclusive leases.
 #
 #   benches/mixed.sh [rounds, default 3]
 set -euo pipefail
@@ -24,7 +24,7 @@ for mode in shared exclusive; do
   n=1; [ $mode = exclusive ] && n=0
   "$bin" quickstart --shards 1 --dir "$dir/$mode" --mysql-port $port --admin-port $admin --no-demo --detach \
     --shard-option max-connections=1000 \
-    --shared-connections $n --connections 96 >/dev/null
+    --pipelines-per-profile $n --connections 96 >/dev/null
   mariadb --no-defaults -h127.0.0.1 -P$port -uroot -e \
     "CREATE DATABASE sbtest; CREATE SHARDING RULE FOR sbtest.sbtest1 HASH (id)"
   bench oltp_point_select 1 prepare >/dev/null
@@ -35,7 +35,7 @@ for mode in shared exclusive; do
     sleep 0.3
     beside=$(p99)
     wait $slow
-    echo "$mode, round $r: p99 alone $alone ms, beside slow statements $beside ms"
+    echo "$mode, round $r: p99 alone $alone ms, with slow statements $beside ms"
   done
   stop $mode
 done

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# What does the proxy cost? The same sysbench run against the server itself (direct), haproxy in front
-# of it, and Shardwright in front of it, in turn within every round, so that ratios survive a noisy
-# machine. Prints medians: throughput as a ratio to direct, latencies, CPU per query of the proxy.
+# Measures the proxy's overhead. Each round runs the same sysbench test directly against the server, through haproxy and
+# through Shardwright, so that the ratios hold on a noisy machine. Prints medians of throughput relative to direct,
+# latencies, and the proxy's CPU per query.
 #
 #   benches/oltp.sh [-t "oltp_point_select"] [-c "1 16 64 256"] [-m "disable auto"] [-s seconds] [-r rounds]
 #
-# Needs: mariadb-server, sysbench, haproxy, target/release/shardwright (or BIN=folder). Everything on loopback.
+# Needs: mariadb-server, sysbench, haproxy, target/release/shardwright (or BIN=directory). Everything on loopback.
 set -euo pipefail
 tests="oltp_point_select" threads="1 16 64 256" modes="disable auto" seconds=4 rounds=3
 while getopts t:c:m:s:r: o; do case $o in

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# How large are the pages of a large cluster, and how long does a proxy make them? 1,000 shards (of two servers) and
-# 10,000 statements of different digests. Prints bytes and milliseconds of each page, the slowest of five calls;
-# the budget is 500 KiB and 500 ms.
+# Measures size and render time of the dashboard pages for a large cluster: 1,000 shards (on two servers) and 10,000
+# distinct digests. Prints each page's size and the slowest of five requests; the budget is 500 KiB and 500 ms.
 #
 #   benches/pages.sh [-n shards] [-d digests]
 #

@@ -1,8 +1,8 @@
-//! What a cached statement costs before anything is sent: digest, cache lookup, route.
+//! Measures the cost of a cached statement before anything is sent: digest, plan cache lookup and routing.
 #![allow(missing_docs, clippy::unwrap_used)]
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use router::{Args, Plan, PlanCache, PlanContext, Planned, RouteContext, SessionFacts};
+use router::{Args, Plan, PlanCache, PlanContext, PlannedStatement, RouteContext, SessionFacts};
 use sql::{Flavor, LexMode, Lexed};
 use std::hint::black_box;
 use std::rc::Rc;
@@ -44,14 +44,14 @@ fn bench(c: &mut Criterion) {
     let mode = LexMode::default();
     let mut lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: &catalog,
         database: Some("sbtest"),
         mode,
         flavor: Flavor::default(),
     };
     let mut cache = PlanCache::new(1 << 20);
-    cache.put(&lexed.key, Rc::new(Planned::of(ctx, text, &lexed)), 1000);
+    cache.put(&lexed.key, Rc::new(PlannedStatement::of(ctx, text, &lexed)), 1000);
     c.bench_function("digest + plan cache hit + route", |b| {
         b.iter(|| {
             lexed
@@ -64,7 +64,7 @@ fn bench(c: &mut Criterion) {
                 text,
                 tokens,
                 mode,
-                strings: router::args::Strings::Utf8mb4,
+                strings: router::args::StringEncoding::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
             };
@@ -74,13 +74,13 @@ fn bench(c: &mut Criterion) {
                 session: SessionFacts::default(),
             };
             match &plan.plan {
-                Plan::Forward(f) => black_box(f.route(&cx).unwrap()),
+                Plan::Query(f) => black_box(f.route(&cx).unwrap()),
                 _ => unreachable!("a SELECT is forwarded"),
             }
         });
     });
     c.bench_function("plan without the cache", |b| {
-        b.iter(|| black_box(Planned::of(ctx, black_box(text), &lexed)));
+        b.iter(|| black_box(PlannedStatement::of(ctx, black_box(text), &lexed)));
     });
 }
 

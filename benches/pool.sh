@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Clients that start at once over a pool of 64: the same sysbench run against the server itself and through
-# Shardwright, as ratios. A run is made of slices of two seconds, in turn: machines change their speed within seconds.
+# Many clients that start at once, on a pool of 64 connections. Prints sysbench results through Shardwright as ratios to
+# direct connections. Each run alternates two-second slices, because a machine's speed changes within seconds.
 #
 #   benches/pool.sh [-c "64 200"] [-m "disable auto"] [-s seconds] [-r runs] [-t sharded|single] [-b]
 #
-# -b runs a niced busy loop on each core beside it.
-# Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=folder). Everything on loopback.
+# -b also runs a niced busy loop on each core.
+# Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=directory). Everything on loopback.
 set -euo pipefail
 threads="64 200" modes="disable auto" seconds=6 runs=10 tables=sharded busy=
 while getopts c:m:s:r:t:b o; do case $o in
@@ -16,7 +16,7 @@ bin=${BIN:-$PWD/target/release}/shardwright
 dir=$(mktemp -d)
 port=23307
 stop() {
-  # shellcheck disable=SC2046 # one word a loop
+  # shellcheck disable=SC2046 # one word per job
   kill $(jobs -p) 2>/dev/null || true
   "$bin" quickstart --stop --dir "$dir/q" >/dev/null || true
   rm -rf "$dir"

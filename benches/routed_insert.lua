@@ -1,13 +1,13 @@
--- oltp_insert by a client that chooses a server for each row itself, as evenly and as blindly as a hash does.
+-- oltp_insert with client-side routing: each row goes to a uniformly random server, as with hash sharding.
 sysbench.cmdline.options = {
-  tables = {"Not used; as for oltp_insert", 1},
+  tables = {"Ignored; accepted for compatibility with oltp_insert", 1},
   table_size = {"The largest value of k", 1000},
 }
 
 function thread_init()
   local driver, seen = sysbench.sql.driver(), {}
   servers = {}
-  -- Connections go to the ports in turn, of all threads together.
+  -- sysbench assigns ports to connections round-robin across all threads.
   while #servers < #sysbench.opt.mysql_port do
     local connection = driver:connect()
     local port = connection:query_row("SELECT @@port")

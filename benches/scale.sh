@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Do writes grow with the shards? Each shard's server gets the same small part of a CPU, so that few cores show it:
-# oltp_insert on 1, 2 and 3 shards, grown by redistribution, beside the same servers without a proxy (each with clients
-# of its own, and with clients that choose a server for each row); and transactions of two inserts, which mostly cross
-# shards. All take turns in each round, since a machine's speed drifts by more than what is to be measured;
-# figures are means of the rounds.
+# Measures write scalability. Each shard's server is capped at the same small CPU share, so that a few cores suffice.
+# Runs oltp_insert on 1, 2 and 3 shards (grown by resharding) and on the same servers without a proxy, both with
+# dedicated clients and with client-side routing. Also runs two-insert transactions, which are mostly distributed.
+# Each round alternates between all cases, because a machine's speed drifts by more than the effect being measured.
+# Results are means over the rounds.
 #
 #   [BIN=target/release] benches/scale.sh [-p percent of a CPU for each server] [-s seconds] [-r rounds] [-c clients for each shard]
 #
@@ -14,9 +14,9 @@ while getopts p:s:r:c: o; do case $o in
   p) percent=$OPTARG ;; s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; c) clients=$OPTARG ;;
   *) exit 2 ;; esac; done
 port=23307 admin=23080
-source "$(dirname "$0")/moving.sh"
+source "$(dirname "$0")/reshard_common.sh"
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then cgroups=/sys/fs/cgroup; else cgroups=/sys/fs/cgroup/cpu; fi
-# Gives a process so many percent of one CPU, in short periods, so that its pauses are short.
+# Caps a process at a percentage of one CPU. The period is short, so that throttling pauses are short.
 cap() {
   local group=$cgroups/shardwright_scale_$1 quota=$((200 * $3))
   mkdir -p "$group"
@@ -46,7 +46,7 @@ bench() { # test, port, database, clients, command
 rate() { awk '/transactions:/ { gsub(/\(/, "", $3); sum += $3 } END { print sum }'; }
 
 quietly "$bin/shardwright" quickstart --add-shards 2 --dir "$dir/q" --admin-port $admin
-# Each table begins on the first shard, when the others have left it: tables that are placed alike move together.
+# Create each table on the first shard only after the others have moved: tables with the same placement move together.
 for n in 3 2 1; do
   for db in inserts$n pairs$n; do
     sql "CREATE DATABASE $db; CREATE SHARDING RULE FOR $db.sbtest1 HASH (id) ON (s1)"
@@ -82,12 +82,12 @@ for round in $(seq "$rounds"); do
     for kind in $order; do echo "$round $kind $n $($kind $n)"; done
   done
 done >"$dir/rates"
-# Last: a server has their rows to clear away afterwards.
+# These run last, because the servers must purge their rows afterwards.
 for round in $(seq $(((rounds + 5) / 6))); do
   for n in 1 2 3; do echo "$round pairs $n $(pairs $n)"; done
 done >>"$dir/rates"
 
-# The error is that of the ratio's mean, from how the rounds differ.
+# "error" is the standard error of the mean ratio over the rounds.
 awk '{ rate[$1, $2, $3] = $4; sum[$2, $3] += $4; rounds[$2] = $1 }
   function mean(kind, n) { return sum[kind, n] / rounds[kind] }
   function factor(kind, n) { return mean(kind, n) / mean(kind, 1) }

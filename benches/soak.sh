@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Minutes of sysbench through the proxy, text and prepared: every test must end without an error that a
-# single server would not give too (deadlocks, 1213, are counted and repeated, as sysbench does).
-# Four tables sharded by hash over two shards, and a whole oltp_read_write over one single table.
+# Runs sysbench through the proxy for minutes, with text and prepared statements. No test may get an error that a single
+# server would not also return (deadlocks, 1213, are counted and retried by sysbench).
+# Uses four hash-sharded tables on two shards, and the full oltp_read_write on one unsharded table.
 #
-#   benches/soak.sh [seconds a test, default 120]
+#   benches/soak.sh [seconds per test, default 120]
 set -euo pipefail
 seconds=${1:-120}
 cd "$(dirname "$0")/.."
@@ -23,9 +23,9 @@ bench sbtest 4 disable oltp_write_only prepare >/dev/null
 bench one 1 disable oltp_write_only prepare >/dev/null
 failed=0
 run() {
-  if bench "$@" run >"$dir/out" 2>&1; then result=fine; else result=FAILED failed=1; fi
+  if bench "$@" run >"$dir/out" 2>&1; then result=ok; else result=FAILED failed=1; fi
   awk -v what="$1 $4 ${*:5} ps=$3: $result" '/transactions:/ { t = $2 } /ignored errors:/ { e = $3 }
-    /99th/ { p = $3 } END { print what, t, "transactions,", e + 0, "repeated, p99", p, "ms" }' "$dir/out"
+    /99th/ { p = $3 } END { print what, t, "transactions,", e + 0, "retried, p99", p, "ms" }' "$dir/out"
   grep -m3 -E 'FATAL' "$dir/out" || true
 }
 for mode in disable auto; do

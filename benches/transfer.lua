@@ -6,9 +6,9 @@ int clock_gettime(int clock, shardwright_time *time);
 ]]
 
 sysbench.cmdline.options = {
-  mode = {"shardwright_transaction_mode; by_hand: XA by the client, whose ports are the shards'", "auto"},
+  mode = {"shardwright_transaction_mode; by_hand: client-side XA, directly on the shards' ports", "auto"},
   apart = {"The second row is on another shard", true},
-  table = {"The table of the accounts", "account"},
+  table = {"The accounts table", "account"},
   left = {"Ids on the first shard", ""},
   right = {"Ids on the second shard", ""},
 }
@@ -38,10 +38,10 @@ function thread_init()
     connection:query("SET shardwright_transaction_mode = " .. sysbench.opt.mode)
     return
   end
-  -- Connections go to the ports in turn, of all threads together.
-  while not (home and other) do
+  -- sysbench assigns ports to connections round-robin across all threads.
+  while not (first and second) do
     local one = sysbench.sql.driver():connect()
-    if has(one, left[1]) then home = home or one else other = other or one end
+    if has(one, left[1]) then first = first or one else second = second or one end
   end
 end
 
@@ -52,14 +52,14 @@ end
 local function by_hand(a, b)
   transfers = transfers + 1
   local xid = string.format("'%d-%d'", sysbench.tid, transfers)
-  home:query("XA START " .. xid)
-  home:query(change("- 1", a))
-  other:query("XA START " .. xid)
-  other:query(change("+ 1", b))
+  first:query("XA START " .. xid)
+  first:query(change("- 1", a))
+  second:query("XA START " .. xid)
+  second:query(change("+ 1", b))
   local began = now_us()
   for _, verb in ipairs({"END", "PREPARE", "COMMIT"}) do
-    home:query("XA " .. verb .. " " .. xid)
-    other:query("XA " .. verb .. " " .. xid)
+    first:query("XA " .. verb .. " " .. xid)
+    second:query("XA " .. verb .. " " .. xid)
   end
   return began
 end
@@ -76,7 +76,7 @@ end
 function event()
   local a = left[sysbench.rand.uniform(1, #left)]
   local b = right[sysbench.rand.uniform(1, #right)]
-  -- Always in one order, so that none waits for each other.
+  -- Lock rows in a fixed order to avoid deadlocks.
   if not sysbench.opt.apart and a > b then a, b = b, a end
   local began = (sysbench.opt.mode == "by_hand" and by_hand or through_proxy)(a, b)
   commits[#commits + 1] = now_us() - began

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What does an atomic commit over two shards cost? Transfers (two updates and COMMIT) between two shards in each mode,
-# on one shard, and by a client that speaks XA to both servers itself, in turn; prints transactions per second, latency
-# (of COMMIT alone too) and the proxy's CPU of each transaction.
+# Measures the cost of an atomic commit on two shards. Alternates transfers (two updates and COMMIT) between two shards in
+# each transaction mode, on one shard, and with client-side XA directly on both servers. Prints transactions per second,
+# transaction and COMMIT latency, and the proxy's CPU per transaction.
 #
 #   benches/transfer.sh [rounds, default 5] [seconds each, default 5] [clients, default 16]
 #
@@ -18,7 +18,7 @@ flush=${FLUSH:-1}
   --shard-option "innodb-flush-log-at-trx-commit=$flush" --shard-option "sync-binlog=$((flush == 1))" >/dev/null
 sql() { mariadb --no-defaults -h127.0.0.1 -P$port -uroot -N "$@"; }
 sql -e "CREATE DATABASE bank"
-# Mode compensating has a table of its own: its triggers stay, and would slow down what it is compared with.
+# Compensating mode has its own table, because its triggers persist and would slow down the other modes.
 for table in account guarded; do
   sql bank -e "CREATE TABLE $table (id INT PRIMARY KEY, balance BIGINT NOT NULL) SHARD BY HASH (id)"
   { echo -n "INSERT INTO $table VALUES "; seq 1 20000 | sed 's/.*/(&,1000)/' | paste -sd,; } | sql bank
@@ -44,12 +44,12 @@ transfer() { # name mode apart [table]
     /avg:/ { avg = $2 } /99th/ { p99 = $3 } /^commit/ { commit += $2; clients++ }
     END { printf "%s %.0f %.2f %.2f %.0f %.2f\n", name, rate, avg, p99, cpu / n, commit / clients / 1000 }' <<<"$out"
 }
-# A transaction that stays open beside its home keeps the all-clear away, as a stream of them does.
-with_a_mark() {
+# A transaction left open on a participant disables the lock-check bypass, as a steady stream of them would.
+with_lock_record() {
   { echo "SET shardwright_transaction_mode = compensating; BEGIN;"
     echo "UPDATE guarded SET balance = balance + 1 WHERE id = ${left%% *};"
     echo "UPDATE guarded SET balance = balance - 1 WHERE id = ${right%% *};"
-    left=${right#* } right=${right#* } transfer with_marks auto off guarded >&3
+    left=${right#* } right=${right#* } transfer with_row_locks auto off guarded >&3
   } 3>&4 | sql bank
 } 4>&1
 for _ in $(seq "$rounds"); do
@@ -57,21 +57,21 @@ for _ in $(seq "$rounds"); do
   transfer xa xa on
   transfer compensating compensating on guarded
   transfer by_hand by_hand on
-  # The second shard has the triggers of mode compensating by now; the first, always home, has none.
+  # The second shard now has the compensating mode's triggers; the first, always the coordinator, has none.
   left=$right transfer with_triggers auto off guarded
   left=$right transfer one_shard auto off
-  with_a_mark
+  with_lock_record
 done >"$dir/results"
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 all() { awk -v n="$1" -v c="$2" '$1 == n { print $c }' "$dir/results"; }
-# Of the ratios within each round: machines change their speed from one to the next.
+# Median of the per-round ratios, because a machine's speed changes between rounds.
 to() { paste <(all "$name" 2) <(all "$1" 2) | awk '{ printf "%.2f\n", $1 / $2 }' | median; }
 of() { all "$name" "$1" | median; }
 row() { printf '%-14s %8s %12s %8s %10s %8s %8s %13s %13s\n' "$@"; }
-row transfers "per s" "to one shard" "to b.e." "to by hand" "avg ms" "p99 ms" "COMMIT p50 ms" "proxy CPU us"
-for name in one_shard with_triggers with_marks best_effort xa compensating by_hand; do
+row transfers "per s" "vs one shard" "vs b.e." "vs by hand" "avg ms" "p99 ms" "COMMIT p50 ms" "proxy CPU us"
+for name in one_shard with_triggers with_row_locks best_effort xa compensating by_hand; do
   row "$name" "$(of 2)" "$(to one_shard)" "$(to best_effort)" "$(to by_hand)" "$(of 3)" "$(of 4)" "$(of 6)" \
     "$([ $name = by_hand ] && echo - || of 5)"
 done
 total=$(sql bank -e "SELECT (SELECT SUM(balance) FROM account) + (SELECT SUM(balance) FROM guarded)")
-[ "$total" = 40000000 ] || { echo "money was made or lost: $total"; exit 1; }
+[ "$total" = 40000000 ] || { echo "wrong total balance: $total"; exit 1; }

@@ -1,6 +1,6 @@
--- Two rows in one transaction, into the table of oltp_insert: with several shards they are mostly on two.
+-- Inserts two rows per transaction into the oltp_insert table. With several shards, most are distributed transactions.
 sysbench.cmdline.options = {
-  tables = {"Not used; as for oltp_insert", 1},
+  tables = {"Ignored; accepted for compatibility with oltp_insert", 1},
   table_size = {"The largest value of k", 1000},
 }
 

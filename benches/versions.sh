@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# CPU of the proxy per query, of two binaries in turn: what a change costs.
+# Compares the proxy's CPU per query between two binaries in alternating runs, to measure the cost of a change.
 #
 #   benches/versions.sh OLD NEW [-t oltp_point_select] [-c "16 64"] [-m "disable auto"] [-s seconds] [-r rounds]
 #
@@ -50,5 +50,5 @@ for line in sys.stdin:
 for (mode, clients), by in seen.items():
     ratio = statistics.median(b / a for a, b in zip(by['old'], by['new']))
     old, new = (statistics.median(by[v]) for v in ('old', 'new'))
-    print('%s, %s clients: old %.2f us, new %.2f us a query, %.3f' % (mode, clients, old, new, ratio))
+    print('%s, %s clients: old %.2f us, new %.2f us per query, ratio %.3f' % (mode, clients, old, new, ratio))
 "

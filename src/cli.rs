@@ -1,4 +1,4 @@
-//! Arguments of the command line.
+//! Command-line arguments.
 
 use crate::log::LogFormat;
 use clap::{Args, Parser, Subcommand};
@@ -6,29 +6,29 @@ use std::io::{BufRead, IsTerminal, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Where a quickstart has its data unless --dir is given.
+/// Default data directory of a quickstart.
 pub(crate) const QUICKSTART_DIR: &str = ".shardwright";
-/// Where shardctl looks unless --endpoint is given.
+/// Default admin port of a quickstart, which is also shardctl's default endpoint.
 pub(crate) const QUICKSTART_ADMIN_PORT: u16 = 8080;
-/// First port that is tried for a shard or node of a quickstart.
+/// First port tried for a quickstart's shards and metadata nodes.
 pub(crate) const QUICKSTART_SERVER_PORTS_FROM: u16 = 3311;
 
 /// Sharded SQL behind one MySQL endpoint.
 #[derive(Debug, Parser)]
 #[command(name = "shardwright", version, about)]
 pub(crate) struct Cli {
-    /// How the log is written; before log.format of a configuration file.
+    /// Log format; overrides log.format in the configuration file.
     #[arg(long, global = true, value_enum, env = "SHARDWRIGHT_LOG_FORMAT")]
     pub(crate) log_format: Option<LogFormat>,
-    /// What to run.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// Roles and tools.
+/// Server roles and tools.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Start private MariaDB shards, the proxy and a demo database on this machine.
+    /// Start a local cluster: MariaDB shards, a proxy and a demo database.
     #[command(
         after_help = "Examples:\n  shardwright quickstart --shards 4 --detach\n  \
         shardwright quickstart --add-shards 2 --spread\n  \
@@ -42,10 +42,11 @@ pub(crate) enum Command {
         SHARDWRIGHT_PROXY__LISTEN=127.0.0.1:3308 shardwright proxy --config shardwright.toml"
     )]
     Proxy(ProxyArgs),
-    /// Run a proxy that takes no clients: it moves rows to other shards, which the others then leave to it.
-    #[command(after_help = "Example, with the configuration file of a proxy:\n  \
-        shardwright mover --config shardwright.toml")]
-    Mover(ProxyArgs),
+    /// Run a resharding worker: a proxy that accepts no clients and takes over resharding jobs from the
+    /// others.
+    #[command(after_help = "Example, with the configuration file of a proxy:\n  shardwright reshard-worker \
+        --config shardwright.toml")]
+    ReshardWorker(ProxyArgs),
     /// Run a node of the metadata service.
     #[command(
         after_help = "Examples:\n  openssl rand -hex 32 >token && chmod 600 token\n  \
@@ -62,67 +63,67 @@ pub(crate) enum Command {
 /// Arguments of `quickstart`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct QuickstartArgs {
-    /// How many shards to start.
+    /// Number of shards to start.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) shards: u16,
-    /// Folder for data, logs and process ids.
+    /// Directory for data, logs and PID files.
     #[arg(long, default_value = QUICKSTART_DIR)]
     pub(crate) dir: PathBuf,
     /// Port for MySQL clients, on 127.0.0.1.
     #[arg(long, default_value_t = 3307)]
     pub(crate) mysql_port: u16,
-    /// Port for /healthz, /readyz and /metrics, on 127.0.0.1.
+    /// Port for the dashboard, the admin API, /healthz, /readyz and /metrics, on 127.0.0.1.
     #[arg(long, default_value_t = QUICKSTART_ADMIN_PORT)]
     pub(crate) admin_port: u16,
-    /// Shards and metadata nodes get the first free ports from this one on.
+    /// Shards and metadata nodes use the first free ports starting at this one.
     #[arg(long, value_name = "PORT", default_value_t = QUICKSTART_SERVER_PORTS_FROM,
         conflicts_with = "add_shards", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) server_ports_from: u16,
-    /// Return when everything is ready, and leave it running.
+    /// Run in the background, and return once the cluster is ready.
     #[arg(long)]
     pub(crate) detach: bool,
-    /// Stop what an earlier start left running.
+    /// Stop a running quickstart.
     #[arg(long, conflicts_with_all = ["detach", "fresh"])]
     pub(crate) stop: bool,
-    /// Start so many more shards for a quickstart that runs, and add them.
+    /// Start this many more shards and add them to a running quickstart.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["detach", "fresh", "stop"],
         value_parser = clap::value_parser!(u16).range(1..=16))]
     pub(crate) add_shards: Option<u16>,
-    /// With --add-shards: then spread the rows over all shards, and show how far that is. Ways back of
-    /// earlier redistributions end.
+    /// With --add-shards: rebalance the rows across all shards and show the progress. Ends the rollback
+    /// windows of earlier resharding jobs.
     #[arg(long, requires = "add_shards")]
     pub(crate) spread: bool,
-    /// Throw the data of an earlier start away.
+    /// Delete the data of an earlier run.
     #[arg(long)]
     pub(crate) fresh: bool,
-    /// Do not make the demo database.
+    /// Do not create the demo database.
     #[arg(long)]
     pub(crate) no_demo: bool,
     /// PEM file with a TLS certificate chain.
     #[arg(long, requires = "tls_key")]
     pub(crate) tls_cert: Option<PathBuf>,
-    /// PEM file with its key.
+    /// PEM file with the private key.
     #[arg(long, requires = "tls_cert")]
     pub(crate) tls_key: Option<PathBuf>,
-    /// Offer TLS with a certificate made now.
+    /// Enable TLS with a generated self-signed certificate.
     #[arg(long, conflicts_with = "tls_cert")]
     pub(crate) tls_self_signed: bool,
-    /// Metadata nodes as processes of their own (1, 3 or 5) instead of one inside the proxy.
+    /// Run this many metadata nodes (1, 3 or 5) as separate processes instead of one inside the proxy.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=5))]
     pub(crate) meta: u16,
-    /// Threads that serve clients; 0 means one a core.
+    /// Number of worker threads; 0 means one per core.
     #[arg(long, default_value_t = 0)]
     pub(crate) workers: usize,
-    /// Shared connections of each worker to each shard; 0 turns sharing off.
+    /// Pipelines per worker, shard and session profile; 0 disables pipelining.
     #[arg(long, default_value_t = 1, hide = true)]
-    pub(crate) shared_connections: usize,
-    /// End when standard input is closed, so that a parent's end is ours too.
+    pub(crate) pipelines_per_profile: usize,
+    /// Exit when standard input is closed, and so when the parent process exits.
     #[arg(long, hide = true)]
     pub(crate) until_stdin_closes: bool,
-    /// An option for every shard server, such as innodb-buffer-pool-size=4G; may be repeated.
+    /// Server option for every shard, such as innodb-buffer-pool-size=4G; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::quickstart::servers::option)]
     pub(crate) shard_option: Vec<String>,
-    /// Connections to each shard, of all workers together [default: from the server's max_connections].
+    /// Connections to each shard, summed over all workers [default: from the server's max_connections].
     #[arg(long)]
     pub(crate) connections: Option<usize>,
 }
@@ -130,42 +131,42 @@ pub(crate) struct QuickstartArgs {
 /// Arguments of `meta`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct MetaArgs {
-    /// Number of this node, for ever.
+    /// Permanent ID of this node.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) id: u64,
-    /// Folder of its log and state.
+    /// Data directory for the log and state.
     #[arg(long)]
     pub(crate) dir: PathBuf,
-    /// Address for the other nodes and for proxies; anything but loopback needs TLS.
+    /// Listen address for other nodes and proxies; a non-loopback address requires TLS.
     #[arg(long)]
     pub(crate) listen: SocketAddr,
-    /// Host and port under which the others reach it, if not --listen.
+    /// Host and port that other nodes and proxies connect to, if different from --listen.
     #[arg(long)]
     pub(crate) advertise: Option<String>,
-    /// File with the cluster's token, readable by its owner alone.
+    /// File with the cluster token; must be readable only by its owner.
     #[arg(long)]
     pub(crate) token_file: PathBuf,
-    /// Found a new service; does nothing where this node belongs to one.
+    /// Bootstrap a new metadata service; ignored if this node is already a member of one.
     #[arg(long, conflicts_with = "join")]
     pub(crate) init: bool,
-    /// Join the service of this node (host:port); does nothing where this node belongs to one.
+    /// Join the service of the node at host:port; ignored if this node is already a member of one.
     #[arg(long)]
     pub(crate) join: Option<String>,
     /// PEM file with a TLS certificate chain.
     #[arg(long, requires_all = ["tls_key", "tls_ca"])]
     pub(crate) tls_cert: Option<PathBuf>,
-    /// PEM file with its key.
+    /// PEM file with the private key.
     #[arg(long, requires = "tls_cert")]
     pub(crate) tls_key: Option<PathBuf>,
-    /// PEM file with the authority of the other nodes' certificates.
+    /// PEM file with the CA of the other nodes' certificates.
     #[arg(long, requires = "tls_cert")]
     pub(crate) tls_ca: Option<PathBuf>,
-    /// End when standard input is closed, so that a parent's end is ours too.
+    /// Exit when standard input is closed, and so when the parent process exits.
     #[arg(long, hide = true)]
     pub(crate) until_stdin_closes: bool,
 }
 
-/// Arguments of `proxy` and `mover`.
+/// Arguments of `proxy` and `reshard-worker`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ProxyArgs {
     /// The configuration file.
@@ -176,16 +177,16 @@ pub(crate) struct ProxyArgs {
     pub(crate) check: bool,
 }
 
-/// Prints a line. Unlike `println!`, it does not panic when the reader has gone, as after `| head`.
-pub(crate) fn say(text: &str) {
+/// Prints a line. Unlike `println!`, does not panic if the pipe is closed, as after `| head`.
+pub(crate) fn print_line(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{text}").and_then(|()| out.flush());
 }
 
-/// Prints the verifiers of the password on standard input.
+/// Reads a password from standard input and prints its verifiers.
 pub(crate) fn hash_password() -> Result<(), String> {
     if std::io::stdin().is_terminal() {
-        eprintln!("Type the password and press Enter (it will show):");
+        eprintln!("Type the password and press Enter (input is not hidden):");
     }
     let mut line = String::new();
     std::io::stdin()

@@ -1,7 +1,8 @@
-//! The configuration file: TOML, unknown keys refused with their line, environment overrides.
+//! Loads the TOML configuration file and applies environment overrides. Unknown keys are rejected with their
+//! line number.
 //!
-//! An override is named after its key: `SHARDWRIGHT_POOL__WAIT_MS=500` sets `pool.wait_ms`. Lists
-//! (`shards`, `users`) come from the file alone.
+//! An override is named after its key: `SHARDWRIGHT_POOL__WAIT_MS=500` sets `pool.wait_ms`. Lists (`shards`,
+//! `users`) can only be set in the file.
 
 use crate::log::LogConfig;
 use admin::AccessRole;
@@ -23,16 +24,16 @@ const PREFIX: &str = "SHARDWRIGHT_";
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
-    /// The clients' side.
+    /// Client connections.
     #[serde(default)]
     pub(crate) proxy: ProxyConfig,
-    /// The shards' side.
+    /// Shard connections.
     #[serde(default)]
     pub(crate) pool: PoolConfig,
-    /// Transactions over several shards.
+    /// Distributed transactions.
     #[serde(default)]
     pub(crate) transactions: TransactionConfig,
-    /// The embedded metadata node.
+    /// The metadata service.
     #[serde(default)]
     pub(crate) meta: MetaConfig,
     /// The channel between proxies.
@@ -41,37 +42,37 @@ pub(crate) struct Config {
     /// The admin port.
     #[serde(default)]
     pub(crate) admin: AdminConfig,
-    /// What is counted of statements.
+    /// Statement statistics.
     #[serde(default)]
     pub(crate) statistics: StatisticsConfig,
-    /// Slow statements.
+    /// The slow query log.
     #[serde(default)]
     pub(crate) slow_log: SlowLogConfig,
-    /// Who came, who was refused, who changed structure or users.
+    /// The audit log: logins, denied access, DDL and account changes.
     #[serde(default)]
     pub(crate) audit: AuditConfig,
-    /// Statements for a tracing system.
+    /// Distributed tracing.
     #[serde(default)]
     pub(crate) tracing: TracingConfig,
-    /// What is worth an alert.
+    /// Alert thresholds and receivers.
     #[serde(default)]
     pub(crate) alerts: AlertsConfig,
-    /// The log.
+    /// Logging.
     #[serde(default)]
     pub(crate) log: LogConfig,
     /// The shards.
     #[serde(default)]
     pub(crate) shards: Vec<ShardConfig>,
-    /// The addresses of the shards here are newer than the catalog's: a quickstart has just started them.
+    /// The addresses in `shards` override the catalog's, because a quickstart has just started those servers.
     #[serde(skip)]
     pub(crate) shards_just_started: bool,
-    /// This process moves rows, and takes no clients.
+    /// This process is a resharding worker and accepts no clients.
     #[serde(skip)]
-    pub(crate) is_mover: bool,
-    /// The account for shards that are added while the proxy runs; name, host and port do not count.
+    pub(crate) is_reshard_worker: bool,
+    /// The account for shards that are added at runtime; name, host and port are ignored.
     #[serde(default)]
     pub(crate) new_shards: Option<ShardConfig>,
-    /// Who may log in.
+    /// Superusers defined in the configuration file.
     #[serde(default)]
     pub(crate) users: Vec<UserConfig>,
 }
@@ -80,28 +81,30 @@ pub(crate) struct Config {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct AdminConfig {
-    /// Address. Health and metrics have no login, so it belongs on loopback or a closed network.
+    /// Listen address. Health checks and metrics are unauthenticated, so use loopback or a private network.
     pub(crate) listen: SocketAddr,
-    /// PEM file with a certificate chain; makes TLS required. Read again when it changes.
+    /// PEM file with the certificate chain. Setting it makes TLS required. Reloaded when the file changes.
     pub(crate) tls_cert: Option<PathBuf>,
-    /// PEM file with its key.
+    /// PEM file with the private key.
     pub(crate) tls_key: Option<PathBuf>,
-    /// Names under which /metrics and the API's description answer, beside localhost and addresses.
+    /// Host names for which /metrics and the OpenAPI description are served, besides localhost and IP
+    /// addresses.
     pub(crate) hosts: Vec<String>,
-    /// Connections at once; more wait to be accepted.
+    /// Maximum concurrent connections; further ones wait to be accepted.
     pub(crate) connections_max: usize,
-    /// How long the head of a request may take; an idle connection is closed after it.
-    pub(crate) head_timeout_ms: u64,
-    /// File with the token of the API (`shardctl`) and the dashboard, for who may do everything; without any
-    /// token both are closed.
+    /// Timeout for receiving the headers of a request; also closes idle connections.
+    pub(crate) header_timeout_ms: u64,
+    /// File with the admin token for the API (`shardctl`) and the dashboard. Both are disabled if no token is
+    /// configured.
     pub(crate) token_file: Option<PathBuf>,
-    /// File with the token of those who may end statements, hold traffic back and steer jobs.
+    /// File with the operator token, which can kill statements, throttle traffic and control jobs.
     pub(crate) operator_token_file: Option<PathBuf>,
-    /// File with the token of those who may only look.
+    /// File with the read-only token.
     pub(crate) viewer_token_file: Option<PathBuf>,
-    /// How often the shards' tables are compared with the catalog; 0 = only when somebody inspects.
+    /// Interval between comparisons of the shards' tables with the catalog; 0 compares only during an
+    /// inspection.
     pub(crate) drift_check_s: u64,
-    /// The API takes every request of this machine: a quickstart.
+    /// The API accepts local requests without a token. Used by the quickstart.
     #[serde(skip)]
     pub(crate) open: bool,
 }
@@ -114,7 +117,7 @@ impl Default for AdminConfig {
             tls_key: None,
             hosts: Vec::new(),
             connections_max: 256,
-            head_timeout_ms: 10_000,
+            header_timeout_ms: 10_000,
             token_file: None,
             operator_token_file: None,
             viewer_token_file: None,
@@ -125,7 +128,7 @@ impl Default for AdminConfig {
 }
 
 impl AdminConfig {
-    /// The files with tokens, by role.
+    /// The configured token files with their roles.
     pub(crate) fn token_files(&self) -> impl Iterator<Item = (AccessRole, &Path)> {
         let files = [
             (AccessRole::Admin, &self.token_file),
@@ -138,26 +141,26 @@ impl AdminConfig {
 
     fn check(&self) -> Result<(), String> {
         if self.tls_cert.is_some() != self.tls_key.is_some() {
-            return Err("admin.tls_cert and admin.tls_key belong together".to_string());
+            return Err("admin.tls_cert and admin.tls_key must be set together".to_string());
         }
         let is_open = self.tls_cert.is_none() && !self.listen.ip().is_loopback();
         if is_open && self.token_files().next().is_some() {
             return Err(
-                "admin.token_file: beyond loopback tokens travel over TLS alone: set admin.tls_cert and \
-                 admin.tls_key, or leave the token out and only health and metrics are served"
+                "admin.token_file requires TLS on a non-loopback address: set admin.tls_cert and \
+                 admin.tls_key, or remove the token to serve only health checks and metrics"
                     .to_string(),
             );
         }
-        if self.connections_max == 0 || self.head_timeout_ms == 0 {
+        if self.connections_max == 0 || self.header_timeout_ms == 0 {
             return Err(
-                "admin.connections_max and admin.head_timeout_ms must be at least 1".to_string(),
+                "admin.connections_max and admin.header_timeout_ms must be at least 1".to_string(),
             );
         }
         Ok(())
     }
 }
 
-/// Reads the file, then the environment, then checks what only people can get wrong.
+/// Reads the file, applies environment overrides and validates the result.
 pub(crate) fn load(path: &Path) -> Result<Config, String> {
     let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
     let config = parse(&text, std::env::vars()).map_err(|e| format!("{}: {e}", path.display()))?;
@@ -166,7 +169,7 @@ pub(crate) fn load(path: &Path) -> Result<Config, String> {
 }
 
 fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Config, String> {
-    // The file alone first: its errors then carry their line.
+    // Parse the file by itself first, so that its errors have line numbers.
     let from_file: Config = toml::from_str(text).map_err(|e| e.to_string())?;
     let mut table: toml::Table = toml::from_str(text).map_err(|e| e.to_string())?;
     let mut changed = false;
@@ -194,7 +197,7 @@ fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Conf
     }
     table
         .try_into()
-        .map_err(|e| format!("with the environment's {PREFIX}* variables: {e}"))
+        .map_err(|e| format!("after applying the {PREFIX}* environment variables: {e}"))
 }
 
 fn scalar(value: &str) -> toml::Value {
@@ -210,12 +213,12 @@ fn scalar(value: &str) -> toml::Value {
 
 fn check(c: &Config) -> Result<(), String> {
     if c.shards.is_empty() {
-        return Err("there is no [[shards]] entry; at least one is needed".to_string());
+        return Err("at least one [[shards]] entry is required".to_string());
     }
     if c.users.is_empty() && c.meta.endpoints.is_empty() && c.admin.token_file.is_none() {
         return Err(
-            "there is no [[users]] entry, and no admin.token_file with which `shardctl user add` could \
-             make a user, so nobody could log in"
+            "nobody could log in: add a [[users]] entry, or set admin.token_file so that `shardctl user \
+             add` can create users"
                 .to_string(),
         );
     }
@@ -227,24 +230,24 @@ fn check(c: &Config) -> Result<(), String> {
     for s in c.shards.iter().chain(&c.new_shards) {
         if s.user.is_empty() == s.manager_user.is_empty() {
             return Err(format!(
-                "shard {}: give either user (an account that stays) or manager_user (an account that \
-                 makes one for each start of the proxy)",
+                "shard {}: set either user (a fixed account) or manager_user (an account that creates one \
+                 each time the proxy starts)",
                 s.name
             ));
         }
     }
     if c.proxy.tls_cert.is_some() != c.proxy.tls_key.is_some() {
-        return Err("proxy.tls_cert and proxy.tls_key belong together".to_string());
+        return Err("proxy.tls_cert and proxy.tls_key must be set together".to_string());
     }
     if c.proxy.require_tls && c.proxy.tls_cert.is_none() {
-        return Err("proxy.require_tls needs proxy.tls_cert and proxy.tls_key".to_string());
+        return Err("proxy.require_tls requires proxy.tls_cert and proxy.tls_key".to_string());
     }
     c.admin.check()?;
     if c.meta.tls_ca.is_none()
         && let Some(e) = c.meta.endpoints.iter().find(|e| !is_loopback(e))
     {
         return Err(format!(
-            "meta.endpoints: {e} is not loopback, so it is reached over TLS alone: set meta.tls_ca"
+            "meta.endpoints: {e} is not a loopback address and requires TLS: set meta.tls_ca"
         ));
     }
     c.peers.check()?;
@@ -253,7 +256,7 @@ fn check(c: &Config) -> Result<(), String> {
     }
     if let Some(u) = c.users.iter().find(|u| u.password.is_empty()) {
         return Err(format!(
-            "user {} has no password; `shardwright hash-password` makes the line for it",
+            "user {} has no password; generate the line with `shardwright hash-password`",
             u.name
         ));
     }
@@ -291,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_wins() {
+    fn environment_overrides_the_file() {
         let vars = env(&[
             ("SHARDWRIGHT_POOL__WAIT_MS", "77"),
             ("SHARDWRIGHT_LOG", "debug"),
@@ -306,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documented_file_is_read() {
+    fn documented_example_is_valid() {
         let page = include_str!("../docs/reference/configuration.md");
         let (_, rest) = page.split_once("```toml\n").unwrap();
         let (file, _) = rest.split_once("```").unwrap();
@@ -315,25 +318,25 @@ mod tests {
     }
 
     #[test]
-    fn what_people_get_wrong() {
+    fn invalid_configurations_are_rejected() {
         let c = parse(FILE, env(&[]).into_iter()).unwrap();
         assert!(check(&c).is_ok());
         let mut none = c.clone();
         none.users[0].password.clear();
         assert!(check(&none).unwrap_err().contains("hash-password"));
-        let mut afar = c.clone();
-        afar.admin.listen = SocketAddr::from(([10, 0, 0, 1], 8080));
-        assert!(check(&afar).is_ok(), "health and metrics alone");
-        afar.admin.viewer_token_file = Some(PathBuf::from("t"));
-        assert!(check(&afar).unwrap_err().contains("admin.tls_cert"));
-        afar.admin.tls_cert = Some(PathBuf::from("c"));
-        assert!(check(&afar).unwrap_err().contains("belong together"));
-        afar.admin.tls_key = Some(PathBuf::from("k"));
-        assert!(check(&afar).is_ok());
-        let mut twice = c;
-        twice.shards.push(twice.shards[0].clone());
+        let mut remote = c.clone();
+        remote.admin.listen = SocketAddr::from(([10, 0, 0, 1], 8080));
+        assert!(check(&remote).is_ok(), "only health checks and metrics");
+        remote.admin.viewer_token_file = Some(PathBuf::from("t"));
+        assert!(check(&remote).unwrap_err().contains("admin.tls_cert"));
+        remote.admin.tls_cert = Some(PathBuf::from("c"));
+        assert!(check(&remote).unwrap_err().contains("must be set together"));
+        remote.admin.tls_key = Some(PathBuf::from("k"));
+        assert!(check(&remote).is_ok());
+        let mut duplicate = c;
+        duplicate.shards.push(duplicate.shards[0].clone());
         assert!(
-            check(&twice)
+            check(&duplicate)
                 .unwrap_err()
                 .contains("two shards are named s1")
         );

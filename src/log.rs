@@ -1,4 +1,4 @@
-//! The log: lines for people or JSON for programs, on standard error.
+//! Logging to standard error, as text or JSON.
 
 use clap::ValueEnum;
 use serde::Deserialize;
@@ -6,69 +6,69 @@ use std::io::IsTerminal;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use tracing_subscriber::EnvFilter;
 
-/// What is logged unless something else is asked for.
+/// The default log filter.
 const FILTER_DEFAULT: &str = "info,openraft=warn";
-/// Says what is logged, before the configuration.
+/// Environment variable that overrides the configured filter.
 const FILTER_VARIABLE: &str = "SHARDWRIGHT_LOG";
 
-/// How a record is written.
+/// Format of log records.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
-    /// A line for people, coloured on a terminal.
+    /// Human-readable text, coloured on a terminal.
     #[default]
     Text,
-    /// A JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// `[log]`: what is logged and how.
+/// `[log]`: log filter and format.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct LogConfig {
     /// Text or JSON.
     pub(crate) format: LogFormat,
-    /// Levels by module, as `info,shardwright=debug`; empty for the default.
+    /// Log levels by module, such as `info,shardwright=debug`; empty for the default.
     pub(crate) filter: String,
 }
 
-/// How the filter of the running log is changed.
+/// Replaces the filter of the installed subscriber.
 type Reload = Box<dyn Fn(EnvFilter) -> Result<(), String> + Send + Sync>;
 
-/// The running log: what it began with, what counts now, and how that is changed.
-struct Running {
-    first: String,
-    now: Mutex<String>,
+/// The initial and current log filter, and the function that replaces it.
+struct FilterState {
+    initial: String,
+    current: Mutex<String>,
     reload: Reload,
 }
 
-static RUNNING: OnceLock<Running> = OnceLock::new();
+static FILTER_STATE: OnceLock<FilterState> = OnceLock::new();
 
-/// Changes what is logged: levels by module, or an empty text for what the process began with. Gives what
-/// counts now.
-pub(crate) fn change(filter: Option<String>) -> Result<String, String> {
-    let running = RUNNING.get().ok_or("the log has not begun")?;
-    let mut now = running.now.lock().unwrap_or_else(PoisonError::into_inner);
+/// Sets the log filter to the given levels by module, or to the initial filter for an empty string. Returns
+/// the filter now in effect; `None` only reads it.
+pub(crate) fn set_filter(filter: Option<String>) -> Result<String, String> {
+    let state = FILTER_STATE.get().ok_or("logging is not initialized")?;
+    let mut current = state.current.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(wanted) = filter {
         let text = match wanted.trim() {
-            "" => running.first.clone(),
+            "" => state.initial.clone(),
             wanted => wanted.to_string(),
         };
-        let filter = read(&text)?;
-        // By the levels of before: others may leave this out.
-        tracing::warn!(filter = text, before = *now, "the log gets other levels");
-        (running.reload)(filter)?;
-        *now = text;
+        let filter = parse_filter(&text)?;
+        // Logged under the old filter, because the new one may suppress it.
+        tracing::warn!(filter = text, before = *current, "changing the log filter");
+        (state.reload)(filter)?;
+        *current = text;
     }
-    Ok(now.clone())
+    Ok(current.clone())
 }
 
-fn read(text: &str) -> Result<EnvFilter, String> {
+fn parse_filter(text: &str) -> Result<EnvFilter, String> {
     let filter = EnvFilter::try_new(text);
-    filter.map_err(|e| format!("{text}: {e}; give levels such as info,shard=debug"))
+    filter.map_err(|e| format!("{text}: {e}; expected levels such as info,shard=debug"))
 }
 
-/// Starts logging. What stands in the environment counts before what was configured.
+/// Initializes logging. The environment takes precedence over the configuration.
 pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
     let from_environment = std::env::var(FILTER_VARIABLE).unwrap_or_default();
     let (at, text) = match (from_environment.as_str(), config.filter.as_str()) {
@@ -76,7 +76,7 @@ pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
         ("", text) => ("log.filter", text),
         (text, _) => (FILTER_VARIABLE, text),
     };
-    let filter = read(text).map_err(|e| format!("{at} = {e}"))?;
+    let filter = parse_filter(text).map_err(|e| format!("{at} = {e}"))?;
     let log = tracing_subscriber::fmt()
         // Reporting a closed stderr on stderr would panic.
         .log_internal_errors(false)
@@ -97,15 +97,15 @@ pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
         }
     };
     started.map_err(|e| e.to_string())?;
-    let (first, now) = (text.to_string(), Mutex::new(text.to_string()));
-    let running = Running { first, now, reload };
-    RUNNING
-        .set(running)
-        .map_err(|_| "the log has begun already".to_string())
+    let (initial, current) = (text.to_string(), Mutex::new(text.to_string()));
+    let state = FilterState { initial, current, reload };
+    FILTER_STATE
+        .set(state)
+        .map_err(|_| "logging is already initialized".to_string())
 }
 
-/// Colours are for terminals, and for people who have not asked to be spared (<https://no-color.org>).
+/// Colours are used only on a terminal, and not if `NO_COLOR` is set (<https://no-color.org>).
 fn is_coloured() -> bool {
-    let spared = std::env::var_os("NO_COLOR").is_some_and(|v| !v.is_empty());
-    std::io::stderr().is_terminal() && !spared
+    let no_color = std::env::var_os("NO_COLOR").is_some_and(|v| !v.is_empty());
+    std::io::stderr().is_terminal() && !no_color
 }

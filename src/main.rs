@@ -1,4 +1,4 @@
-//! The server binary: parses arguments, starts roles, stops them.
+//! The `shardwright` binary: parses arguments and runs the selected role.
 #![warn(missing_docs, clippy::print_stdout)]
 
 mod cli;
@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let cli = cli::Cli::parse();
-    // One provider for every TLS connection of the process; a second call only says it is there.
+    // One crypto provider serves all TLS connections. The call only fails if one is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     match run(&cli) {
         Ok(()) => ExitCode::SUCCESS,
@@ -25,8 +25,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// The configuration of a proxy, once its log is open.
-fn configured(cli: &cli::Cli, args: &cli::ProxyArgs) -> Result<config::Config, String> {
+/// Loads a proxy's configuration and initializes logging from it.
+fn load_config(cli: &cli::Cli, args: &cli::ProxyArgs) -> Result<config::Config, String> {
     let mut config = config::load(&args.config)?;
     config.log.format = cli.log_format.unwrap_or(config.log.format);
     log::start(&config.log)?;
@@ -34,19 +34,19 @@ fn configured(cli: &cli::Cli, args: &cli::ProxyArgs) -> Result<config::Config, S
 }
 
 fn run(cli: &cli::Cli) -> Result<(), String> {
-    let asked = log::LogConfig {
+    let log_config = log::LogConfig {
         format: cli.log_format.unwrap_or_default(),
         ..Default::default()
     };
     match &cli.command {
-        cli::Command::Proxy(args) => role::proxy::run(configured(cli, args)?, args),
-        cli::Command::Mover(args) => role::mover::run(configured(cli, args)?, args),
+        cli::Command::Proxy(args) => role::proxy::run(load_config(cli, args)?, args),
+        cli::Command::ReshardWorker(args) => role::mover::run(load_config(cli, args)?, args),
         cli::Command::Quickstart(args) => {
-            log::start(&asked)?;
+            log::start(&log_config)?;
             quickstart::run(args)
         }
         cli::Command::Meta(args) => {
-            log::start(&asked)?;
+            log::start(&log_config)?;
             role::meta::run(args)
         }
         cli::Command::HashPassword => cli::hash_password(),

@@ -1,4 +1,4 @@
-//! One command to a working cluster: private MariaDB shards, the proxy, a demo database.
+//! `shardwright quickstart`: starts a local cluster with MariaDB shards, a proxy and a demo database.
 
 mod certificate;
 mod demo;
@@ -7,7 +7,7 @@ mod nodes;
 pub(crate) mod servers;
 mod time_zones;
 
-use crate::cli::{QuickstartArgs, say};
+use crate::cli::{QuickstartArgs, print_line};
 use crate::config::{AdminConfig, Config};
 use crate::role;
 use control::ShardConfig;
@@ -24,16 +24,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Where a running quickstart says how it is steered.
+/// File in which a running quickstart records its admin port.
 const ADMIN_PORT_FILE: &str = "admin_port";
-/// How long a detached start may take.
-const START_TIME: Duration = Duration::from_secs(120);
-/// How long a killed process may take to be gone.
-const GONE_TIME: Duration = Duration::from_secs(2);
-/// Statements that take so long are in the slow log: a demo has no really slow ones.
+/// Timeout for a detached start.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long to wait for a killed process to disappear.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Slow log threshold. It is low because the demo has no really slow statements.
 const SLOW_MS: u64 = 100;
-/// How long a stop may take.
-const STOP_TIME: Duration = Duration::from_secs(60);
+/// Timeout for stopping.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `shardwright quickstart`.
 pub(crate) fn run(args: &QuickstartArgs) -> Result<(), String> {
@@ -43,8 +43,8 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<(), String> {
     }
     if let Some(count) = args.add_shards {
         return match running(&dir) {
-            Some(_) => grow::add_shards(args, &dir, count, say),
-            None => Err(format!("no quickstart runs in {}", dir.display())),
+            Some(_) => grow::add_shards(args, &dir, count, print_line),
+            None => Err(format!("no quickstart is running in {}", dir.display())),
         };
     }
     if let Some(pid) = still_running(&dir) {
@@ -77,9 +77,9 @@ fn running(dir: &Path) -> Option<i32> {
         .filter(|pid| servers::is_running(*pid))
 }
 
-/// The same, but a process that was killed just now is given the time to be gone.
+/// Like `running`, but gives a process that was just killed time to exit.
 fn still_running(dir: &Path) -> Option<i32> {
-    let until = Instant::now() + GONE_TIME;
+    let until = Instant::now() + EXIT_TIMEOUT;
     while Instant::now() < until {
         running(dir)?;
         std::thread::sleep(Duration::from_millis(50));
@@ -88,7 +88,7 @@ fn still_running(dir: &Path) -> Option<i32> {
 }
 
 fn remove(dir: &Path) -> Result<(), String> {
-    // Only what a quickstart makes: a wrong --dir must not cost anybody's files.
+    // Remove only what a quickstart creates, so that a wrong --dir does not destroy other files.
     for name in ["shards", "meta"] {
         let path = dir.join(name);
         if path.exists() {
@@ -102,35 +102,35 @@ fn stop(dir: &Path) -> Result<(), String> {
     match running(dir) {
         Some(pid) => {
             servers::terminate(pid);
-            let until = Instant::now() + STOP_TIME;
+            let until = Instant::now() + STOP_TIMEOUT;
             while servers::is_alive(pid) {
                 if Instant::now() > until {
-                    return Err(format!("process {pid} does not end"));
+                    return Err(format!("timed out waiting for process {pid} to exit"));
                 }
                 std::thread::sleep(Duration::from_millis(50));
             }
         }
-        None => say(&format!("nothing was running in {}", dir.display())),
+        None => print_line(&format!("nothing was running in {}", dir.display())),
     }
-    // A quickstart that was killed leaves its shards.
+    // A killed quickstart leaves its shards running.
     servers::stop_all(dir)?;
-    say("stopped");
+    print_line("stopped");
     Ok(())
 }
 
-/// Starts this program again without a terminal and waits for its `ready`.
+/// Re-executes this program in the background and waits until it prints `ready`.
 fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
     use std::os::unix::process::CommandExt;
     let log_path = dir.join("quickstart.log");
     let log =
         std::fs::File::create(&log_path).map_err(|e| format!("{}: {e}", log_path.display()))?;
     let exe = std::env::current_exe().map_err(|e| e.to_string())?;
-    let own: Vec<_> = std::env::args_os()
+    let child_args: Vec<_> = std::env::args_os()
         .skip(1)
         .filter(|a| a != "--detach" && a != "--fresh")
         .collect();
     let mut child = Command::new(exe)
-        .args(own)
+        .args(child_args)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(log)
@@ -138,7 +138,7 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
         .spawn()
         .map_err(|e| e.to_string())?;
     let Some(out) = child.stdout.take() else {
-        return Err("no output".to_string());
+        return Err("cannot read the output of the background process".to_string());
     };
     let (sender, lines) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
@@ -148,13 +148,13 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
             }
         }
     });
-    let until = Instant::now() + START_TIME;
+    let until = Instant::now() + START_TIMEOUT;
     loop {
         match lines.recv_timeout(until.saturating_duration_since(Instant::now())) {
             Ok(line) => {
-                say(&line);
+                print_line(&line);
                 if line == "ready" {
-                    say(&format!(
+                    print_line(&format!(
                         "running in the background; stop it with: shardwright quickstart \
                               --stop --dir {}",
                         args.dir.display()
@@ -165,7 +165,7 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
             Err(_) => {
                 let log = std::fs::read_to_string(&log_path).unwrap_or_default();
                 servers::terminate(child.id() as i32);
-                return Err(format!("it did not become ready\n{log}"));
+                return Err(format!("the quickstart did not become ready\n{log}"));
             }
         }
     }
@@ -184,15 +184,15 @@ fn foreground(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
 fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
     let runtime = role::proxy::runtime()?;
     let token_file = dir.join("token");
-    token::read_or_make(&token_file)?;
+    token::read_or_create(&token_file)?;
     let first = args.server_ports_from.to_string();
     std::fs::write(dir.join(servers::PORTS_FROM_FILE), first).map_err(|e| e.to_string())?;
     let nodes = start_nodes(args, dir, &token_file)?;
-    let servers = servers::start(dir, args.shards, &args.shard_option, say)?;
+    let servers = servers::start(dir, args.shards, &args.shard_option, print_line)?;
     let port = args.admin_port.to_string();
     std::fs::write(dir.join(ADMIN_PORT_FILE), port).map_err(|e| e.to_string())?;
     runtime.block_on(async {
-        say("starting the proxy");
+        print_line("starting the proxy");
         let tls = if args.tls_self_signed {
             Some(certificate::self_signed()?)
         } else {
@@ -201,31 +201,31 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
         let mut proxy =
             role::proxy::start(config(args, dir, &servers, &nodes.endpoints), tls).await?;
         if !args.no_demo {
-            demo::make(proxy.address, say).await?;
+            demo::create(proxy.address, print_line).await?;
         }
         let mut signals = role::Signals::install()?;
-        say(&welcome(args, &proxy.address, &servers));
-        say("ready");
+        print_line(&welcome(args, &proxy.address, &servers));
+        print_line("ready");
         let served = tokio::select! {
             served = proxy.serve_until(&mut signals) => served,
             () = role::stdin_closed(), if args.until_stdin_closes => Ok(()),
         };
-        say("stopping");
+        print_line("stopping");
         proxy.stop().await;
         served
     })
 }
 
-/// The metadata nodes that are processes of their own, if there are such.
+/// Starts the standalone metadata nodes, if there are any.
 fn start_nodes(args: &QuickstartArgs, dir: &Path, token: &Path) -> Result<Nodes, String> {
     let count = args.meta.max(nodes::known(dir));
     if count > 0 && dir.join("meta/meta.redb").exists() {
         return Err(format!(
-            "the catalog of {} is inside the proxy; --meta is for a new start (--fresh)",
+            "the quickstart in {} uses an embedded metadata node; --meta requires a new cluster (--fresh)",
             dir.display()
         ));
     }
-    nodes::start(dir, count, token, say)
+    nodes::start(dir, count, token, print_line)
 }
 
 fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String]) -> Config {
@@ -246,7 +246,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         },
         pool: PoolConfig {
             connections_per_shard: args.connections,
-            pipelines_per_profile: args.shared_connections,
+            pipelines_per_profile: args.pipelines_per_profile,
             ..Default::default()
         },
         transactions: Default::default(),
@@ -274,8 +274,8 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         log: Default::default(),
         shards: shards.collect(),
         shards_just_started: true,
-        is_mover: false,
-        // Any server on this machine may join, if it takes root without a password.
+        is_reshard_worker: false,
+        // Any local server that accepts root without a password can be added.
         new_shards: Some(ShardConfig {
             name: "new".to_string(),
             host: "127.0.0.1".to_string(),
@@ -320,7 +320,7 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
             "SELECT * FROM users WHERE id = 3;               -- one shard",
             "EXPLAIN SHARD SELECT * FROM orders WHERE user_id = 3;",
             "SELECT u.name, o.total FROM users u JOIN orders o ON o.user_id = u.id WHERE u.id = 3;",
-            "INSERT INTO orders (user_id, total) VALUES (3, 9.99), (4, 5.00);  -- ids are given",
+            "INSERT INTO orders (user_id, total) VALUES (3, 9.99), (4, 5.00);  -- generated IDs",
             "SELECT * FROM events WHERE day < '2026-01-01';  -- one range",
         ]
         .iter()

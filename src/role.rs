@@ -1,4 +1,4 @@
-//! The roles of the binary: each puts parts together from its configuration and waits for the end.
+//! The roles of the binary. Each assembles its components from the configuration and runs until shutdown.
 
 pub(crate) mod meta;
 pub(crate) mod mover;
@@ -39,7 +39,7 @@ impl Signals {
     }
 }
 
-/// Waits for the end of standard input.
+/// Waits until standard input is closed.
 pub(crate) async fn stdin_closed() {
     let read = tokio::task::spawn_blocking(|| {
         std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink())

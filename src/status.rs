@@ -1,4 +1,4 @@
-//! What the admin port shows of a running proxy.
+//! Readiness and metrics of a running proxy, for the admin port.
 
 use control::{Cluster, ClusterGauges};
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
@@ -8,23 +8,23 @@ use proxy::{ProxyGauges, Shared};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-/// What the port reads from.
+/// The state that the admin port reports on.
 pub(crate) struct ProxyStatus {
     proxy: Arc<Shared>,
     cluster: Arc<Cluster>,
-    /// It takes no clients, and is ready all the same.
-    is_mover: bool,
+    /// A resharding worker accepts no clients, but still counts as ready.
+    is_reshard_worker: bool,
     proxy_gauges: ProxyGauges,
     cluster_gauges: ClusterGauges,
 }
 
 impl ProxyStatus {
-    /// Of a running proxy.
-    pub(crate) fn new(proxy: Arc<Shared>, cluster: Arc<Cluster>, is_mover: bool) -> Self {
+    /// Creates the status of a running proxy.
+    pub(crate) fn new(proxy: Arc<Shared>, cluster: Arc<Cluster>, is_reshard_worker: bool) -> Self {
         Self {
             proxy,
             cluster,
-            is_mover,
+            is_reshard_worker,
             proxy_gauges: ProxyGauges::default(),
             cluster_gauges: ClusterGauges::default(),
         }
@@ -33,11 +33,12 @@ impl ProxyStatus {
 
 impl admin::Status for ProxyStatus {
     fn not_ready(&self) -> Vec<String> {
-        // Shards do not count: a load balancer would drop every proxy while the other shards could be served.
+        // Shard health is ignored: a load balancer would drop every proxy although the other shards can be
+        // served.
         let registry = &self.proxy.registry;
         if registry.is_shutting_down() {
             vec!["the proxy is shutting down".to_string()]
-        } else if registry.is_draining() && !self.is_mover {
+        } else if registry.is_draining() && !self.is_reshard_worker {
             vec!["the proxy is drained".to_string()]
         } else {
             Vec::new()

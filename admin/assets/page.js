@@ -1,22 +1,22 @@
-// Keeps the marked parts of a page up to date, asks before a button ends something, and remembers the theme.
+// Updates the live sections of a page, confirms destructive actions, and stores the theme choice.
 "use strict";
 
-// A part that somebody points at or types into stays as it is until they are done.
+// A section is not replaced while one of its controls is hovered or focused.
 const controls = ["input", "button", "a", "select", "textarea"];
 const isInUse = (part) => part.querySelector(controls.flatMap((c) => [`${c}:focus`, `${c}:hover`]).join(", ")) !== null;
 
-const follow = (part) => {
+const subscribe = (part) => {
   let source = null;
   const start = () => {
     if (source !== null) return;
     source = new EventSource(part.dataset.live);
-    // The login is over, or the proxy another one: the page says so.
+    // The login has expired or the proxy was replaced: reload to show the login form.
     source.onerror = () => {
       if (source !== null && source.readyState === EventSource.CLOSED) window.location.reload();
     };
     source.onmessage = (event) => {
       if (isInUse(part)) return;
-      // Made by the server, with everything that statements brought escaped.
+      // The server renders this HTML and escapes all statement text.
       part.innerHTML = event.data;
     };
   };
@@ -24,12 +24,12 @@ const follow = (part) => {
     if (source !== null) source.close();
     source = null;
   };
-  // A page that nobody sees costs nothing.
+  // Disconnect while the page is hidden, so that it causes no load.
   document.addEventListener("visibilitychange", () => (document.hidden ? stop() : start()));
   window.addEventListener("pagehide", stop);
   if (!document.hidden) start();
 };
-document.querySelectorAll("[data-live]").forEach(follow);
+document.querySelectorAll("[data-live]").forEach(subscribe);
 
 document.addEventListener("submit", (event) => {
   const question = event.submitter && event.submitter.dataset.ask;
@@ -45,8 +45,8 @@ const show = () => {
   theme.hidden = false;
   theme.textContent = isDark() ? "Light" : "Dark";
 };
-const kept = localStorage.getItem("theme");
-if (kept === "dark" || kept === "light") root.dataset.theme = kept;
+const saved = localStorage.getItem("theme");
+if (saved === "dark" || saved === "light") root.dataset.theme = saved;
 show();
 if (theme !== null) {
   theme.addEventListener("click", () => {

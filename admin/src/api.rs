@@ -1,5 +1,5 @@
-//! The DBA's verbs over HTTP: everything that `shardctl` does, for programs too. One resource a file,
-//! each with its piece of the description ([`crate::openapi`]) beside the handlers.
+//! The admin HTTP API, which `shardctl` and other programs use. Each module holds one resource: its handlers
+//! and its part of the OpenAPI description ([`crate::openapi`]).
 
 mod access;
 mod alerts;
@@ -33,11 +33,11 @@ use crate::openapi::Resource;
 use axum::http::StatusCode;
 use axum::{Json, Router};
 use catalog::{Catalog, Rejected};
-use control::Orders;
+use control::Controller;
 use meta_client::MetaError;
 use std::sync::Arc;
 
-/// Every resource's piece of the description.
+/// The OpenAPI descriptions of all resources.
 pub(crate) const RESOURCES: [&Resource; 21] = [
     &version::RESOURCE,
     &cluster::RESOURCE,
@@ -62,25 +62,25 @@ pub(crate) const RESOURCES: [&Resource; 21] = [
     &orders::RESOURCE,
 ];
 
-/// What handlers work with.
+/// State shared by the API handlers.
 #[derive(Clone)]
 struct App {
-    orders: Arc<Orders>,
+    controller: Arc<Controller>,
     access: ApiAccess,
 }
 
 impl App {
     fn catalog(&self) -> Arc<Catalog> {
-        self.orders.meta().watch().borrow().clone()
+        self.controller.meta().watch().borrow().clone()
     }
 }
 
-type Failed = (StatusCode, Json<MetaError>);
-type Reply<T> = Result<Json<T>, Failed>;
+type ApiError = (StatusCode, Json<MetaError>);
+type ApiResult<T> = Result<Json<T>, ApiError>;
 
-/// The routes that need the token.
-pub(crate) fn routes(orders: Arc<Orders>, access: ApiAccess) -> Router {
-    let app = App { orders, access };
+/// Builds the API routes, all of which require authorization.
+pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
+    let app = App { controller, access };
     Router::new()
         .merge(version::routes())
         .merge(cluster::routes())
@@ -110,7 +110,7 @@ pub(crate) fn routes(orders: Arc<Orders>, access: ApiAccess) -> Router {
         .with_state(app)
 }
 
-fn failed(e: MetaError) -> Failed {
+fn api_error(e: MetaError) -> ApiError {
     let status = match e {
         MetaError::Rejected(Rejected::Missing(_)) => StatusCode::NOT_FOUND,
         MetaError::Rejected(_) => StatusCode::CONFLICT,

@@ -1,7 +1,7 @@
-//! The dashboard at `/` of the admin port: pages made here, in full, without anything from elsewhere. Parts
-//! of them are sent again each second while somebody looks.
+//! The web dashboard at `/` of the admin port. Pages are rendered on the server and load no external
+//! resources. Live sections are pushed once a second while a page is open.
 //!
-//! One page a file, with its template of the same name in `templates/`.
+//! Each page has a module here and a template of the same name in `templates/`.
 
 mod access;
 mod alerts;
@@ -30,48 +30,48 @@ use axum::http::{HeaderValue, header};
 use axum::middleware::{from_fn_with_state, map_response};
 use axum::response::Response;
 use axum::routing::{get, post};
-use control::Orders;
-use live::Shared;
+use control::Controller;
+use live::SnapshotCache;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// What a browser may do with a page: nothing that does not come from this port.
+/// The Content-Security-Policy, which allows only resources from this origin.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
     connect-src 'self'; img-src data:; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
 
-/// What pages work with.
+/// State shared by the page handlers.
 #[derive(Clone)]
-struct Dashboard(Arc<Parts>);
+struct Dashboard(Arc<DashboardState>);
 
-struct Parts {
-    orders: Arc<Orders>,
+struct DashboardState {
+    controller: Arc<Controller>,
     access: ApiAccess,
     logins: Logins,
-    /// The port speaks TLS alone.
+    /// True if the port accepts only TLS.
     has_tls: bool,
-    /// What the pages that are open show of this second.
-    shared: Shared,
+    /// The latest cluster snapshot, shared by all open pages.
+    snapshots: SnapshotCache,
 }
 
 impl Deref for Dashboard {
-    type Target = Parts;
+    type Target = DashboardState;
 
-    fn deref(&self) -> &Parts {
+    fn deref(&self) -> &DashboardState {
         &self.0
     }
 }
 
-/// The pages. Without randomness for secrets there are none.
-pub(crate) fn routes(orders: Arc<Orders>, access: ApiAccess, has_tls: bool) -> Router {
+/// Builds the dashboard routes. The router is empty if no random source is available for secrets.
+pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess, has_tls: bool) -> Router {
     let Some(logins) = Logins::new() else {
         return Router::new();
     };
-    let dashboard = Dashboard(Arc::new(Parts {
-        orders,
+    let dashboard = Dashboard(Arc::new(DashboardState {
+        controller,
         access,
         logins,
         has_tls,
-        shared: Shared::default(),
+        snapshots: SnapshotCache::default(),
     }));
     Router::new()
         .route("/", get(overview::show))
@@ -84,10 +84,10 @@ pub(crate) fn routes(orders: Arc<Orders>, access: ApiAccess, has_tls: bool) -> R
         .route("/rules", get(rules::show).post(rules::put))
         .route("/rules/drop", post(rules::drop))
         .route("/alerts", get(alerts::show).post(alerts::put))
-        .route("/alerts/hear", post(alerts::hear))
+        .route("/alerts/unsilence", post(alerts::unsilence))
         .route("/topology", get(topology::show))
         .route("/partitions", get(partitions::show))
-        .route("/jobs", get(jobs::show).post(jobs::steer))
+        .route("/jobs", get(jobs::show).post(jobs::update))
         .route("/live/jobs", get(jobs::live))
         .route("/transactions", get(transactions::show))
         .route("/settings", get(settings::show).post(settings::change))

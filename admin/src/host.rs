@@ -1,5 +1,6 @@
-//! Under which names the port answers. A page of another site can point its own name at this machine and
-//! read through somebody's browser what the port says without a token; the browser sends that name in Host.
+//! Validates the Host header to prevent DNS rebinding. Another site could point its own name at this machine
+//! and read the endpoints that need no token through a visitor's browser; the browser then sends that name as
+//! Host.
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -8,23 +9,23 @@ use axum::response::{IntoResponse, Response};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The name in Host, without a port.
+/// Returns the Host header without its port.
 fn name(headers: &HeaderMap) -> &str {
     let host = headers.get(header::HOST).and_then(|h| h.to_str().ok());
     let host = host.unwrap_or_default();
     match host.strip_prefix('[') {
-        // An IPv6 address has colons of its own.
+        // An IPv6 address contains colons itself.
         Some(rest) => rest.split_once(']').map_or("", |(address, _)| address),
         None => host.split_once(':').map_or(host, |(name, _)| name),
     }
 }
 
-/// True for this machine's loopback by name or address.
+/// Returns true if the Host header names the loopback interface.
 pub(crate) fn is_local(headers: &HeaderMap) -> bool {
     ["127.0.0.1", "localhost", "::1"].contains(&name(headers))
 }
 
-/// Names that the port answers to beside loopback and addresses.
+/// Host names that the port accepts in addition to localhost and IP addresses.
 #[derive(Clone)]
 pub(crate) struct Hosts(Arc<[String]>);
 
@@ -35,20 +36,19 @@ impl Hosts {
 
     fn allow(&self, headers: &HeaderMap) -> bool {
         let name = name(headers);
-        // Nobody can make a browser believe that an address of ours is a site of theirs.
+        // IP addresses are safe: an attacker cannot make a browser treat one as the attacker's origin.
         is_local(headers)
             || name.parse::<IpAddr>().is_ok()
             || self.0.iter().any(|known| known.eq_ignore_ascii_case(name))
     }
 }
 
-/// Refuses requests under other names.
+/// Middleware that refuses requests for any other host name.
 pub(crate) async fn check(State(hosts): State<Hosts>, request: Request, next: Next) -> Response {
     if hosts.allow(request.headers()) {
         return next.run(request).await;
     }
-    let text = "this port does not answer under that name: ask by address, or put the name into \
-                admin.hosts\n";
+    let text = "unknown host name: connect by IP address, or add the name to admin.hosts\n";
     (StatusCode::MISDIRECTED_REQUEST, text).into_response()
 }
 
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_loopback_and_named_hosts_are_answered() {
+    fn addresses_loopback_and_configured_hosts_are_accepted() {
         let hosts = Hosts::new(vec!["proxy1.internal".to_string()]);
         let allows = |host: Option<&str>| {
             let mut headers = HeaderMap::new();

@@ -1,5 +1,5 @@
-//! The admin HTTP port: health, readiness, metrics, the dashboard, and the DBA's API. It knows the rest only
-//! through [`Status`] and [`Orders`].
+//! The admin HTTP port: health and readiness probes, metrics, the dashboard and the admin API. It accesses
+//! the rest of the system only through [`Status`] and [`Controller`].
 
 mod api;
 mod dashboard;
@@ -16,59 +16,59 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
-use control::Orders;
+use control::Controller;
 use host::Hosts;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a TLS handshake may take.
-const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
+/// Timeout for a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the admin port shows of the process.
+/// The process status that the admin port reports.
 pub trait Status: Send + Sync {
-    /// Why the process is not ready to serve; empty if it is.
+    /// Returns the reasons why the process is not ready; empty if it is ready.
     fn not_ready(&self) -> Vec<String>;
 
-    /// Metrics in the OpenMetrics text format.
+    /// Returns the metrics in the OpenMetrics text format.
     fn metrics(&self) -> String;
 }
 
-/// How the port is used, and by whom.
+/// Configuration of the admin port.
 pub struct AdminPort {
-    /// Who may use the API.
+    /// The access policy of the API and the dashboard.
     pub access: ApiAccess,
-    /// With it the port speaks TLS alone.
+    /// TLS configuration. If set, the port accepts only TLS.
     pub tls: Option<Arc<rustls::ServerConfig>>,
-    /// Names that the port answers to beside loopback and addresses.
+    /// Host names that the port accepts in addition to localhost and IP addresses.
     pub hosts: Vec<String>,
-    /// Connections at once; more wait to be accepted.
+    /// Maximum number of concurrent connections; further ones wait to be accepted.
     pub connections_max: usize,
-    /// How long the head of a request may take.
+    /// Timeout for reading the headers of a request.
     pub head_time: Duration,
 }
 
 type SharedStatus = Arc<dyn Status>;
 
-/// Serves for as long as the process runs.
+/// Serves the admin port until the process exits.
 pub async fn serve(
     listener: tokio::net::TcpListener,
     status: SharedStatus,
-    orders: Arc<Orders>,
+    controller: Arc<Controller>,
     port: AdminPort,
 ) {
     let limits = http_listener::Limits {
         connections: port.connections_max,
-        handshake: HANDSHAKE_TIME,
+        handshake: HANDSHAKE_TIMEOUT,
         head: port.head_time,
     };
-    let pages = dashboard::routes(orders.clone(), port.access.clone(), port.tls.is_some());
-    let routes = routes(status, orders, port.access, Hosts::new(port.hosts), pages);
+    let pages = dashboard::routes(controller.clone(), port.access.clone(), port.tls.is_some());
+    let routes = routes(status, controller, port.access, Hosts::new(port.hosts), pages);
     http_listener::serve(listener, routes, port.tls, limits, std::future::pending()).await;
 }
 
 fn routes(
     status: SharedStatus,
-    orders: Arc<Orders>,
+    controller: Arc<Controller>,
     access: ApiAccess,
     hosts: Hosts,
     pages: Router,
@@ -80,12 +80,12 @@ fn routes(
         .with_state(status.clone())
         .route("/v1/openapi.json", described)
         .layer(checked.clone())
-        // Probes come under whatever name, and learn little.
+        // Probes may use any host name, and reveal little.
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
         .with_state(status)
         .merge(pages.layer(checked))
-        .merge(api::routes(orders, access))
+        .merge(api::routes(controller, access))
 }
 
 async fn ready(State(status): State<SharedStatus>) -> (StatusCode, String) {

@@ -1,38 +1,38 @@
-//! The description of the API for programs, put together from what each resource says of itself.
+//! Builds the OpenAPI document from the descriptions of the individual resources.
 
 use crate::api::{LOG_CHANGE, MEMBER_CHANGES, RESOURCES};
 use serde_json::{Map, Value, json};
 
-/// Names and types of the fields of an object: string, integer, boolean, any, or a schema's name; after
-/// it `?` if the value may be null, `[]` for a list.
+/// Names and types of an object's fields. A type is `string`, `integer`, `boolean`, `any` or a schema name,
+/// followed by `?` if it is nullable or `[]` for an array.
 pub(crate) type Fields = &'static [(&'static str, &'static str)];
 
-/// A path that is read by GET.
-pub(crate) struct Read {
+/// A GET endpoint.
+pub(crate) struct GetEndpoint {
     pub(crate) path: &'static str,
-    /// The type of the answer, written as those of [`Fields`].
-    pub(crate) answer: &'static str,
+    /// The response type, in the notation of [`Fields`].
+    pub(crate) response: &'static str,
     pub(crate) summary: &'static str,
 }
 
-/// An object that answers are made of.
+/// A named object schema.
 pub(crate) struct Schema {
     pub(crate) name: &'static str,
     pub(crate) fields: Fields,
 }
 
-/// One of several bodies: an object whose one field has the variant's name.
+/// One alternative of a request body: an object whose only field is named after the variant.
 pub(crate) struct Variant {
     pub(crate) name: &'static str,
     pub(crate) fields: Fields,
 }
 
-/// What a resource says of itself.
+/// The endpoints, schemas and commands of one API resource.
 pub(crate) struct Resource {
-    pub(crate) reads: &'static [Read],
+    pub(crate) endpoints: &'static [GetEndpoint],
     pub(crate) schemas: &'static [Schema],
-    /// Bodies of POST /v1/orders.
-    pub(crate) orders: &'static [Variant],
+    /// The resource's commands for `POST /v1/commands`.
+    pub(crate) commands: &'static [Variant],
 }
 
 fn schema_of(kind: &str) -> Value {
@@ -66,57 +66,58 @@ fn variant(v: &Variant) -> Value {
     json!({ "type": "object", "properties": { (v.name): object(v.fields) }, "required": [v.name] })
 }
 
-fn answers(kind: &str) -> Value {
+fn standard_responses(kind: &str) -> Value {
     let ok = json!({ "application/json": { "schema": schema_of(kind) } });
     json!({
-        "200": { "description": "done", "content": ok },
-        "401": { "description": "the token is missing or wrong" },
-        "404": { "description": "there is no such object" },
-        "409": { "description": "the change is refused; the text says why" },
-        "503": { "description": "the metadata service cannot be reached; nothing happened" },
-        "504": { "description": "no answer came: check whether it happened before you repeat it" },
+        "200": { "description": "Success", "content": ok },
+        "401": { "description": "The token is missing or invalid" },
+        "404": { "description": "The object does not exist" },
+        "409": { "description": "The request was refused; the body gives the reason" },
+        "503": { "description": "The metadata service is unreachable; nothing was changed" },
+        "504": { "description": "The outcome is unknown; check whether the change was applied before \
+            retrying" },
     })
 }
 
-fn read(r: &Read) -> Value {
+fn get_operation(r: &GetEndpoint) -> Value {
     let in_path = r.path.split('/').filter_map(|part| {
         let name = part.strip_prefix('{')?.strip_suffix('}')?;
         let schema = schema_of("string");
         Some(json!({ "name": name, "in": "path", "required": true, "schema": schema }))
     });
     let parameters: Vec<_> = in_path.collect();
-    let responses = answers(r.answer);
+    let responses = standard_responses(r.response);
     json!({ "get": { "summary": r.summary, "parameters": parameters, "responses": responses } })
 }
 
-fn write(summary: &str, body: Value, kind: &str) -> Value {
+fn post_operation(summary: &str, body: Value, kind: &str) -> Value {
     let content = json!({ "application/json": { "schema": body } });
     let body = json!({ "required": true, "content": content });
-    json!({ "post": { "summary": summary, "requestBody": body, "responses": answers(kind) } })
+    json!({ "post": { "summary": summary, "requestBody": body, "responses": standard_responses(kind) } })
 }
 
 fn paths() -> Map<String, Value> {
-    let reads = RESOURCES.iter().flat_map(|r| r.reads);
-    let mut paths: Map<String, Value> = reads.map(|r| (r.path.to_string(), read(r))).collect();
-    let orders = RESOURCES.iter().flat_map(|r| r.orders);
-    let orders: Vec<_> = orders.map(variant).collect();
+    let endpoints = RESOURCES.iter().flat_map(|r| r.endpoints);
+    let mut paths: Map<String, Value> = endpoints.map(|r| (r.path.to_string(), get_operation(r))).collect();
+    let commands = RESOURCES.iter().flat_map(|r| r.commands);
+    let commands: Vec<_> = commands.map(variant).collect();
     let request = json!({
         "type": "object",
-        "required": ["order"],
+        "required": ["command"],
         "properties": {
-            "order": { "oneOf": orders },
+            "command": { "oneOf": commands },
             "dry_run": { "type": "boolean", "default": false },
             "expected_epoch": schema_of("integer?"),
         },
     });
-    let order = write("A change of the cluster", request, "OrderReply");
-    paths.insert("/v1/orders".to_string(), order);
+    let command = post_operation("Execute an admin command", request, "CommandResponse");
+    paths.insert("/v1/commands".to_string(), command);
     let members: Vec<_> = MEMBER_CHANGES.iter().map(variant).collect();
-    let summary = "A node of the metadata service joins or leaves";
-    let change = write(summary, json!({ "oneOf": members }), "Cluster");
+    let summary = "Add, promote or remove a metadata node";
+    let change = post_operation(summary, json!({ "oneOf": members }), "Cluster");
     paths.insert("/v1/members".to_string(), change);
-    let change = write(
-        "What the proxies log from now on",
+    let change = post_operation(
+        "Set the log filter of every proxy",
         object(LOG_CHANGE),
         "LogList",
     );
@@ -126,7 +127,7 @@ fn paths() -> Map<String, Value> {
     paths
 }
 
-/// The document, OpenAPI 3.1.
+/// Returns the OpenAPI 3.1 document.
 pub(crate) fn document() -> Value {
     let schemas = RESOURCES.iter().flat_map(|r| r.schemas);
     let schemas: Map<String, Value> = schemas
@@ -134,7 +135,7 @@ pub(crate) fn document() -> Value {
         .collect();
     json!({
         "openapi": "3.1.0",
-        "info": { "title": "Shardwright administration", "version": env!("CARGO_PKG_VERSION") },
+        "info": { "title": "Shardwright admin API", "version": env!("CARGO_PKG_VERSION") },
         "security": [{ "token": [] }],
         "paths": paths(),
         "components": {
@@ -147,46 +148,46 @@ pub(crate) fn document() -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use admin_types::order::OrderRequest;
+    use admin_types::order::CommandRequest;
 
-    /// A value of a type.
+    /// Returns a sample value of a field type.
     fn example(kind: &str) -> Value {
         match kind {
             "string[]" => json!(["x"]),
             "integer" | "integer?" => json!(1),
             "boolean" | "boolean?" => json!(true),
-            "ReshardWhat" => json!({ "drain": { "shards": ["s1"] } }),
+            "ReshardOperation" => json!({ "drain": { "shards": ["s1"] } }),
             "ReshardLimits" => json!({ "paused": true }),
-            "GuestChoices?" => json!({ "collations": { "a_ci": "a_bin" }, "to_guest": true }),
-            // Rights are read from their names.
+            "ExternalServerOptions?" => json!({ "collations": { "a_ci": "a_bin" }, "to_external": true }),
+            // Privileges are parsed from their names, so the sample must be one.
             "string" | "string?" => json!("read"),
-            other => panic!("no order has a field of type {other}"),
+            other => panic!("no command has a field of type {other}"),
         }
     }
 
     #[test]
-    fn every_order_is_taken_as_it_is_described() {
-        let orders: Vec<&Variant> = RESOURCES.iter().flat_map(|r| r.orders).collect();
-        assert!(orders.len() > 10);
-        for o in orders {
+    fn every_command_deserializes_as_described() {
+        let commands: Vec<&Variant> = RESOURCES.iter().flat_map(|r| r.commands).collect();
+        assert!(commands.len() > 10);
+        for o in commands {
             let fields = o.fields.iter().map(|(n, k)| (n.to_string(), example(k)));
             let mut fields: Map<String, Value> = fields.collect();
-            // One of a few words.
+            // `goal` is an enum.
             if let Some(goal) = fields.get_mut("goal") {
                 *goal = json!("ready");
             }
-            let request = json!({ "order": { (o.name): fields } });
-            let read = serde_json::from_value::<OrderRequest>(request.clone());
+            let request = json!({ "command": { (o.name): fields } });
+            let read = serde_json::from_value::<CommandRequest>(request.clone());
             assert!(read.is_ok(), "{request}: {read:?}");
             let mut more = request;
-            more["order"][o.name]["surplus"] = json!(1);
-            let read = serde_json::from_value::<OrderRequest>(more.clone());
+            more["command"][o.name]["surplus"] = json!(1);
+            let read = serde_json::from_value::<CommandRequest>(more.clone());
             assert!(read.is_err(), "{more}");
         }
     }
 
     #[test]
-    fn every_schema_that_is_named_is_there() {
+    fn every_referenced_schema_is_defined() {
         let document = document();
         let text = document.to_string();
         let named = text.split("#/components/schemas/").skip(1);

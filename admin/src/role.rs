@@ -1,23 +1,23 @@
-//! Who may do what on the admin port: one token for each role.
+//! Access roles of the admin port, with one token per role.
 
-use admin_types::order::Order;
+use admin_types::order::AdminCommand;
 use aws_lc_rs::constant_time;
 use axum::http::Method;
 
-/// What somebody may do. Each role may do what those before it may.
+/// An access role. Each role includes the permissions of the roles before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AccessRole {
-    /// See everything, change nothing.
+    /// Read-only access.
     Viewer,
-    /// What cannot be put off at night: end statements, hold traffic back, steer jobs that somebody has
-    /// ordered, drain a proxy.
+    /// On-call actions: kill statements, manage traffic rules and silences, control existing resharding jobs,
+    /// drain proxies.
     Operator,
-    /// Everything.
+    /// Full access.
     Admin,
 }
 
 impl AccessRole {
-    /// Its name, for people and style sheets.
+    /// Returns the role's name, as used in messages and as a CSS class.
     pub(crate) fn name(self) -> &'static str {
         match self {
             AccessRole::Viewer => "viewer",
@@ -26,49 +26,49 @@ impl AccessRole {
         }
     }
 
-    /// Who may give an order.
-    pub(crate) fn of_order(order: &Order) -> AccessRole {
-        match order {
-            Order::Traffic(_)
-            | Order::Silence(_)
-            | Order::Drain { .. }
-            | Order::AimReshard { .. }
-            | Order::LimitReshard { .. } => AccessRole::Operator,
+    /// Returns the role required to execute an admin command.
+    pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
+        match command {
+            AdminCommand::Traffic(_)
+            | AdminCommand::Silence(_)
+            | AdminCommand::Drain { .. }
+            | AdminCommand::SetReshardGoal { .. }
+            | AdminCommand::SetReshardLimits { .. } => AccessRole::Operator,
             _ => AccessRole::Admin,
         }
     }
 
-    /// Who may use a page or a resource. Of orders that is decided by what they order.
-    pub(crate) fn of_request(method: &Method, path: &str) -> AccessRole {
+    /// Returns the role required for a page or API path. Admin commands are checked individually afterwards.
+    pub(crate) fn required_for_request(method: &Method, path: &str) -> AccessRole {
         match (method, path) {
-            (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/orders") => AccessRole::Viewer,
+            (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/commands") => AccessRole::Viewer,
             (
                 _,
                 "/v1/log" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs" | "/alerts"
-                | "/alerts/hear",
+                | "/alerts/unsilence",
             ) => AccessRole::Operator,
             _ => AccessRole::Admin,
         }
     }
 }
 
-/// The tokens, each with its role.
+/// The configured tokens and their roles.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tokens(Vec<(AccessRole, String)>);
 
 impl Tokens {
-    /// Refuses two roles with one token: nobody could say which was meant.
+    /// Creates the token list. Fails if two roles share a token, because its role would be ambiguous.
     pub fn new(list: Vec<(AccessRole, String)>) -> Result<Self, String> {
         for (i, (role, token)) in list.iter().enumerate() {
             if let Some((other, _)) = list[..i].iter().find(|(_, t)| t == token) {
                 let (one, two) = (other.name(), role.name());
-                return Err(format!("the {one} and the {two} have the same token"));
+                return Err(format!("the roles {one} and {two} have the same token"));
             }
         }
         Ok(Self(list))
     }
 
-    /// Whose token was sent. All are compared, so that the time which it takes says nothing.
+    /// Returns the role of a token. All tokens are compared in constant time, so timing reveals nothing.
     pub(crate) fn role_of(&self, sent: &str) -> Option<AccessRole> {
         let is = |token: &str| {
             constant_time::verify_slices_are_equal(sent.as_bytes(), token.as_bytes()).is_ok()
@@ -99,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn looking_is_for_all_and_changing_is_not() {
-        let of = |method: Method, path| AccessRole::of_request(&method, path);
+    fn viewers_can_read_but_not_change() {
+        let of = |method: Method, path| AccessRole::required_for_request(&method, path);
         assert_eq!(of(Method::GET, "/settings"), AccessRole::Viewer);
         assert_eq!(of(Method::POST, "/settings"), AccessRole::Admin);
         assert_eq!(of(Method::POST, "/running/kill"), AccessRole::Operator);

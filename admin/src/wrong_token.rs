@@ -1,21 +1,21 @@
-//! Wrong tokens: a pause, so that nobody guesses one, and a line in the log.
+//! Delays and logs failed authentication attempts, to slow down token guessing.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Time before a wrong token is answered.
+/// Delay before responding to an invalid token.
 const PAUSE: Duration = Duration::from_millis(500);
-/// One in so many is in the log, the first among them.
-const LOGGED_OF: u64 = 100;
+/// One in this many failures is logged, starting with the first.
+const LOG_EVERY: u64 = 100;
 
 static COUNT: AtomicU64 = AtomicU64::new(0);
 
-/// Notes one, and waits.
-pub(crate) async fn noted(at: &str) {
+/// Counts a failed attempt, logs it if it is due, and sleeps for the delay.
+pub(crate) async fn record_failure(at: &str) {
     let before = COUNT.fetch_add(1, Ordering::Relaxed);
-    if before.is_multiple_of(LOGGED_OF) {
+    if before.is_multiple_of(LOG_EVERY) {
         let count = before + 1;
-        tracing::warn!(at, count, "somebody uses a wrong admin token");
+        tracing::warn!(at, count, "invalid admin token");
     }
     tokio::time::sleep(PAUSE).await;
 }

@@ -1,4 +1,4 @@
-# A Prometheus for proxies of this machine. Metrics have no login: scrape over loopback or a closed network.
+# Scrapes a proxy on this machine. /metrics requires no authentication: scrape over loopback or a private network.
 global:
   scrape_interval: 10s
 rule_files:

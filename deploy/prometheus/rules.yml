@@ -1,4 +1,4 @@
-# Alerts for Prometheus: rule_files in its configuration names this file. What each metric means: docs/reference/metrics.md.
+# Prometheus alerting rules; list this file under rule_files. The metrics are described in docs/reference/metrics.md.
 groups:
   - name: shardwright
     rules:
@@ -8,31 +8,31 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Proxy {{ $labels.instance }} does not answer"
-          description: "Its clients have to go to another proxy. Look at its log, and start it again."
+          summary: "Proxy {{ $labels.instance }} is down"
+          description: "Its clients must connect to another proxy. Check its log and restart it."
       - alert: ShardwrightShardDown
         expr: shardwright_shard_up == 0
         for: 30s
         labels:
           severity: critical
         annotations:
-          summary: "Shard {{ $labels.shard }} does not answer proxy {{ $labels.instance }}"
-          description: "Statements that need it fail. `shardctl inspect` has the reason."
-      - alert: ShardwrightTransactionsPartlyCommitted
+          summary: "Shard {{ $labels.shard }} is unreachable from proxy {{ $labels.instance }}"
+          description: "Statements that use this shard fail. Run `shardctl inspect` for the cause."
+      - alert: ShardwrightTransactionsPartiallyCommitted
         expr: increase(shardwright_multi_shard_transactions_total{outcome="partially_committed"}[10m]) > 0
         labels:
           severity: critical
         annotations:
-          summary: "A transaction committed on some of its shards alone"
-          description: "This happens in mode best_effort. The log of proxy {{ $labels.instance }} names it; what is missing has to be repaired by hand."
+          summary: "A transaction was committed on only some of its shards"
+          description: "This can happen in best_effort mode. The log of proxy {{ $labels.instance }} identifies the transaction; repair the missing changes manually."
       - alert: ShardwrightTransactionsInDoubt
         expr: shardwright_prepared_branches_oldest_ms > 5000
         for: 30s
         labels:
           severity: warning
         annotations:
-          summary: "A transaction over several shards has waited for its end for {{ $value }} ms"
-          description: "The shard that decides is away. Rows stay locked until it is back."
+          summary: "A distributed transaction has been in doubt for {{ $value }} ms"
+          description: "Its coordinator shard is unavailable. The rows stay locked until it returns."
       - alert: ShardwrightTransactionsBlocked
         expr: shardwright_blocked_branches > 0
         for: 30s
@@ -40,7 +40,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} branches of aborted transactions cannot be undone"
-          description: "Something is in the way of their undo. `shardctl txn list` says what, `shardctl txn resolve` decides."
+          description: "`shardctl txn list` shows what blocks the undo; resolve the transactions with `shardctl txn resolve`."
       - alert: ShardwrightManyErrors
         expr: |
           sum by (instance) (rate(shardwright_statement_errors_total[5m]))
@@ -49,40 +49,40 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the statements at {{ $labels.instance }} fail"
-          description: "The dashboard (Slow SQL, sorted by errors) says which."
+          summary: "{{ $value | humanizePercentage }} of statements fail on {{ $labels.instance }}"
+          description: "Find them on the dashboard's Slow SQL page, sorted by errors."
       - alert: ShardwrightManySlowStatements
         expr: sum by (instance) (rate(shardwright_slow_statements_total[5m])) > 1
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanize }} slow statements a second at {{ $labels.instance }}"
-          description: "The dashboard (Slow SQL) says which, on which shards, and what to do."
+          summary: "{{ $value | humanize }} slow statements per second on {{ $labels.instance }}"
+          description: "The dashboard's Slow SQL page lists them with their shards and tuning hints."
       - alert: ShardwrightWaitingForConnections
         expr: shardwright_pool_waiting > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "Statements wait for connections to shard {{ $labels.shard }}"
-          description: "Long transactions hold them, or the server's max_connections is too low."
+          summary: "Statements are waiting for connections to shard {{ $labels.shard }}"
+          description: "Long transactions are holding the connections, or the server's max_connections is too low."
       - alert: ShardwrightJobStuck
         expr: shardwright_jobs > 0
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: "A job has been on its way for an hour"
-          description: "SHOW DDL JOBS names it. The same statement again resumes it."
+          summary: "A job has been running for an hour"
+          description: "Find it with SHOW DDL JOBS. If it was interrupted, run the same statement again to resume it."
       - alert: ShardwrightSchemaDrift
         expr: shardwright_schema_drift > 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "Tables on the shards are not what the catalog says"
-          description: "`shardctl inspect` names them."
+          summary: "Table definitions on the shards differ from the catalog"
+          description: "Run `shardctl inspect` to list the tables."
       - alert: ShardwrightBackgroundTaskFailing
         expr: increase(shardwright_task_restarts_total[10m]) > 0
         labels:

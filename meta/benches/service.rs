@@ -1,5 +1,5 @@
-//! The metadata service's own numbers, three nodes on loopback in one process: how long a change takes,
-//! how long a fail-over is seen, and what a large cluster costs (1,000 shards, 10,000 tables, 200 proxies).
+//! Benchmarks of the metadata service, with three nodes on loopback in one process: commit latency, failover
+//! time, and the cost of a large cluster (1,000 shards, 10,000 tables, 200 proxies).
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use catalog::*;
@@ -42,7 +42,7 @@ async fn start(what: &str) -> Nodes {
         };
         tokio::spawn(meta::serve::serve(node.clone(), listener, port));
         if id == 1 {
-            node.found(&address).await.unwrap();
+            node.bootstrap(&address).await.unwrap();
         } else {
             let first: &MetaNode = &out.nodes[0];
             let address = address.clone();
@@ -81,24 +81,25 @@ async fn remote(addresses: &[String], name: usize) -> RemoteMeta {
         address: "127.0.0.1:3307".to_string(),
         version: "bench".to_string(),
         peer: None,
-        mover: false,
+        resharding_worker: false,
     };
     RemoteMeta::start(config).await.unwrap()
 }
 
-/// Milliseconds of the middle and of the slowest hundredth.
-fn show(what: &str, mut times: Vec<Duration>) {
+/// Prints the p50 and p99 of `times` in milliseconds.
+fn print_percentiles(what: &str, mut times: Vec<Duration>) {
     times.sort_unstable();
     let at = |f: f64| times[((times.len() - 1) as f64 * f) as usize].as_secs_f64() * 1e3;
     println!(
-        "{what}: p50 {:.2} ms, p99 {:.2} ms ({} times)",
+        "{what}: p50 {:.2} ms, p99 {:.2} ms ({} samples)",
         at(0.5),
         at(0.99),
         times.len()
     );
 }
 
-/// Eight columns, a primary key and another unique key; no two tables are the same.
+/// Returns a definition with eight columns, a primary key and another unique key. Each `n` gives a different
+/// one.
 fn definition(n: u64) -> TableDefinition {
     use catalog::definition::{Column, UniqueKey};
     let column = |c: u64| Column {
@@ -125,8 +126,8 @@ fn definition(n: u64) -> TableDefinition {
     }
 }
 
-/// A catalog of 1,000 shards and 10,000 tables of eight columns, each over four shards.
-fn large() -> State {
+/// Returns a state with 1,000 shards and 10,000 tables, each sharded over four shards.
+fn large_state() -> State {
     let mut c = Catalog::default();
     for n in 1..=SHARDS {
         let (name, host) = (
@@ -137,10 +138,10 @@ fn large() -> State {
         let shard = Shard::new(id, &name, InstanceId(n), (&host, 3306));
         c.shards.insert(id, shard);
     }
-    let home = Database {
+    let database = Database {
         default_shard: ShardId(1),
     };
-    let databases = (0..20).map(|d| (format!("database{d:02}"), home.clone()));
+    let databases = (0..20).map(|d| (format!("database{d:02}"), database.clone()));
     c.databases.extend(databases);
     for n in 0..TABLES {
         let first = (n % u64::from(SHARDS - 4)) as u32 + 1;
@@ -184,11 +185,11 @@ async fn commits(n: &Nodes) {
             .unwrap();
         times.push(started.elapsed());
     }
-    show("a change through a client, one after the other", times);
+    print_percentiles("sequential changes through one client", times);
 }
 
 async fn large_cluster(n: &Nodes) {
-    let state = large();
+    let state = large_state();
     let sealed = meta::sealed::seal(&state).unwrap();
     println!(
         "snapshot of {SHARDS} shards and {TABLES} tables: {:.1} MiB",
@@ -205,12 +206,12 @@ async fn large_cluster(n: &Nodes) {
         std::hint::black_box(state.catalog.apply(&command).unwrap());
         times.push(started.elapsed());
     }
-    show("a proxy applies a change to such a catalog", times);
+    print_percentiles("applying a change to this catalog in a proxy", times);
     let import = Change::Import(Box::new(state));
     let started = Instant::now();
     n.nodes[0].submit("bench", import, None).await.unwrap();
     println!(
-        "that state is imported in {:.0} ms",
+        "import of this state: {:.0} ms",
         started.elapsed().as_secs_f64() * 1e3
     );
     let mut proxies = Vec::new();
@@ -233,19 +234,19 @@ async fn large_cluster(n: &Nodes) {
         }
         times.push(started.elapsed());
     }
-    show(
-        &format!("a change until the last of {PROXIES} proxies has it"),
+    print_percentiles(
+        &format!("propagation of a change to all {PROXIES} proxies"),
         times,
     );
 }
 
-async fn fail_over(n: Nodes) {
+async fn failover(n: Nodes) {
     let client = remote(&n.addresses, 1).await;
     let leader = n.nodes[0].view().leader.unwrap();
-    let gone = &n.nodes[leader as usize - 1];
+    let old_leader = &n.nodes[leader as usize - 1];
     let epoch = client.watch().borrow().epoch;
     let started = Instant::now();
-    gone.stop().await;
+    old_leader.stop().await;
     let mut watch = client.watch();
     client
         .submit("bench", put("shard0003", 1), None)
@@ -253,7 +254,7 @@ async fn fail_over(n: Nodes) {
         .unwrap();
     watch.wait_for(|c| c.epoch > epoch).await.unwrap();
     let seen = started.elapsed().as_secs_f64();
-    println!("leader gone until a new change is seen by a proxy: {seen:.2} s");
+    println!("leader failover until a proxy sees a new change: {seen:.2} s");
     let _ = std::fs::remove_dir_all(&n.dir);
 }
 
@@ -265,11 +266,11 @@ fn main() {
     runtime.block_on(async {
         let n = start("small").await;
         commits(&n).await;
-        fail_over(n).await;
+        failover(n).await;
         let n = start("large").await;
         large_cluster(&n).await;
         let _ = std::fs::remove_dir_all(&n.dir);
     });
-    // Tasks of stopped nodes are not waited for.
+    // Exit without waiting for the tasks of stopped nodes.
     std::process::exit(0);
 }

@@ -1,4 +1,5 @@
-//! What a node keeps on disk: a numbered log and named blobs. One trait, several engines.
+//! A node's persistent storage: an indexed log and named blobs, behind one trait with several storage
+//! engines.
 
 mod redb_disk;
 #[cfg(feature = "sled")]
@@ -10,18 +11,18 @@ pub use sled_disk::SledDisk;
 
 use std::path::{Path, PathBuf};
 
-/// A disk that does not do what it is told.
+/// A storage error.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {what}")]
 pub struct DiskError {
-    /// The file or folder.
+    /// The affected file or directory.
     pub path: PathBuf,
-    /// What went wrong.
+    /// The error message.
     pub what: String,
 }
 
 impl DiskError {
-    /// With any text.
+    /// Builds an error from a path and a message.
     pub fn new(path: &Path, what: impl std::fmt::Display) -> Self {
         Self {
             path: path.to_path_buf(),
@@ -30,39 +31,39 @@ impl DiskError {
     }
 }
 
-/// Result of everything here.
+/// The result of a storage operation.
 pub type DiskResult<T> = Result<T, DiskError>;
 
-/// When a blob must be safe from a power cut.
+/// When a blob must be durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durable {
-    /// When the call returns.
+    /// Before the call returns.
     Now,
-    /// With the next call that says `Now`.
+    /// No later than the next durable write.
     Later,
 }
 
-/// One node's log and blobs. Calls block; unless said otherwise, what a call wrote survives a power cut
-/// from when it returns, and a call is done whole or not at all.
+/// One node's log and blobs. Calls block. Unless stated otherwise, each write is atomic and is durable when
+/// the call returns.
 pub trait Disk: Send + Sync + 'static {
-    /// Appends entries; their numbers follow each other.
+    /// Appends entries with consecutive indexes.
     fn append(&self, entries: &[(u64, Vec<u8>)]) -> DiskResult<()>;
 
-    /// Entries with numbers in `from..to`, ascending; numbers that are not there are left out.
+    /// Returns the existing entries with indexes in `from..to`, in ascending order.
     fn read(&self, from: u64, to: u64) -> DiskResult<Vec<(u64, Vec<u8>)>>;
 
-    /// The last entry.
+    /// Returns the last entry.
     fn last(&self) -> DiskResult<Option<(u64, Vec<u8>)>>;
 
-    /// Drops entries from this number on.
+    /// Deletes the entries from index `from` on.
     fn truncate(&self, from: u64) -> DiskResult<()>;
 
-    /// Drops entries up to this number, and sets a blob with it.
+    /// Deletes the entries up to and including index `through`, and writes a blob.
     fn purge(&self, through: u64, name: &str, blob: &[u8]) -> DiskResult<()>;
 
-    /// Sets a blob.
+    /// Writes a blob.
     fn put(&self, name: &str, blob: &[u8], durable: Durable) -> DiskResult<()>;
 
-    /// A blob.
+    /// Reads a blob.
     fn get(&self, name: &str) -> DiskResult<Option<Vec<u8>>>;
 }

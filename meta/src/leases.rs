@@ -1,5 +1,5 @@
-//! When each proxy was last heard of. Kept in the leader's memory alone: a new leader gives everybody a
-//! whole lease, so that no clock is compared with another.
+//! Tracks each proxy's last heartbeat, only in the leader's memory. A new leader grants every proxy a full
+//! lease, so that clocks of different nodes are never compared.
 
 use catalog::state::Incarnation;
 use meta_client::ProxyView;
@@ -8,74 +8,75 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 #[derive(Debug, Clone, Copy)]
-struct Heard {
+struct Heartbeat {
     at: Instant,
     epoch: Option<u64>,
 }
 
-/// The leases of a leader.
+/// The proxy leases known to a leader.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    heard: BTreeMap<u64, Heard>,
+    heartbeats: BTreeMap<u64, Heartbeat>,
 }
 
 impl Leases {
-    /// A proxy has renewed.
+    /// Records a heartbeat.
     pub(crate) fn renew(&mut self, incarnation: u64, epoch: u64, now: Instant) {
-        // A proxy that has just started has not reached any.
+        // A proxy that has just started has not reached any epoch yet.
         let epoch = Some(epoch).filter(|e| *e > 0);
-        self.heard.insert(incarnation, Heard { at: now, epoch });
+        self.heartbeats.insert(incarnation, Heartbeat { at: now, epoch });
     }
 
-    /// This node leads no more: what it knows will be old.
+    /// Clears all heartbeats when this node is not the leader, because they would become stale.
     pub(crate) fn forget(&mut self) {
-        self.heard.clear();
+        self.heartbeats.clear();
     }
 
-    /// Takes the registered incarnations over, and names those that were silent for too long.
+    /// Synchronizes with the registered incarnations, and returns those without a heartbeat for longer than
+    /// `silence`.
     pub(crate) fn overdue(
         &mut self,
         registered: &BTreeMap<u64, Incarnation>,
         now: Instant,
         silence: Duration,
     ) -> Vec<u64> {
-        self.heard.retain(|i, _| registered.contains_key(i));
-        let new = Heard {
+        self.heartbeats.retain(|i, _| registered.contains_key(i));
+        let new = Heartbeat {
             at: now,
             epoch: None,
         };
         for i in registered.keys() {
-            self.heard.entry(*i).or_insert(new);
+            self.heartbeats.entry(*i).or_insert(new);
         }
-        let late = |h: &Heard| now.saturating_duration_since(h.at) > silence;
-        self.heard
+        let late = |h: &Heartbeat| now.saturating_duration_since(h.at) > silence;
+        self.heartbeats
             .iter()
             .filter(|(_, h)| late(h))
             .map(|(i, _)| *i)
             .collect()
     }
 
-    /// The registered proxies with what is known of each.
+    /// Returns the registered proxies with their heartbeat state.
     pub(crate) fn view(
         &self,
         registered: &BTreeMap<u64, Incarnation>,
         now: Instant,
     ) -> Vec<ProxyView> {
         let view = |(id, i): (&u64, &Incarnation)| {
-            let heard = self.heard.get(id);
-            let silent = |h: &Heard| now.saturating_duration_since(h.at).as_millis() as u64;
+            let heartbeat = self.heartbeats.get(id);
+            let silent = |h: &Heartbeat| now.saturating_duration_since(h.at).as_millis() as u64;
             ProxyView {
                 incarnation: *id,
                 name: i.name.clone(),
                 address: i.address.clone(),
                 version: i.version.clone(),
                 since_ms: i.since_ms,
-                epoch: heard.and_then(|h| h.epoch),
-                silent_ms: heard.map(silent),
+                epoch: heartbeat.and_then(|h| h.epoch),
+                silent_ms: heartbeat.map(silent),
                 draining: i.draining,
                 peer: i.peer.clone(),
                 number: i.number,
-                mover: i.mover,
+                resharding_worker: i.resharding_worker,
             }
         };
         registered.iter().map(view).collect()
@@ -87,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_leader_gives_everybody_a_whole_lease() {
+    fn a_new_leader_grants_every_proxy_a_full_lease() {
         let one = Incarnation {
             name: "p".into(),
             address: "a".into(),
@@ -96,7 +97,7 @@ mod tests {
             draining: false,
             peer: None,
             number: 0,
-            mover: false,
+            resharding_worker: false,
         };
         let registered = BTreeMap::from([(1, one.clone()), (2, one)]);
         let (start, limit) = (Instant::now(), Duration::from_secs(30));

@@ -1,12 +1,11 @@
-//! The metadata service: the catalog, id sequences, proxies and settings, replicated by Raft.
+//! The metadata service: the catalog, id sequences, proxy registrations and settings, replicated by Raft.
 //!
-//! [`MetaNode`] is one node, embedded in a proxy or a process of its own with a port (`api.rs`). What it
-//! keeps is written through [`disk::Disk`]; what it computes stands in the `catalog` crate.
+//! [`MetaNode`] is one node. It is either embedded in a proxy or runs as a separate process with an HTTP API
+//! (`api.rs`). It persists its log through [`disk::Disk`]. Its state machine is in the `catalog` crate.
 
 mod api;
 pub mod disk;
 mod leases;
-mod legacy;
 mod node;
 pub mod raft;
 pub mod run;

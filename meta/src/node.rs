@@ -1,18 +1,16 @@
-//! A node of the metadata service: Raft, its disk, its state machine, and what is asked of it.
+//! A node of the metadata service. It ties together Raft, storage and the state machine, and serves requests.
 
 mod members;
 
 use crate::disk::{Disk, DiskError, RedbDisk};
 use crate::leases::Leases;
-use crate::legacy;
 use crate::raft::log_store::LogStore;
-use crate::raft::machine::{Machine, News};
+use crate::raft::machine::{StateMachine, CatalogUpdate};
 use crate::raft::network::{Network, Transport};
 use crate::raft::{self, Raft};
-use catalog::earlier::SHAPE;
-use catalog::{Answer, Catalog, Change, Fence, Proposal, State};
+use catalog::{ChangeResult, Catalog, Change, Fence, Proposal, State};
 use meta_client::http::{Http, HttpError};
-use meta_client::protocol::{NewsReply, Renew, RenewReply};
+use meta_client::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use meta_client::request::{accepted, proposal};
 use meta_client::{
     BoxFuture, ClusterView, MemberChange, MemberRole, MemberView, MetaError, MetaService, ProxyView,
@@ -26,34 +24,31 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long a change may take until it is given up as unknown.
-const SUBMIT_TIME: Duration = Duration::from_secs(8);
-/// How long one try of it may take.
-const TRY_TIME: Duration = Duration::from_secs(2);
-/// Pause between tries while there is no leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// How long a new node may take to get everything.
-const MEMBER_TIME: Duration = Duration::from_secs(60);
-/// How often a leader looks for proxies that went silent.
-const LEASE_CHECK: Duration = Duration::from_secs(1);
-/// A leader that no majority answered for so long may have been replaced.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// The file of a node's log and state.
+/// Total timeout of a change, after which its outcome may be unknown.
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(8);
+/// Timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Delay between attempts while there is no leader.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Timeout of a membership change, including replication to a new node.
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval at which the leader checks for expired proxy leases.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A leader that has not heard from a quorum for this long may have been replaced.
+const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Name of the file that stores a node's log and snapshot.
 const FILE: &str = "meta.redb";
 
-/// Why a node does not start.
+/// An error starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeStartError {
-    /// Its disk.
+    /// A storage error.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// Its folder.
+    /// The data directory cannot be created.
     #[error("{0}: {1}")]
-    Folder(PathBuf, std::io::Error),
-    /// A folder of the first version.
-    #[error(transparent)]
-    Legacy(#[from] legacy::Damaged),
-    /// Raft.
+    Directory(PathBuf, std::io::Error),
+    /// A Raft error.
     #[error("raft: {0}")]
     Raft(String),
     /// The service.
@@ -68,48 +63,48 @@ fn raft_error(e: impl std::fmt::Display) -> NodeStartError {
 struct Inner {
     id: u64,
     raft: Raft,
-    machine: Machine,
+    machine: StateMachine,
     http: Option<Http>,
     leases: Mutex<Leases>,
-    /// When a leader was last heard of.
-    heard: Mutex<Instant>,
+    /// When the last message from a leader arrived.
+    last_leader_contact: Mutex<Instant>,
     stopping: watch::Sender<bool>,
 }
 
-/// A node, running.
+/// A handle to a running node.
 #[derive(Clone)]
 pub struct MetaNode(Arc<Inner>);
 
 impl MetaNode {
-    /// Starts a node over its folder. It does nothing yet unless it was a member before.
+    /// Starts a node in a data directory. The node stays idle unless it is already a member of a service.
     pub async fn start(id: u64, dir: &Path, http: Option<Http>) -> Result<Self, NodeStartError> {
-        std::fs::create_dir_all(dir).map_err(|e| NodeStartError::Folder(dir.to_path_buf(), e))?;
+        std::fs::create_dir_all(dir).map_err(|e| NodeStartError::Directory(dir.to_path_buf(), e))?;
         let disk: Arc<dyn Disk> = Arc::new(RedbDisk::open(&dir.join(FILE))?);
         Self::start_on(id, disk, http).await
     }
 
-    /// Starts a node on any disk.
+    /// Starts a node on the given storage.
     pub async fn start_on(
         id: u64,
         disk: Arc<dyn Disk>,
         http: Option<Http>,
     ) -> Result<Self, NodeStartError> {
         let transport = http.clone().map(|h| Arc::new(h) as Arc<dyn Transport>);
-        Self::start_over(id, disk, transport, http).await
+        Self::start_with_transport(id, disk, transport, http).await
     }
 
-    /// Starts a node on any disk, with any way to the others; without `http` it passes no request on.
-    pub async fn start_over(
+    /// Starts a node with the given storage and Raft transport. Without `http`, it does not forward requests.
+    pub async fn start_with_transport(
         id: u64,
         disk: Arc<dyn Disk>,
         transport: Option<Arc<dyn Transport>>,
         http: Option<Http>,
     ) -> Result<Self, NodeStartError> {
-        let machine = Machine::open(disk.clone())?;
+        let machine = StateMachine::open(disk.clone())?;
         let config = Arc::new(raft::config().map_err(raft_error)?);
         let network = Network { transport };
         let log = LogStore(disk);
-        log.lead_no_more(id).await?;
+        log.step_down(id).await?;
         let raft = Raft::new(id, config, network, log, machine.clone()).await;
         let node = Self(Arc::new(Inner {
             id,
@@ -117,7 +112,7 @@ impl MetaNode {
             machine,
             http,
             leases: Mutex::default(),
-            heard: Mutex::new(Instant::now()),
+            last_leader_contact: Mutex::new(Instant::now()),
             stopping: watch::Sender::new(false),
         }));
         let watcher = node.clone();
@@ -125,43 +120,28 @@ impl MetaNode {
         Ok(node)
     }
 
-    /// The only node of a service inside this process.
+    /// Starts a single-node service inside this process.
     pub async fn embedded(dir: &Path) -> Result<Self, NodeStartError> {
         let node = Self::start(1, dir, None).await?;
-        node.found("embedded").await?;
-        // Alone, it need not wait for others to be silent.
+        node.bootstrap("embedded").await?;
+        // A single node need not wait for the election timeout.
         node.0.raft.trigger().elect().await.map_err(raft_error)?;
         let leads = |m: &openraft::RaftMetrics<u64, BasicNode>| m.current_leader == Some(1);
-        let wait = node.0.raft.wait(Some(SUBMIT_TIME));
-        wait.metrics(leads, "it leads itself")
+        let wait = node.0.raft.wait(Some(SUBMIT_TIMEOUT));
+        wait.metrics(leads, "the node becomes leader")
             .await
             .map_err(raft_error)?;
-        // What the log holds is committed again by an entry of the new term.
+        // Commit the existing log through an entry of the new term.
         node.0
             .raft
             .ensure_linearizable()
             .await
             .map_err(raft_error)?;
-        node.import(dir).await?;
         Ok(node)
     }
 
-    /// Imports a folder of the first version, once.
-    pub async fn import(&self, dir: &Path) -> Result<(), NodeStartError> {
-        if self.0.machine.with_state(|s| s.changes > 0) {
-            return Ok(());
-        }
-        if let Some(state) = legacy::read(dir)? {
-            let epoch = state.catalog.epoch;
-            let import = Change::Import(Box::new(state));
-            self.submit("upgrade", import, None).await?;
-            tracing::info!(epoch, "imported the catalog of an earlier version");
-        }
-        Ok(())
-    }
-
-    /// Makes this node the first of a new service, unless it belongs to one already.
-    pub async fn found(&self, address: &str) -> Result<(), NodeStartError> {
+    /// Bootstraps a new service with this node as its only member, unless the node already belongs to one.
+    pub async fn bootstrap(&self, address: &str) -> Result<(), NodeStartError> {
         if self.0.raft.is_initialized().await.map_err(raft_error)? {
             return Ok(());
         }
@@ -169,24 +149,25 @@ impl MetaNode {
         self.0.raft.initialize(members).await.map_err(raft_error)
     }
 
-    /// True if this node belongs to a service.
+    /// Returns true if this node belongs to a service.
     pub(crate) async fn is_member(&self) -> Result<bool, NodeStartError> {
         let known = self.0.raft.is_initialized().await.map_err(raft_error)?;
         Ok(known)
     }
 
-    /// Its Raft, for messages of other nodes.
+    /// Returns the Raft handle, to deliver messages from other nodes.
     pub fn raft(&self) -> &Raft {
         &self.0.raft
     }
 
-    /// Returns once the node is told to end.
+    /// Waits until the node is told to stop.
     pub async fn stopping(&self) {
         let mut stopping = self.0.stopping.subscribe();
         let _ = stopping.wait_for(|s| *s).await;
     }
 
-    /// Returns once Raft has given up, which it does when its disk fails; a restart may help.
+    /// Waits until Raft stops with a fatal error, such as a disk failure, and returns the error. A restart
+    /// may help.
     pub async fn failed(&self) -> String {
         let mut metrics = self.0.raft.metrics();
         loop {
@@ -194,18 +175,18 @@ impl MetaNode {
                 return why.to_string();
             }
             if metrics.changed().await.is_err() {
-                return "it has ended".to_string();
+                return "Raft has shut down".to_string();
             }
         }
     }
 
-    /// Ends it: requests that wait are answered, then Raft stops.
+    /// Stops the node: completes pending long polls, then shuts Raft down.
     pub async fn stop(&self) {
         self.0.stopping.send_replace(true);
         let _ = self.0.raft.shutdown().await;
     }
 
-    fn other(&self, f: &ForwardToLeader<u64, BasicNode>) -> Option<String> {
+    fn forward_address(&self, f: &ForwardToLeader<u64, BasicNode>) -> Option<String> {
         let node = f
             .leader_node
             .as_ref()
@@ -213,16 +194,17 @@ impl MetaNode {
         node.map(|n| n.addr.clone())
     }
 
-    /// Where the leader is; `None` if this node leads. Waits a while for an election.
+    /// Returns the leader's address, or `None` if this node is the leader. Waits for an election for a
+    /// limited time.
     async fn leader(&self) -> Result<Option<String>, MetaError> {
-        let until = Instant::now() + SUBMIT_TIME;
+        let until = Instant::now() + SUBMIT_TIMEOUT;
         loop {
-            match tokio::time::timeout(TRY_TIME, self.0.raft.ensure_linearizable()).await {
+            match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.ensure_linearizable()).await {
                 Ok(Ok(_)) => return Ok(None),
                 Ok(Err(RaftError::APIError(
                     openraft::error::CheckIsLeaderError::ForwardToLeader(f),
                 ))) => {
-                    if let Some(address) = self.other(&f) {
+                    if let Some(address) = self.forward_address(&f) {
                         return Ok(Some(address));
                     }
                 }
@@ -230,10 +212,10 @@ impl MetaNode {
                 Ok(Err(_)) | Err(_) => {}
             }
             if Instant::now() > until {
-                let why = "there is no leader: a majority of its nodes does not answer";
+                let why = "there is no leader: a majority of the nodes is not responding";
                 return Err(MetaError::Unavailable(why.to_string()));
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -242,34 +224,35 @@ impl MetaNode {
         self.0.http.as_ref().ok_or_else(none)
     }
 
-    /// Carries a proposal out, here or by the leader. The same proposal may be tried again and again.
-    pub async fn carry_out(&self, p: Proposal, forward: bool) -> Result<Answer, MetaError> {
-        let until = Instant::now() + SUBMIT_TIME;
+    /// Commits a proposal, forwarding it to the leader if `forward` is true. Retrying the same proposal is
+    /// safe.
+    pub async fn commit_proposal(&self, p: Proposal, forward: bool) -> Result<ChangeResult, MetaError> {
+        let until = Instant::now() + SUBMIT_TIMEOUT;
         let mut maybe_done = false;
-        let mut why = "there is no leader: a majority of its nodes does not answer".to_string();
+        let mut why = "there is no leader: a majority of the nodes is not responding".to_string();
         loop {
             let mut to = None;
-            match tokio::time::timeout(TRY_TIME, self.0.raft.client_write(p.clone())).await {
+            match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.client_write(p.clone())).await {
                 Ok(Ok(written)) => return Ok(written.data),
                 Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(f)))) => {
-                    to = self.other(&f);
+                    to = self.forward_address(&f);
                 }
-                // The entry may be in the log by now.
+                // The entry may already be in the log.
                 Ok(Err(e)) => return Err(MetaError::Unknown(e.to_string())),
                 Err(_) => {
-                    (maybe_done, why) = (true, "a majority of its nodes does not answer".into());
+                    (maybe_done, why) = (true, "a majority of the nodes is not responding".into());
                 }
             }
             if let Some(address) = to {
                 if !forward {
-                    why = "another node leads".to_string();
+                    why = "this node is not the leader".to_string();
                     break;
                 }
                 let sent = self
                     .http()?
-                    .post(&address, "/v1/submit?forwarded=1", &p, TRY_TIME);
+                    .post(&address, "/v1/submit?forwarded=1", &p, ATTEMPT_TIMEOUT);
                 match sent.await {
-                    Ok(answer) => return Ok(answer),
+                    Ok(result) => return Ok(result),
                     Err(HttpError::Refused(MetaError::Unavailable(e))) => why = e,
                     Err(HttpError::Refused(e @ MetaError::Unauthorized)) => return Err(e),
                     Err(e @ HttpError::NotSent { .. }) => why = e.to_string(),
@@ -279,7 +262,7 @@ impl MetaNode {
             if Instant::now() > until {
                 break;
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         Err(match maybe_done {
             true => MetaError::Unknown(why),
@@ -287,33 +270,35 @@ impl MetaNode {
         })
     }
 
-    /// A leader has sent something.
-    pub fn hears(&self) {
-        *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+    /// Records that a message from a leader has arrived.
+    pub fn record_leader_contact(&self) {
+        *self.0.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
-    /// True if this node hears of changes: it follows a leader, or leads a majority.
+    /// Returns true if this node receives changes: it is in contact with a leader, or is a leader with a
+    /// quorum.
     fn is_current(&self) -> bool {
         let m = self.0.raft.metrics().borrow().clone();
         match m.current_leader {
             None => false,
-            // A node that was removed is told nothing more, not even that.
+            // A removed node receives no more messages, not even about its removal.
             Some(id) if id != self.0.id => {
-                let heard = *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner);
-                heard.elapsed() < SILENCE_MAX
+                let last_leader_contact = *self.0.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner);
+                last_leader_contact.elapsed() < LEADER_CONTACT_TIMEOUT
             }
-            // A leader that was cut off goes on calling itself one.
+            // A partitioned leader still considers itself the leader.
             Some(_) => {
                 let alone = m.membership_config.voter_ids().count() == 1;
                 let silence = m.millis_since_quorum_ack;
-                alone || silence.is_some_and(|ms| u128::from(ms) < SILENCE_MAX.as_millis())
+                alone || silence.is_some_and(|ms| u128::from(ms) < LEADER_CONTACT_TIMEOUT.as_millis())
             }
         }
     }
 
-    /// Where the leader is as far as this node knows; `None` if this node leads a majority.
-    fn leader_by_hearsay(&self) -> Result<Option<String>, MetaError> {
-        let lost = || MetaError::Unavailable("this node has lost the others".to_string());
+    /// Returns the leader's address without confirming it with a quorum, or `None` if this node is a leader
+    /// with a quorum.
+    fn last_known_leader(&self) -> Result<Option<String>, MetaError> {
+        let lost = || MetaError::Unavailable("this node has lost contact with the other nodes".to_string());
         if !self.is_current() {
             return Err(lost());
         }
@@ -323,22 +308,22 @@ impl MetaNode {
         Ok((leader.id != self.0.id).then(|| leader.address.clone()))
     }
 
-    /// Waits for news behind an epoch.
-    pub async fn news(&self, epoch: u64, wait: Duration) -> Result<NewsReply, MetaError> {
+    /// Waits up to `wait` for catalog updates after `epoch`.
+    pub async fn poll_catalog(&self, epoch: u64, wait: Duration) -> Result<CatalogUpdateResponse, MetaError> {
         let until = Instant::now() + wait;
         let mut watch = self.0.machine.watch();
         loop {
             if !self.is_current() {
-                let why = "this node has lost the others".to_string();
+                let why = "this node has lost contact with the other nodes".to_string();
                 return Err(MetaError::Unavailable(why));
             }
             let known = watch.borrow_and_update().epoch;
             if known != epoch || Instant::now() >= until {
-                return Ok(self.news_now(epoch));
+                return Ok(self.updates_now(epoch));
             }
             let slice = until
                 .saturating_duration_since(Instant::now())
-                .min(SILENCE_MAX);
+                .min(LEADER_CONTACT_TIMEOUT);
             tokio::select! {
                 _ = tokio::time::timeout(slice, watch.changed()) => {}
                 () = self.stopping() => {
@@ -348,31 +333,31 @@ impl MetaNode {
         }
     }
 
-    fn news_now(&self, epoch: u64) -> NewsReply {
-        match self.0.machine.news_since(epoch) {
-            None => NewsReply::default(),
-            Some(News::Changes(changes)) => NewsReply {
+    fn updates_now(&self, epoch: u64) -> CatalogUpdateResponse {
+        match self.0.machine.updates_since(epoch) {
+            None => CatalogUpdateResponse::default(),
+            Some(CatalogUpdate::Changes(changes)) => CatalogUpdateResponse {
                 changes,
                 catalog: None,
             },
-            Some(News::Whole(c)) => NewsReply {
+            Some(CatalogUpdate::Full(c)) => CatalogUpdateResponse {
                 changes: Vec::new(),
                 catalog: Some((*c).clone()),
             },
         }
     }
 
-    /// A proxy renews its lease; only the leader knows leases.
+    /// Renews a proxy's lease. Only the leader tracks leases.
     pub async fn renew(&self, r: Renew, forward: bool) -> Result<RenewReply, MetaError> {
-        // A lease needs no agreement: the fence does, and that is a proposal.
-        match self.leader_by_hearsay()? {
+        // A renewal needs no consensus. Only fencing does, and that goes through the log.
+        match self.last_known_leader()? {
             Some(address) if forward => {
                 let sent = self
                     .http()?
-                    .post(&address, "/v1/renew?forwarded=1", &r, TRY_TIME);
+                    .post(&address, "/v1/renew?forwarded=1", &r, ATTEMPT_TIMEOUT);
                 Ok(sent.await?)
             }
-            Some(_) => Err(MetaError::Unavailable("another node leads".to_string())),
+            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
             None => {
                 let known = self.0.machine.with_state(|s| {
                     let found = s.incarnations.get(&r.incarnation);
@@ -392,7 +377,7 @@ impl MetaNode {
     }
 
     async fn watch_leases(self) {
-        let mut tick = tokio::time::interval(LEASE_CHECK);
+        let mut tick = tokio::time::interval(LEASE_CHECK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         let mut metrics = self.0.raft.metrics();
         loop {
@@ -417,16 +402,16 @@ impl MetaNode {
             let overdue = self.leases().overdue(&registered, Instant::now(), silence);
             supervisor::succeeded();
             for incarnation in overdue {
-                let why = format!("silent for more than {} ms", silence.as_millis());
+                let why = format!("no heartbeat for more than {} ms", silence.as_millis());
                 let fence = Change::Fence(Fence::new(incarnation, why));
                 if let Err(error) = self.submit("meta", fence, None).await {
-                    tracing::warn!(incarnation, %error, "cannot fence a silent proxy");
+                    tracing::warn!(incarnation, %error, "cannot fence an unresponsive proxy");
                 }
             }
         }
     }
 
-    /// The nodes as this one knows them.
+    /// Returns the state of the Raft cluster as this node sees it.
     pub fn view(&self) -> ClusterView {
         let m = self.0.raft.metrics().borrow().clone();
         let voters: BTreeSet<u64> = m.membership_config.voter_ids().collect();
@@ -455,19 +440,19 @@ impl MetaNode {
         }
     }
 
-    /// The state as of now or later.
+    /// Returns the state through a linearizable read.
     pub async fn read(&self, forward: bool) -> Result<State, MetaError> {
         match self.leader().await? {
             None => Ok(self.0.machine.state()),
             Some(address) if forward => {
-                let path = format!("/v1/state?forwarded=1&shape={SHAPE}");
-                Ok(self.http()?.get(&address, &path, TRY_TIME).await?)
+                let path = "/v1/state?forwarded=1";
+                Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable("another node leads".to_string())),
+            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
         }
     }
 
-    /// The registered proxies, as the leader knows them.
+    /// Returns the registered proxies as the leader sees them.
     pub(crate) async fn proxy_list(&self, forward: bool) -> Result<Vec<ProxyView>, MetaError> {
         match self.leader().await? {
             None => {
@@ -477,9 +462,9 @@ impl MetaNode {
             }
             Some(address) if forward => {
                 let path = "/v1/proxies?forwarded=1";
-                Ok(self.http()?.get(&address, path, TRY_TIME).await?)
+                Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable("another node leads".to_string())),
+            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
         }
     }
 }
@@ -500,9 +485,9 @@ impl MetaService for MetaNode {
         who: &str,
         change: Change,
         expected_epoch: Option<u64>,
-    ) -> BoxFuture<Result<Answer, MetaError>> {
+    ) -> BoxFuture<Result<ChangeResult, MetaError>> {
         let (node, p) = (self.clone(), proposal(who, change, expected_epoch));
-        Box::pin(async move { accepted(node.carry_out(p?, true).await?) })
+        Box::pin(async move { accepted(node.commit_proposal(p?, true).await?) })
     }
 
     fn state(&self) -> BoxFuture<Result<State, MetaError>> {

@@ -1,45 +1,46 @@
-//! openraft, behind our own types: nothing outside this crate knows which Raft it is.
+//! The openraft types and configuration. No other crate depends on the Raft implementation.
 
 pub mod log_store;
 pub mod machine;
 pub mod network;
 
-use catalog::{Answer, Proposal};
+use catalog::{ChangeResult, Proposal};
 use std::io::Cursor;
 use std::time::Duration;
 
 openraft::declare_raft_types!(
-    /// What is replicated and how.
+    /// The types that Raft replicates.
     pub TypeConfig:
         D = Proposal,
-        R = Answer,
+        R = ChangeResult,
         NodeId = u64,
         Node = openraft::BasicNode,
 );
 
-/// A running Raft.
+/// A handle to a running Raft node.
 pub type Raft = openraft::Raft<TypeConfig>;
-/// Its errors of storage.
+/// A Raft storage error.
 pub type StorageError = openraft::StorageError<u64>;
-/// Place of an entry in the log.
+/// The position of an entry in the log.
 pub type LogId = openraft::LogId<u64>;
-/// A term and who leads it.
+/// A term and its leader.
 pub type Vote = openraft::Vote<u64>;
-/// An entry of the log: a proposal, a change of members, or nothing, which a new leader writes.
+/// A log entry: a proposal, a membership change, or the blank entry that a new leader writes.
 pub type LogEntry = openraft::Entry<TypeConfig>;
 
-/// Time between heartbeats. A fail-over takes the election time-out and a vote: below 3 s.
+/// Heartbeat interval. A failover takes the election timeout plus a vote, which is under 3 s.
 const HEARTBEAT: Duration = Duration::from_millis(200);
-/// Shortest and longest silence after which a follower stands for election.
+/// Minimum and maximum election timeout.
 const ELECTION: [Duration; 2] = [Duration::from_millis(700), Duration::from_millis(1_200)];
-/// Entries after which the state is written whole and the log shortened.
+/// Number of log entries between snapshots. The log is compacted after each snapshot.
 const SNAPSHOT_EVERY: u64 = 5_000;
-/// Entries kept behind a snapshot, so that a node that was away briefly needs no snapshot.
-const KEPT_ENTRIES: u64 = 1_000;
-/// Bytes of a snapshot in one message.
+/// Number of entries retained before a snapshot, so that a node can catch up after a short outage without
+/// one.
+const RETAINED_ENTRIES: u64 = 1_000;
+/// Maximum snapshot bytes per message.
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 
-/// The settings of Raft.
+/// Returns the Raft configuration.
 pub fn config() -> Result<openraft::Config, String> {
     openraft::Config {
         cluster_name: "shardwright".to_string(),
@@ -47,7 +48,7 @@ pub fn config() -> Result<openraft::Config, String> {
         election_timeout_min: ELECTION[0].as_millis() as u64,
         election_timeout_max: ELECTION[1].as_millis() as u64,
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY),
-        max_in_snapshot_log_to_keep: KEPT_ENTRIES,
+        max_in_snapshot_log_to_keep: RETAINED_ENTRIES,
         snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         install_snapshot_timeout: 5_000,
         max_payload_entries: 500,

@@ -1,4 +1,4 @@
-//! Running a node as a process of its own: from its configuration to a member of a service, and its end.
+//! Runs a metadata node as a separate process: startup, bootstrapping or joining a service, and shutdown.
 
 use crate::MetaNode;
 use crate::serve::{Port, serve};
@@ -9,48 +9,48 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a new node searches for the service that it joins.
-const JOIN_TIME: Duration = Duration::from_secs(60);
-/// How long one request for that may take: everything is sent to the new node meanwhile.
-const JOIN_TRY: Duration = Duration::from_secs(30);
-/// Pause between two of them.
-const JOIN_PAUSE: Duration = Duration::from_millis(300);
+/// Total timeout for joining a service.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of one join request, which includes replicating the state to the new node.
+const JOIN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay between join attempts.
+const JOIN_RETRY_DELAY: Duration = Duration::from_millis(300);
 
-/// A node of the service.
+/// The configuration of a standalone node.
 pub struct NodeConfig {
-    /// Its number, for ever.
+    /// The node's permanent id.
     pub id: u64,
-    /// Folder of its log and state.
+    /// The data directory, for the log and snapshot.
     pub dir: PathBuf,
-    /// Where it listens; anything but loopback needs TLS.
+    /// The listen address. Any address other than loopback requires TLS.
     pub listen: SocketAddr,
-    /// Host and port under which the others reach it, if not `listen`.
+    /// The host and port at which other nodes reach this one, if different from `listen`.
     pub advertise: Option<String>,
     /// The cluster's token.
     pub token: String,
-    /// Found a new service, unless the node belongs to one.
+    /// Bootstrap a new service, unless the node already belongs to one.
     pub init: bool,
-    /// Join the service of the node at this host and port, unless it belongs to one.
+    /// Join the service of the node at this host and port, unless this node already belongs to one.
     pub join: Option<String>,
-    /// TLS of the listener.
+    /// TLS for the listener.
     pub server_tls: Option<Arc<rustls::ServerConfig>>,
-    /// TLS toward the other nodes.
+    /// TLS for connections to other nodes.
     pub client_tls: Option<Arc<rustls::ClientConfig>>,
 }
 
-/// Runs a node until `ended` is, or until it fails. Makes its own runtime.
+/// Runs a node on its own runtime until `ended` completes or the node fails.
 pub fn run(
     config: NodeConfig,
     ended: impl Future<Output = Result<(), String>>,
 ) -> Result<(), String> {
     if config.server_tls.is_none() && !config.listen.ip().is_loopback() {
         return Err(format!(
-            "--listen {} is not loopback, so the nodes talk over TLS: add --tls-cert, --tls-key \
-             and --tls-ca",
+            "--listen {} is not a loopback address, so TLS is required: add --tls-cert, --tls-key and \
+             --tls-ca",
             config.listen
         ));
     }
-    // Raft's heartbeats must not wait for a snapshot that is being encoded.
+    // Use two threads, so that Raft heartbeats do not wait while a snapshot is encoded.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -80,14 +80,14 @@ async fn run_node(
     let server = tokio::spawn(serve(node.clone(), listener, port));
     let member = node.is_member().await.map_err(|e| e.to_string())?;
     if config.init {
-        node.found(&address).await.map_err(|e| e.to_string())?;
+        node.bootstrap(&address).await.map_err(|e| e.to_string())?;
     } else if !member && let Some(at) = &config.join {
         join(&http, at, config.id, &address).await?;
     } else if !member {
         tracing::warn!(
             id = config.id,
-            "this node belongs to no service yet: `shardctl cluster init {address}` founds one here, \
-             `shardctl cluster add {} {address}` of a running one takes it in",
+            "this node does not belong to a metadata service yet: run `shardctl cluster init {address}` to \
+             bootstrap one, or `shardctl cluster add {} {address}` to add it to a running one",
             config.id
         );
     }
@@ -95,22 +95,22 @@ async fn run_node(
     let outcome = tokio::select! {
         done = ended => done,
         why = node.failed() => Err(format!("raft has stopped: {why}")),
-        ended = server => Err(format!("the listener has ended: {ended:?}")),
+        ended = server => Err(format!("the listener has stopped: {ended:?}")),
     };
     node.stop().await;
     outcome
 }
 
-/// Asks a running node to take this one in, first as a learner, then with a vote.
+/// Joins the service of the node at `at`, first as a learner and then as a voter.
 async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), String> {
-    let until = Instant::now() + JOIN_TIME;
+    let until = Instant::now() + JOIN_TIMEOUT;
     let address = address.to_string();
     for step in [
         MemberChange::Add { id, address },
         MemberChange::Promote { id },
     ] {
         loop {
-            let sent = http.post::<_, serde_json::Value>(at, "/v1/members", &step, JOIN_TRY);
+            let sent = http.post::<_, serde_json::Value>(at, "/v1/members", &step, JOIN_ATTEMPT_TIMEOUT);
             let Err(e) = sent.await else { break };
             let e = MetaError::from(e);
             if matches!(e, MetaError::Rejected(_) | MetaError::Unauthorized)
@@ -119,7 +119,7 @@ async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), Strin
                 return Err(format!("cannot join the service at {at}: {e}"));
             }
             tracing::debug!(error = %e, "cannot join yet");
-            tokio::time::sleep(JOIN_PAUSE).await;
+            tokio::time::sleep(JOIN_RETRY_DELAY).await;
         }
     }
     Ok(())

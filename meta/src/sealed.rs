@@ -1,32 +1,33 @@
-//! Every value on disk carries its length, a checksum and the version of its encoding.
+//! The on-disk encoding of values: JSON with a checksum, a length and a format version.
 //!
 //! ```text
 //! | crc32 u32 | length u32 | format u32 | length bytes of JSON |
 //! ```
-//! The checksum covers all that follows it. A value that is cut short, changed or from a newer version
-//! is an error; it is never used in part.
+//! The checksum covers everything after it. A value that is truncated, corrupted or in another format version
+//! is an error, and is never used in part.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Version of the encoding that is written; older ones are read.
-pub const FORMAT: u32 = 3;
+/// The format version. Values with any other version are refused.
+pub const FORMAT: u32 = 4;
 const HEADER_LEN: usize = 12;
 
-/// Why a value cannot be read.
+/// An error decoding a stored value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
-    /// The bytes do not match their checksum.
+pub enum DecodeError {
+    /// The value is truncated, fails its checksum or cannot be parsed.
     #[error(
-        "it is damaged ({0}); nothing of it was used; restore it from a backup or another node"
+        "the data is damaged ({0}) and was not loaded; restore it from a backup or another node"
     )]
     Damaged(String),
-    /// A newer version wrote it.
-    #[error("it has format {0}, this version reads up to {FORMAT}")]
-    Newer(u32),
+    /// The value has another format version.
+    #[error("the data has format version {0}, but this release reads only version {FORMAT}; run the release \
+        that wrote it")]
+    OtherFormat(u32),
 }
 
-/// A value as bytes.
+/// Encodes a value with its header.
 pub fn seal<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
     let mut out = vec![0; HEADER_LEN];
     serde_json::to_writer(&mut out, value)?;
@@ -38,9 +39,9 @@ pub fn seal<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
     Ok(out)
 }
 
-/// The value of bytes that [`seal`] made.
-pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
-    let damaged = |why: &str| Unreadable::Damaged(why.to_string());
+/// Verifies and decodes bytes that [`seal`] produced.
+pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let damaged = |why: &str| DecodeError::Damaged(why.to_string());
     let (head, body) = bytes
         .split_at_checked(HEADER_LEN)
         .ok_or_else(|| damaged("too short"))?;
@@ -52,10 +53,10 @@ pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable>
     if field(0) != crc32fast::hash(&bytes[4..]) {
         return Err(damaged("wrong checksum"));
     }
-    if field(8) > FORMAT {
-        return Err(Unreadable::Newer(field(8)));
+    if field(8) != FORMAT {
+        return Err(DecodeError::OtherFormat(field(8)));
     }
-    serde_json::from_slice(body).map_err(|e| Unreadable::Damaged(e.to_string()))
+    serde_json::from_slice(body).map_err(|e| DecodeError::Damaged(e.to_string()))
 }
 
 #[cfg(test)]
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_change_of_any_byte_is_seen() {
+    fn any_corruption_or_truncation_is_detected() {
         let sealed = seal(&vec![1, 2, 3]).unwrap();
         assert_eq!(unseal::<Vec<u8>>(&sealed), Ok(vec![1, 2, 3]));
         for at in 0..sealed.len() {
@@ -76,11 +77,13 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_is_named() {
-        let mut sealed = seal(&1).unwrap();
-        sealed[8..12].copy_from_slice(&9u32.to_le_bytes());
-        let crc = crc32fast::hash(&sealed[4..]).to_le_bytes();
-        sealed[..4].copy_from_slice(&crc);
-        assert_eq!(unseal::<u32>(&sealed), Err(Unreadable::Newer(9)));
+    fn another_format_version_is_refused() {
+        for format in [FORMAT - 1, FORMAT + 1] {
+            let mut sealed = seal(&1).unwrap();
+            sealed[8..12].copy_from_slice(&format.to_le_bytes());
+            let crc = crc32fast::hash(&sealed[4..]).to_le_bytes();
+            sealed[..4].copy_from_slice(&crc);
+            assert_eq!(unseal::<u32>(&sealed), Err(DecodeError::OtherFormat(format)));
+        }
     }
 }

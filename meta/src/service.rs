@@ -1,7 +1,7 @@
-//! The service as a proxy holds it: a node inside its process, or nodes elsewhere.
+//! A proxy's connection to the metadata service, which is either an embedded node or remote nodes.
 
 use crate::MetaNode;
-use catalog::{Answer, Change, Fence, PeerPort, Registration};
+use catalog::{ChangeResult, Change, Fence, PeerPort, Registration};
 use meta_client::protocol::{Renew, RenewReply};
 use meta_client::{MetaService, Registered, RemoteConfig, RemoteMeta, token};
 use serde::Deserialize;
@@ -11,24 +11,25 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a proxy that starts waits for its incarnation.
-const REGISTER_TIME: Duration = Duration::from_secs(3);
-/// How often it checks whether it has one.
-const REGISTER_STEP: Duration = Duration::from_millis(10);
+/// How long a starting proxy waits for its registration.
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Polling interval during that wait.
+const REGISTER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// `[meta]`: where the catalog is kept.
+/// `[meta]`: where the catalog is stored.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MetaConfig {
-    /// Folder of the embedded node; with `endpoints`, of the last catalog for a start without them.
+    /// Data directory of the embedded node. With `endpoints`, the directory of the catalog cache, which lets
+    /// the proxy start while the nodes are down.
     pub dir: PathBuf,
-    /// Nodes of a replicated service, host:port each. Without any, one node runs inside the proxy.
+    /// Nodes of a replicated metadata service, each as host:port. If empty, one node runs inside the proxy.
     pub endpoints: Vec<String>,
-    /// File with the cluster's token.
+    /// File that contains the cluster token.
     pub token_file: Option<PathBuf>,
-    /// PEM file with the authority of the nodes' certificates; makes TLS required.
+    /// PEM file with the CA of the nodes' certificates. Setting it makes TLS required.
     pub tls_ca: Option<PathBuf>,
-    /// Name of this proxy; its address if there is none.
+    /// Name of this proxy. Defaults to its address.
     pub name: Option<String>,
 }
 
@@ -49,40 +50,40 @@ impl MetaConfig {
     pub fn check(&self) -> Result<(), String> {
         if !self.endpoints.is_empty() {
             self.token()?;
-            self.tls_ca.as_deref().map(tls::trusting).transpose()?;
+            self.tls_ca.as_deref().map(tls::client_config).transpose()?;
         }
         Ok(())
     }
 
     fn token(&self) -> Result<String, String> {
         let file = self.token_file.as_ref();
-        token::read(file.ok_or("meta.endpoints needs meta.token_file, the cluster's token")?)
+        token::read(file.ok_or("meta.endpoints needs meta.token_file, the file with the cluster token")?)
     }
 }
 
-/// The service that a proxy uses: inside this process, or elsewhere.
+/// The metadata service that a proxy uses.
 pub enum Service {
-    /// The only node, here, and this proxy's incarnation.
+    /// A single node in this process, and this proxy's incarnation.
     Embedded(MetaNode, Cell<u64>),
-    /// Nodes elsewhere.
+    /// A client of remote nodes.
     Remote(RemoteMeta),
 }
 
 impl Service {
-    /// Opens the embedded node, or finds the nodes elsewhere. `clients` is where clients reach the proxy,
-    /// `peer` where other proxies do; a `mover` never takes clients.
+    /// Starts the embedded node, or connects to the remote nodes. `clients` is the proxy's client address and
+    /// `peer` its endpoint for other proxies. A `resharding_worker` never accepts clients.
     pub async fn open(
         config: &MetaConfig,
         clients: SocketAddr,
         peer: Option<PeerPort>,
-        mover: bool,
+        resharding_worker: bool,
     ) -> Result<Self, String> {
         if config.endpoints.is_empty() {
             let node = MetaNode::embedded(&config.dir).await;
             let node = node.map_err(|e| e.to_string())?;
             return Ok(Service::Embedded(node, Cell::new(0)));
         }
-        let tls = config.tls_ca.as_deref().map(tls::trusting).transpose()?;
+        let tls = config.tls_ca.as_deref().map(tls::client_config).transpose()?;
         let dir = &config.dir;
         std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
         let remote = RemoteMeta::start(RemoteConfig {
@@ -94,12 +95,12 @@ impl Service {
             address: clients.to_string(),
             version: env!("CARGO_PKG_VERSION").to_string(),
             peer,
-            mover,
+            resharding_worker,
         });
         Ok(Service::Remote(remote.await.map_err(|e| e.to_string())?))
     }
 
-    /// What the registration of this proxy gave.
+    /// Returns the result of this proxy's registration.
     pub fn registered(&self) -> Registered {
         match self {
             Service::Remote(remote) => remote.registered(),
@@ -110,11 +111,11 @@ impl Service {
         }
     }
 
-    /// Registers the proxy and gives its incarnation, once the catalog is as new as the registration: what
-    /// was changed before it was not held up for this proxy. Gives 0 if the service cannot be reached for
-    /// a while.
+    /// Registers the proxy and returns its incarnation. Waits until the local catalog has reached the epoch
+    /// of the registration, because earlier changes did not wait for this proxy. Returns 0 if the service
+    /// stays unreachable.
     pub async fn register(&self, clients: SocketAddr) -> u64 {
-        let until = Instant::now() + REGISTER_TIME;
+        let until = Instant::now() + REGISTER_TIMEOUT;
         while Instant::now() < until {
             let registered = self.registered();
             let epoch = self.handle().watch().borrow().epoch;
@@ -123,28 +124,28 @@ impl Service {
             }
             match self {
                 Service::Embedded(node, incarnation) => {
-                    register_here(node, incarnation, clients).await;
+                    register_embedded(node, incarnation, clients).await;
                 }
-                // No node has answered for a while already.
+                // The service was already unreachable during startup.
                 Service::Remote(remote) if remote.is_cached() => break,
-                // Its own task does it.
-                Service::Remote(_) => tokio::time::sleep(REGISTER_STEP).await,
+                // The client's lease task registers the proxy.
+                Service::Remote(_) => tokio::time::sleep(REGISTER_POLL_INTERVAL).await,
             }
         }
         0
     }
 
-    /// The process ends: nobody needs to wait for it any more.
+    /// Deregisters the proxy at shutdown, so that nothing waits for it.
     pub async fn leave(&self) {
         if let Service::Remote(remote) = self {
             remote.leave().await;
         }
     }
 
-    /// Reports to the service that this proxy lives and which epoch it has reached. A remote service hears it
-    /// from its client; the embedded one registers and renews here.
-    /// Gives true if this proxy is to let go of its clients.
-    pub async fn alive(&self, clients: SocketAddr, epoch: u64) -> bool {
+    /// Reports that this proxy is alive and which epoch it has reached. With a remote service, the client's
+    /// lease task sends the heartbeat; with an embedded node, this call registers and renews. Returns true if
+    /// the proxy must drain its clients.
+    pub async fn heartbeat(&self, clients: SocketAddr, epoch: u64) -> bool {
         let (node, incarnation) = match self {
             Service::Remote(remote) => {
                 remote.reached(epoch);
@@ -153,7 +154,7 @@ impl Service {
             Service::Embedded(node, incarnation) => (node, incarnation),
         };
         if incarnation.get() == 0 {
-            register_here(node, incarnation, clients).await;
+            register_embedded(node, incarnation, clients).await;
         }
         let renew = Renew {
             incarnation: incarnation.get(),
@@ -162,17 +163,17 @@ impl Service {
         match node.renew(renew, false).await {
             Ok(RenewReply::Leased { draining, .. }) => return draining,
             Ok(RenewReply::Fenced) => incarnation.set(0),
-            Err(error) => tracing::debug!(%error, "the lease is not renewed"),
+            Err(error) => tracing::debug!(%error, "cannot renew the lease"),
         }
         false
     }
 
-    /// True if other proxies use the service too.
+    /// Returns true if the service is remote, so that other proxies may use it too.
     pub fn is_remote(&self) -> bool {
         matches!(self, Service::Remote(_))
     }
 
-    /// The service as everybody else sees it.
+    /// Returns the service as a [`MetaService`].
     pub fn handle(&self) -> Arc<dyn MetaService> {
         match self {
             Service::Embedded(node, _) => Arc::new(node.clone()),
@@ -181,31 +182,31 @@ impl Service {
     }
 }
 
-async fn register_here(node: &MetaNode, incarnation: &Cell<u64>, clients: SocketAddr) {
-    // The service is in this process: whoever else is registered has ended.
+async fn register_embedded(node: &MetaNode, incarnation: &Cell<u64>, clients: SocketAddr) {
+    // The service is embedded in this process, so any other registered incarnation has exited.
     let known = MetaService::state(node).await;
     for old in known.iter().flat_map(|s| s.incarnations.keys()) {
         let fence = Change::Fence(Fence {
             incarnation: *old,
-            why: "its process has ended".to_string(),
+            why: "its process has exited".to_string(),
             has_ended: true,
         });
         if let Err(error) = node.submit("proxy", fence, None).await {
-            tracing::debug!(%error, "a proxy that has ended stays registered for now");
+            tracing::debug!(%error, "cannot fence an exited proxy");
         }
     }
     let register = Change::Register(Registration {
         name: clients.to_string(),
         address: clients.to_string(),
         version: env!("CARGO_PKG_VERSION").to_string(),
-        // Nobody else uses this service.
+        // No other proxy uses an embedded service.
         peer: None,
         number: 0,
-        mover: false,
+        resharding_worker: false,
     });
     match node.submit("proxy", register, None).await {
-        Ok(Answer::Incarnation(n)) => incarnation.set(n),
+        Ok(ChangeResult::Incarnation(n)) => incarnation.set(n),
         Ok(_) => {}
-        Err(error) => tracing::warn!(%error, "this proxy is not registered yet"),
+        Err(error) => tracing::warn!(%error, "cannot register this proxy yet"),
     }
 }

@@ -1,4 +1,4 @@
-//! Who may log in, and what they may do.
+//! Authentication and authorization of clients.
 
 mod account;
 pub(crate) mod handshake;

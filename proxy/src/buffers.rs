@@ -1,13 +1,13 @@
-//! One budget for what clients send: the bytes of long statements and long data, and what compressed ones
-//! come to, of all sessions together.
+//! A process-wide memory budget for client input: long statements, long data and decompressed packets of all
+//! sessions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A buffer up to this many bytes is not counted: the number of sessions bounds those.
-pub(crate) const FREE_BYTES: usize = 64 * 1024;
+/// Buffers up to this size are not counted; the session limit bounds their total.
+pub(crate) const UNCOUNTED_BYTES: usize = 64 * 1024;
 
-/// The budget of the process.
+/// The memory budget of the process.
 #[derive(Debug)]
 pub(crate) struct BufferBudget {
     used: AtomicUsize,
@@ -15,7 +15,7 @@ pub(crate) struct BufferBudget {
 }
 
 impl BufferBudget {
-    /// At most `max` bytes.
+    /// Creates a budget of `max` bytes.
     pub(crate) fn new(max: usize) -> Arc<Self> {
         Arc::new(Self {
             used: AtomicUsize::new(0),
@@ -23,18 +23,18 @@ impl BufferBudget {
         })
     }
 
-    /// Bytes held now.
+    /// Returns the bytes currently reserved.
     pub(crate) fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// The limit.
+    /// Returns the limit in bytes.
     pub(crate) fn max(&self) -> usize {
         self.max
     }
 
-    /// Takes `more` bytes, if as many are left behind them: the largest buffer is the first that is
-    /// refused, and small ones still fit.
+    /// Reserves `more` bytes if at least as many remain free afterwards, so that the largest buffer is
+    /// refused first and small ones still fit.
     fn take(&self, more: usize) -> bool {
         let take = |used: usize| {
             let left = self.max.saturating_sub(used);
@@ -46,7 +46,7 @@ impl BufferBudget {
     }
 }
 
-/// What one session holds of it.
+/// One session's reservation in the budget.
 #[derive(Debug)]
 pub(crate) struct BufferShare {
     budget: Arc<BufferBudget>,
@@ -54,7 +54,7 @@ pub(crate) struct BufferShare {
 }
 
 impl BufferShare {
-    /// Nothing yet.
+    /// Creates an empty reservation.
     pub(crate) fn of(budget: Arc<BufferBudget>) -> Self {
         Self { budget, held: 0 }
     }
@@ -63,12 +63,12 @@ impl BufferShare {
         &self.budget
     }
 
-    /// Before a buffer grows to this many bytes; false if there is no room for it.
+    /// Reserves room for a buffer of `bytes` before it grows. Returns false if the budget is exhausted.
     pub(crate) fn grow_to(&mut self, bytes: usize) -> bool {
-        if bytes <= FREE_BYTES.max(self.held) {
+        if bytes <= UNCOUNTED_BYTES.max(self.held) {
             return true;
         }
-        // Buffers double, so that they are not copied with every read.
+        // Buffers double in size, so that they are not copied on every read.
         let wanted = bytes.max(self.held * 2);
         let taken = [wanted, bytes]
             .into_iter()
@@ -77,12 +77,12 @@ impl BufferShare {
         taken.is_some()
     }
 
-    /// The buffers are small again.
-    pub(crate) fn give_back(&mut self) {
+    /// Releases the whole reservation.
+    pub(crate) fn release(&mut self) {
         self.shrink_to(0);
     }
 
-    /// The buffers have no more than this many bytes.
+    /// Reduces the reservation to at most `bytes`.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let spare = self.held.saturating_sub(bytes);
         if spare > 0 {
@@ -94,7 +94,7 @@ impl BufferShare {
 
 impl Drop for BufferShare {
     fn drop(&mut self) {
-        self.give_back();
+        self.release();
     }
 }
 
@@ -103,16 +103,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_largest_is_refused_first_and_all_comes_back() {
+    fn the_largest_buffer_is_refused_first_and_all_memory_is_released() {
         let budget = BufferBudget::new(10 << 20);
         let share = || BufferShare::of(budget.clone());
         let (mut large, mut larger, mut small) = (share(), share(), share());
-        assert!(large.grow_to(FREE_BYTES) && budget.used() == 0);
+        assert!(large.grow_to(UNCOUNTED_BYTES) && budget.used() == 0);
         assert!(large.grow_to(4 << 20) && !larger.grow_to(6 << 20));
         assert!(larger.grow_to(2 << 20) && small.grow_to(1 << 20));
-        assert!(!large.grow_to(9 << 20), "what it has stays");
+        assert!(!large.grow_to(9 << 20), "a refused buffer keeps its reservation");
         assert!(budget.used() <= 10 << 20 && budget.used() >= 7 << 20);
-        large.give_back();
+        large.release();
         drop((larger, small));
         assert_eq!(budget.used(), 0);
     }

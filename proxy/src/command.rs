@@ -1,4 +1,4 @@
-//! Commands by number: one file each, where there is something to it.
+//! Dispatches protocol commands. Each non-trivial command has its own file.
 
 mod bulk_execute;
 mod change_user;
@@ -18,28 +18,28 @@ mod statistics;
 mod stmt_close;
 mod stmt_reset;
 
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::{AdminError, ProtocolError};
 use wire::command::ClientCommand;
 use wire::reply::OkPacket;
 
 impl Session {
-    /// Serves one command; the answer is queued, not flushed.
-    async fn command(&mut self, byte: u8, body: &[u8]) -> Result<(), Stop> {
+    /// Executes one command. The response is queued but not flushed.
+    async fn command(&mut self, byte: u8, body: &[u8]) -> Result<(), ExecError> {
         let done = match ClientCommand::from_byte(byte) {
             Some(ClientCommand::Query) => return query::run(self, body).await,
             Some(ClientCommand::StmtExecute) => execute::run(self, body).await,
-            Some(command) => Box::pin(self.less_common(command, body)).await,
+            Some(command) => Box::pin(self.dispatch_other(command, body)).await,
             None => Err(ProtocolError::UnknownCommand { byte }.into()),
         };
         self.end_statement(done).await.map(drop)
     }
 
-    async fn less_common(&mut self, command: ClientCommand, body: &[u8]) -> Done {
+    async fn dispatch_other(&mut self, command: ClientCommand, body: &[u8]) -> ExecResult {
         match command {
             ClientCommand::Query => query::run(self, body).await.map(|()| Outcome::quiet()),
             ClientCommand::StmtExecute => execute::run(self, body).await,
-            ClientCommand::Quit => Err(Stop::Gone),
+            ClientCommand::Quit => Err(ExecError::Gone),
             ClientCommand::InitDb => init_db::run(self, body),
             ClientCommand::Ping => {
                 self.put_ok(OkPacket::default(), 0);
@@ -69,7 +69,7 @@ impl Session {
             | ClientCommand::BinlogDump
             | ClientCommand::RegisterSlave => {
                 let command = command.label();
-                Err(AdminError::OneServerCommand { command }.into())
+                Err(AdminError::ServerCommand { command }.into())
             }
         }
     }

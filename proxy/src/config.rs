@@ -1,5 +1,4 @@
-//! The proxy's configuration: one documented struct a section, defaults in one place, unknown keys
-//! refused.
+//! The proxy's configuration: one struct per section, with defaults. Unknown keys are rejected.
 
 use serde::Deserialize;
 use shard::{HealthTiming, Timeouts};
@@ -7,40 +6,41 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// `[proxy]`: the side of the clients.
+/// `[proxy]`: client-facing settings.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ProxyConfig {
-    /// Address that clients connect to. Anything but loopback needs TLS.
+    /// Address that clients connect to. A non-loopback address requires TLS.
     pub listen: SocketAddr,
-    /// Threads that serve clients; 0 means one a core.
+    /// Number of worker threads; 0 means one per core.
     pub workers: usize,
-    /// Pipelined statements in flight from which a worker no longer interrupts other threads for each packet
-    /// (SCHED_BATCH), and keeps to one core if each core has a worker; 0 for never.
+    /// Number of pipelined statements in flight at which a worker switches to SCHED_BATCH, so that it no
+    /// longer preempts other threads for each packet. It is also pinned to a core if every core has a worker.
+    /// 0 disables this.
     pub batch_from_statements: u16,
-    /// Client connections at once.
+    /// Maximum number of concurrent client connections.
     pub max_connections: usize,
-    /// Longest statement and longest parameter, in bytes.
+    /// Maximum size of a statement or a parameter, in bytes.
     pub max_allowed_packet_bytes: usize,
-    /// Client connections of one user at once; 0 leaves them to `max_connections`.
+    /// Maximum concurrent client connections per user; 0 means only `max_connections` applies.
     pub connections_per_user_max: usize,
-    /// Bytes of statements and long data that come in, beyond 64 KiB a session, of all clients together; what
-    /// compressed ones come to is counted before it is unpacked.
+    /// Total memory for incoming statements and long data of all clients, beyond 64 KiB per session.
+    /// Compressed packets count with their uncompressed size, before they are decompressed.
     pub client_buffers_bytes: usize,
     /// How long open transactions and running statements may take to finish after SIGTERM.
     pub drain_timeout_ms: u64,
-    /// Time for a client to log in.
+    /// Timeout for a client's login.
     pub handshake_timeout_ms: u64,
     /// A client that sends nothing for this long is disconnected (wait_timeout).
     pub idle_timeout_s: u64,
-    /// A client that takes nothing for this long is disconnected (net_write_timeout).
+    /// A client that reads nothing for this long is disconnected (net_write_timeout).
     pub write_timeout_s: u64,
-    /// A client that was asked for something (a local file, a password) and sends nothing for this long is
-    /// disconnected (net_read_timeout).
+    /// A client that does not send a requested local file or password for this long is disconnected
+    /// (net_read_timeout).
     pub read_timeout_s: u64,
-    /// A silent client is probed after this time (TCP keepalive).
+    /// Idle time before a client connection is probed (TCP keepalive).
     pub tcp_keepalive_s: u64,
-    /// A client is gone when bytes stay unacknowledged for this long (TCP_USER_TIMEOUT).
+    /// A client connection is closed when data stays unacknowledged for this long (TCP_USER_TIMEOUT).
     pub tcp_user_timeout_ms: u64,
     /// PEM file with the certificate chain.
     pub tls_cert: Option<PathBuf>,
@@ -48,20 +48,21 @@ pub struct ProxyConfig {
     pub tls_key: Option<PathBuf>,
     /// Refuse logins without TLS.
     pub require_tls: bool,
-    /// Prepared statements of one client.
+    /// Maximum number of prepared statements per session.
     pub prepared_per_session_max: usize,
-    /// Bytes of cached plans, each worker.
+    /// Size of each worker's plan cache, in bytes.
     pub plan_cache_bytes: usize,
-    /// LOAD DATA LOCAL INFILE into single tables.
+    /// Allow LOAD DATA LOCAL INFILE.
     pub local_infile: bool,
-    /// How long a statement waits for tables that are being switched to other shards, before error 1205.
-    pub switch_wait_ms: u64,
-    /// How long a change of structure waits for what stands in its way besides locks: transactions in doubt,
-    /// news of the catalog, the dropping of a table that was made in vain.
+    /// How long a statement is buffered during a resharding cutover before it fails with error 1205.
+    pub cutover_wait_ms: u64,
+    /// How long DDL waits for things other than locks: in-doubt transactions, catalog updates, and the
+    /// cleanup of a table whose creation failed.
     pub ddl_wait_ms: u64,
-    /// UPDATE and DELETE without a condition run. Off, they are refused: a forgotten WHERE costs nothing.
-    pub every_row_writes: bool,
-    /// Statements may give ids that only the proxies know to be unique: for restores.
+    /// Allow UPDATE and DELETE without a WHERE clause. Disable this to guard against a forgotten WHERE.
+    pub allow_writes_without_where: bool,
+    /// Allow explicit values for AUTO_INCREMENT columns whose uniqueness only the proxies guarantee. Intended
+    /// for restores.
     pub explicit_ids: bool,
 }
 
@@ -88,9 +89,9 @@ impl Default for ProxyConfig {
             prepared_per_session_max: 4_096,
             plan_cache_bytes: 16 << 20,
             local_infile: true,
-            switch_wait_ms: 10_000,
+            cutover_wait_ms: 10_000,
             ddl_wait_ms: 10_000,
-            every_row_writes: true,
+            allow_writes_without_where: true,
             explicit_ids: false,
         }
     }
@@ -100,98 +101,95 @@ impl Default for ProxyConfig {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PoolConfig {
-    /// Connections to each shard, of all workers together. By default, this proxy's share of the server's
+    /// Connections to each shard, summed over all workers. Defaults to this proxy's share of the server's
     /// `max_connections`.
     pub connections_per_shard: Option<usize>,
-    /// How many of them the sessions of one user may hold for transactions, pinned state and running
-    /// statements, in percent. Pipelines are for all.
+    /// Percentage of a shard's connections that one user's sessions may hold for transactions, pinned state
+    /// and running statements. Pipelines are shared and not counted.
     pub connections_per_user_percent: usize,
-    /// Statements of one worker that may wait for a connection to one shard.
+    /// Maximum number of statements per worker that wait for a connection to one shard.
     pub waiters_max: usize,
-    /// How long a statement waits for a connection before error 1040.
+    /// How long a statement waits for a connection before it fails with error 1040.
     pub wait_ms: u64,
-    /// A client that takes nothing of its answer for this long is cut off if others wait for the
-    /// connection that it holds.
+    /// A client that reads none of its result for this long is disconnected if others are waiting for its
+    /// shard connection.
     pub slow_client_ms: u64,
-    /// An unused connection is closed after this time.
+    /// An idle connection is closed after this time.
     pub idle_s: u64,
-    /// Statements prepared on one connection.
+    /// Maximum number of statements prepared on one connection.
     pub prepared_per_connection_max: usize,
-    /// Pipelines of one worker to one shard for each session profile; 0 turns pipelining off. (Was
-    /// `shared_per_worker`.)
-    #[serde(alias = "shared_per_worker")]
+    /// Pipelines per worker, shard and session profile; 0 disables pipelining.
     pub pipelines_per_profile: usize,
-    /// How many of the connections to a shard may be pipelines, in percent. Where more session profiles
-    /// need one, the profile that was not used for longest gives way.
+    /// Percentage of a shard's connections that may be pipelines. If more session profiles need one, the
+    /// least recently used profile is evicted.
     pub pipelines_percent: usize,
-    /// A statement that holds its pipeline up for this long keeps the connection to itself: those behind
-    /// it run elsewhere.
+    /// A statement that stalls its pipeline for this long takes over the connection, and the statements
+    /// queued after it run elsewhere.
     pub pipeline_stall_ms: u64,
-    /// Bytes that one statement may copy between shards.
+    /// Maximum bytes that one statement may copy between shards.
     pub gather_bytes_max: usize,
-    /// Rows that one statement may copy between shards.
+    /// Maximum rows that one statement may copy between shards.
     pub gather_rows_max: u64,
-    /// Time for which one statement may copy rows between shards, waits for their locks included; 0 for no
-    /// limit.
+    /// Timeout for copying one statement's rows between shards, including lock waits; 0 for no limit.
     pub gather_timeout_ms: u64,
-    /// Different values of one copied table by which rows of another are looked up; with more, the other is
-    /// copied by its own conditions alone.
+    /// Maximum number of distinct join keys in a lookup join. With more keys, the other table is fetched
+    /// using only its own predicates.
     pub gather_keys_max: usize,
-    /// Time for which a locking read with LIMIT waits for further connections, on which it looks where its
-    /// first rows are; without them, every shard locks as many rows as LIMIT says.
-    pub first_rows_wait_ms: u64,
-    /// LIMIT with SKIP LOCKED tries as many rows at once as it still needs. For every so many locked rows
-    /// that it has passed, the fewest that it tries are one more: that saves trips, and may lock needlessly.
+    /// How long a locking statement waits for the extra connections on which it probes for its rows. Without
+    /// them, a locking read with LIMIT locks up to LIMIT rows on every shard.
+    pub probe_wait_ms: u64,
+    /// LIMIT with SKIP LOCKED tries to lock as many rows at once as it still needs. The minimum batch grows
+    /// by one row each time this many locked rows have been skipped, which saves round trips but may lock
+    /// extra rows.
     pub skip_locked_step_rows: usize,
-    /// Bytes of a file that LOAD DATA LOCAL may bring into a table with rows on several shards; its rows wait
-    /// on one of them until they go to theirs.
+    /// Maximum size of a LOAD DATA LOCAL file for a table that spans several shards. Its rows are staged on
+    /// one shard before they are distributed.
     pub load_bytes_max: u64,
-    /// Time for connecting to a shard and logging in, and for a health check.
+    /// Timeout for connecting and logging in to a shard, and for a health check.
     pub connect_timeout_ms: u64,
-    /// Time for a KILL to be done on a shard.
+    /// Timeout for a KILL on a shard.
     pub kill_timeout_ms: u64,
-    /// How long a COMMIT, or a part of a statement that writes several shards or copies their rows, may go on
-    /// after KILL QUERY.
+    /// Grace period after KILL QUERY for a COMMIT, or for one step of a cross-shard write or gather.
     pub kill_grace_ms: u64,
-    /// Time for a shard to say that it is there before a COMMIT on several shards.
+    /// Timeout for pinging a shard before a distributed commit.
     pub ping_timeout_ms: u64,
-    /// Time for a shard's answer to COMMIT; what became of it is unknown then.
+    /// Timeout for a shard's response to COMMIT, after which the outcome is unknown.
     pub commit_timeout_ms: u64,
-    /// Time for what the proxy asks a shard for itself: settings, ROLLBACK, savepoints, warnings.
-    pub own_statement_timeout_ms: u64,
-    /// Statements that have run for so long while their transaction has branches on several shards are looked
-    /// at: they may be in a deadlock that no shard sees. 0 leaves these to innodb_lock_wait_timeout.
+    /// Timeout for the proxy's internal statements on a shard: settings, ROLLBACK, savepoints, warnings.
+    pub internal_statement_timeout_ms: u64,
+    /// A statement in a distributed transaction is checked for cross-shard deadlocks once it has run this
+    /// long. 0 leaves such deadlocks to innodb_lock_wait_timeout.
     pub deadlock_check_after_ms: u64,
-    /// Time between looks for as long as there are such statements.
+    /// Interval between deadlock checks while such statements are running.
     pub deadlock_check_interval_ms: u64,
-    /// Time between health checks.
+    /// Interval between health checks.
     pub health_interval_ms: u64,
-    /// Time between health checks after one that failed; it doubles up to the usual one.
+    /// Delay before retrying a failed health check; it doubles up to `health_interval_ms`.
     pub health_retry_ms: u64,
-    /// A shard whose health checks have failed for this long counts as down: what waits for it ends with
-    /// an error, and new statements fail at once.
+    /// A shard is marked down after its health checks have failed for this long. Statements waiting for it
+    /// then fail, and new ones fail immediately.
     pub down_after_ms: u64,
-    /// A silent connection to a shard is probed after this time (TCP keepalive).
+    /// Idle time before a shard connection is probed (TCP keepalive).
     pub tcp_keepalive_s: u64,
-    /// A connection to a shard is broken when bytes stay unacknowledged for this long (TCP_USER_TIMEOUT).
+    /// A shard connection is closed when data stays unacknowledged for this long (TCP_USER_TIMEOUT).
     pub tcp_user_timeout_ms: u64,
 }
 
 impl PoolConfig {
-    /// How long a shard's server is waited for.
+    /// Returns the timeouts for shard connections.
     pub fn timeouts(&self) -> Timeouts {
         Timeouts {
             connect: Duration::from_millis(self.connect_timeout_ms),
             kill: Duration::from_millis(self.kill_timeout_ms),
             ping: Duration::from_millis(self.ping_timeout_ms),
             commit: Duration::from_millis(self.commit_timeout_ms),
-            own: Duration::from_millis(self.own_statement_timeout_ms),
+            own: Duration::from_millis(self.internal_statement_timeout_ms),
             keepalive: Duration::from_secs(self.tcp_keepalive_s),
             unacknowledged: Duration::from_millis(self.tcp_user_timeout_ms),
         }
     }
 
-    /// When shards are checked, and when one counts as down.
+    /// Returns the health check intervals and the time after which a shard is marked down.
     pub fn health_timing(&self) -> HealthTiming {
         HealthTiming {
             interval: Duration::from_millis(self.health_interval_ms),
@@ -218,7 +216,7 @@ impl Default for PoolConfig {
             gather_rows_max: 5_000_000,
             gather_timeout_ms: 600_000,
             gather_keys_max: 10_000,
-            first_rows_wait_ms: 1_000,
+            probe_wait_ms: 1_000,
             skip_locked_step_rows: 64,
             load_bytes_max: 4 << 30,
             connect_timeout_ms: 3_000,
@@ -226,7 +224,7 @@ impl Default for PoolConfig {
             kill_grace_ms: 2_000,
             ping_timeout_ms: 3_000,
             commit_timeout_ms: 60_000,
-            own_statement_timeout_ms: 10_000,
+            internal_statement_timeout_ms: 10_000,
             deadlock_check_after_ms: 100,
             deadlock_check_interval_ms: 500,
             health_interval_ms: 2_000,
@@ -238,14 +236,14 @@ impl Default for PoolConfig {
     }
 }
 
-/// `[[users]]`: who may log in.
+/// `[[users]]`: users defined in the configuration file.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserConfig {
-    /// The name.
+    /// The user name.
     pub name: String,
-    /// Verifiers as `shardwright hash-password` prints them. None means no password, which only a
-    /// loopback listener accepts.
+    /// Password verifiers as printed by `shardwright hash-password`. An empty list means no password, which
+    /// is only allowed on a loopback listener.
     #[serde(default)]
     pub password: Vec<String>,
 }

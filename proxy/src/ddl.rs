@@ -1,4 +1,4 @@
-//! Statements that change structure: each is one resumable job over the shards concerned.
+//! DDL statements. Each schema change runs as a resumable job on the affected shards.
 
 pub(crate) mod account;
 mod alter;
@@ -43,7 +43,7 @@ use crate::session::branches::Branches;
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{Outcome, Session, Stop};
+use crate::session::{Outcome, Session, ExecError};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, Table, TableName};
 use errors::{ClientError, NameError};
@@ -55,29 +55,29 @@ use std::rc::Rc;
 use std::sync::Arc;
 use wire::reply::OkPacket;
 
-/// A change of structure that runs as a job, and what it has gathered for the answer.
-struct Change<'s> {
+/// Executes one DDL statement for a session and collects the response for the client.
+struct DdlExecutor<'s> {
     worker: Rc<Worker>,
     io: &'s ClientIo,
     client: &'s mut ClientState,
     branches: &'s mut Branches,
-    /// One time for all shards, which they may put into rows that are there.
+    /// A common timestamp for all shards, because DDL may write the current time into existing rows.
     clock: Option<String>,
-    /// What runs is a definition with a definer of its own, which the management account stores.
-    defines: Defines,
-    /// It fills a table by a query, whose stored functions may assign user variables.
+    /// Whether the statement creates an object with a definer, which determines the account that runs it.
+    definer_mode: DefinerMode,
+    /// The statement is CREATE TABLE ... SELECT, whose stored functions may assign user variables.
     has_query: bool,
-    /// Connections that keep others off the table that changes.
-    held: Vec<Held>,
-    /// The catalog when it began.
-    began: Arc<Catalog>,
-    /// What the shards said, added up.
+    /// Connections that hold locks on the tables being changed.
+    table_locks: Vec<LockedTables>,
+    /// The catalog at the start of the statement.
+    initial_catalog: Arc<Catalog>,
+    /// The OK packets of all shards, summed.
     ok: OkPacket,
     /// Notes and warnings for the client.
     notes: Diagnostics,
 }
 
-impl<'s> Change<'s> {
+impl<'s> DdlExecutor<'s> {
     fn of(s: &'s mut Session) -> Self {
         Self {
             clock: write::common_time(s),
@@ -85,18 +85,18 @@ impl<'s> Change<'s> {
             io: &s.io,
             client: &mut s.client,
             branches: &mut s.branches,
-            defines: Defines::Nothing,
+            definer_mode: DefinerMode::NoDefiner,
             has_query: false,
-            held: Vec::new(),
-            began: s.worker.catalog(),
+            table_locks: Vec::new(),
+            initial_catalog: s.worker.catalog(),
             ok: OkPacket::default(),
             notes: Diagnostics::default(),
         }
     }
 }
 
-/// Answers with what the shards said and the notes.
-fn answer(s: &mut Session, ok: OkPacket, mut notes: Diagnostics, run: Run<'_>) -> Outcome {
+/// Sends the OK packet, and stores the notes and warnings for SHOW WARNINGS.
+fn send_ok(s: &mut Session, ok: OkPacket, mut notes: Diagnostics, run: Run<'_>) -> Outcome {
     if s.client.settings.all.get("sql_notes") == Some("0") {
         notes.forget_notes();
     }
@@ -112,8 +112,8 @@ fn answer(s: &mut Session, ok: OkPacket, mut notes: Diagnostics, run: Run<'_>) -
     }
 }
 
-impl Change<'_> {
-    async fn run(&mut self, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {
+impl DdlExecutor<'_> {
+    async fn run(&mut self, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
         match ddl {
             Ddl::CreateTable(t) => self.create_table(t, run).await,
             Ddl::DropTable {
@@ -132,7 +132,7 @@ impl Change<'_> {
                 unique,
                 columns,
             } => self.create_index(table, *unique, columns, run).await,
-            Ddl::DropIndex(table) => self.alter_plain(table, run).await,
+            Ddl::DropIndex(table) => self.alter_indexes(table, run).await,
             Ddl::CreateDatabase {
                 name,
                 if_not_exists,
@@ -148,18 +148,18 @@ impl Change<'_> {
                 replace,
                 query,
                 if_not_exists,
-            } => match *if_not_exists && self.is_there(view)? {
+            } => match *if_not_exists && self.already_exists(view)? {
                 true => Ok(()),
                 false => self.create_view(view, *replace, *query, run).await,
             },
             Ddl::DropView { views, if_exists } => self.drop_views(views, *if_exists).await,
-            // The planner refuses the first; one shard alone answers the others.
+            // These kinds are dispatched earlier and never get here.
             Ddl::Routine(_) | Ddl::Maintain(_) => Ok(()),
         }
     }
 
-    /// Database and name of a table, with the current database filled in.
-    pub(crate) fn full_name(&self, name: &ObjectName) -> Result<TableName, Stop> {
+    /// Qualifies a table name with the current database; fails if it needs one and none is selected.
+    pub(crate) fn full_name(&self, name: &ObjectName) -> Result<TableName, ExecError> {
         let database = name.database.as_deref().or(self.client.database.name());
         let database = database.ok_or_else(ClientError::no_database)?;
         Ok(TableName::new(database, name.name.clone()))
@@ -169,16 +169,16 @@ impl Change<'_> {
         self.worker.catalog().tables.get(name).cloned()
     }
 
-    /// A table that must be there.
-    pub(crate) fn table(&self, name: &ObjectName) -> Result<(TableName, Arc<Table>), Stop> {
+    /// Looks up a table in the catalog; fails if it does not exist.
+    pub(crate) fn table(&self, name: &ObjectName) -> Result<(TableName, Arc<Table>), ExecError> {
         let full = self.full_name(name)?;
         let table = self.find(&full);
         let table = table.ok_or_else(|| ClientError::no_such_table(&full.database, &full.table))?;
         Ok((full, table))
     }
 
-    /// True for a name that nothing has, with the note that IF EXISTS makes of it.
-    fn is_missing(&mut self, name: &ObjectName) -> Result<bool, Stop> {
+    /// Returns true if the table does not exist, and then adds the note for IF EXISTS.
+    fn is_missing(&mut self, name: &ObjectName) -> Result<bool, ExecError> {
         let full = self.full_name(name)?;
         let missing = self.find(&full).is_none();
         if missing {
@@ -188,44 +188,44 @@ impl Change<'_> {
         Ok(missing)
     }
 
-    /// True for a name that is taken, with the note that IF NOT EXISTS makes of it.
-    fn is_there(&mut self, name: &ObjectName) -> Result<bool, Stop> {
+    /// Returns true if the name is in use, and then adds the note for IF NOT EXISTS.
+    fn already_exists(&mut self, name: &ObjectName) -> Result<bool, ExecError> {
         let full = self.full_name(name)?;
         let taken = self.find(&full).is_some();
         if taken {
-            self.notes.note(&exists(&full).into());
+            self.notes.note(&table_exists_error(&full).into());
         }
         Ok(taken)
     }
 
-    /// Every shard that has the table's definition.
+    /// Returns the shards that have the table's definition.
     pub(crate) fn shards_of(&self, table: &Table) -> Vec<ShardId> {
         steps::shards_of(&self.worker.catalog(), table)
     }
 }
 
-/// The error of a name that is taken.
-fn exists(name: &TableName) -> NameError {
+/// The "table already exists" error.
+fn table_exists_error(name: &TableName) -> NameError {
     let table = name.table.clone();
     NameError::TableExists { table }
 }
 
-/// What a change makes that gets a definer.
+/// Whether a statement creates an object with a definer, and how the server treats it at creation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Defines {
-    Nothing,
-    /// Servers evaluate parts of it while it is made.
+enum DefinerMode {
+    NoDefiner,
+    /// The server evaluates parts of the object when it is created (views).
     Evaluated,
-    /// Nothing of it runs before it is used.
+    /// The server only stores the object; nothing runs until it is invoked.
     Stored,
 }
 
-/// A connection that has locked tables on its shard.
-struct Held {
+/// A connection that holds LOCK TABLES on one shard.
+struct LockedTables {
     shard: ShardId,
     tables: Vec<TableName>,
     pub login: Login,
     pub conn: ServerConn,
-    /// The change runs on another connection, since servers allow it under no locks.
-    pub is_beside: bool,
+    /// The DDL runs on a separate connection, because the server does not allow it under LOCK TABLES.
+    pub runs_separately: bool,
 }

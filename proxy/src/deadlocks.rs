@@ -1,39 +1,38 @@
-//! Finds deadlocks over several shards, which no server sees, and ends one statement of each.
+//! Detects cross-shard deadlocks, which no single server can see, and kills one victim statement in each.
 //!
-//! A task of the first worker sleeps until a statement has run for `pool.deadlock_check_after_ms` while its
-//! transaction has branches on several shards. Then every proxy names its statements of that kind, the
-//! shards where two of them meet say who waits for whom, and `txn::deadlock` puts it together. Of the proxies
-//! that have such statements the one that registered first asks the shards, so that their number does not
-//! matter. Nobody is ended unless two looks show the same circle; what a proxy or a shard does not say ends
-//! nobody, and innodb_lock_wait_timeout is left to end the wait.
+//! A task on the first worker sleeps until a statement in a distributed transaction has run for
+//! `pool.deadlock_check_after_ms`. Every proxy then reports its statements of that kind, the shards shared by
+//! two of them report their lock waits, and `txn::deadlock` builds the wait-for graph. Of the proxies with
+//! such statements, only the first to have registered queries the shards, so the load does not grow with the
+//! number of proxies. A victim is killed only if two consecutive polls show the same cycle. If a proxy or a
+//! shard does not reply, no statement is killed for it, and innodb_lock_wait_timeout ends the wait.
 
 use crate::worker::Worker;
 use crate::worker::lock_waits::address;
 use catalog::ShardId;
 use errors::AvailabilityError;
-use peers::call::{Contender, ContendersAsked, GiveWay};
-use shard::verbs::locks::{RowHolder, RowWait};
-use shard::{Answers, ConnClass, Login, ServerConn, ShardError};
+use peers::call::{Contender, ContendersRequest, AbortVictim};
+use shard::verbs::locks::{LockBlocker, RowLockWait};
+use shard::{HealthStatus, ConnClass, Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use txn::deadlock::{BranchedStatement, Holder, LockWait, Look, StatementId, Thread};
+use txn::deadlock::{DistributedStatement, LockHolder, LockWait, WaitSnapshot, StatementId, Thread};
 
-/// Pause before a look that is to show the same circle again: a server may keep its list for a tenth of a
-/// second.
-const AGAIN: Duration = Duration::from_millis(120);
+/// Delay before the poll that confirms a cycle. A server may cache its lock waits for 100 ms.
+const CONFIRM_DELAY: Duration = Duration::from_millis(120);
 
-/// What follows a look.
+/// What the detector does after a poll.
 enum Next {
-    /// Another one, after this time.
-    Look(Duration),
-    /// Nothing: this proxy has no such statement.
+    /// Poll again after this delay.
+    PollAfter(Duration),
+    /// Sleep: this proxy has no statement to check.
     Sleep,
 }
 
-/// Watches for as long as the runtime lives.
+/// Runs deadlock detection for the lifetime of the runtime.
 pub(crate) async fn watch(worker: Rc<Worker>) {
     let slow = worker.shared.slow_statements.clone();
     loop {
@@ -41,44 +40,44 @@ pub(crate) async fn watch(worker: Rc<Worker>) {
         let mut detector = Detector {
             worker: worker.clone(),
             conns: HashMap::new(),
-            before: Look::default(),
+            before: WaitSnapshot::default(),
             has_warned: false,
         };
-        while let Next::Look(pause) = detector.look().await {
+        while let Next::PollAfter(pause) = detector.poll().await {
             supervisor::succeeded();
-            tokio::time::sleep(AGAIN.min(pause)).await;
-            // Who has just become slow may have closed a circle.
-            let _ = tokio::time::timeout(pause.saturating_sub(AGAIN), slow.notified()).await;
+            tokio::time::sleep(CONFIRM_DELAY.min(pause)).await;
+            // A statement that has just become slow may have closed a cycle.
+            let _ = tokio::time::timeout(pause.saturating_sub(CONFIRM_DELAY), slow.notified()).await;
         }
     }
 }
 
 struct Detector {
     worker: Rc<Worker>,
-    /// Connections to shards, for as long as there is something to look at.
+    /// Shard connections, cached until the detector goes back to sleep.
     conns: HashMap<ShardId, ServerConn>,
-    before: Look,
+    before: WaitSnapshot,
     has_warned: bool,
 }
 
-/// What a shard said, and the connection, which can be used again.
-type Said = (
+/// A shard's lock waits, together with its address and the connection for reuse.
+type ShardReply = (
     ShardId,
     String,
-    Result<(ServerConn, Option<Vec<RowWait>>), ShardError>,
+    Result<(ServerConn, Option<Vec<RowLockWait>>), ShardError>,
 );
 
 impl Detector {
-    async fn look(&mut self) -> Next {
+    async fn poll(&mut self) -> Next {
         let interval = Duration::from_millis(self.worker.shared.pool.deadlock_check_interval_ms);
         let peers = &self.worker.shared.peers;
         let own = peers.me().registered().incarnation;
-        let heard = peers.ask_all(ContendersAsked {}).await.heard;
+        let replies = peers.call_all(ContendersRequest {}).await.per_proxy;
         let mut proxies: BTreeMap<u64, (u16, Vec<Contender>)> = BTreeMap::new();
-        for heard in heard {
-            match heard.answer {
+        for reply in replies {
+            match reply.result {
                 Ok(list) if !list.is_empty() => {
-                    proxies.insert(heard.proxy.incarnation, (heard.proxy.number, list));
+                    proxies.insert(reply.proxy.incarnation, (reply.proxy.number, list));
                 }
                 _ => {}
             }
@@ -88,50 +87,51 @@ impl Detector {
         }
         let before = std::mem::take(&mut self.before);
         if proxies.keys().next() != Some(&own) {
-            return Next::Look(interval);
+            return Next::PollAfter(interval);
         }
-        let Some(waits) = self.ask_shards(shards(&proxies)).await else {
-            return Next::Look(interval);
+        let Some(waits) = self.collect_lock_waits(shared_shards(&proxies)).await else {
+            return Next::PollAfter(interval);
         };
         let statements = proxies
             .iter()
             .flat_map(|(proxy, (_, list))| list.iter().map(|c| statement(*proxy, c)))
             .collect();
-        let look = Look { statements, waits };
-        for victim in look.standing_since(&before).victims() {
+        let snapshot = WaitSnapshot { statements, waits };
+        for victim in snapshot.unchanged_since(&before).victims() {
             let number = proxies.get(&victim.proxy).map(|(number, _)| *number);
-            self.end(victim, number, own).await;
+            self.kill_victim(victim, number, own).await;
         }
-        let pause = match look.victims().is_empty() {
+        let pause = match snapshot.victims().is_empty() {
             true => interval,
-            false => AGAIN,
+            false => CONFIRM_DELAY,
         };
-        self.before = look;
-        Next::Look(pause)
+        self.before = snapshot;
+        Next::PollAfter(pause)
     }
 
-    /// Asks all of these at once; `None` if there is none. What does not answer has no waits.
-    async fn ask_shards(&mut self, shards: BTreeSet<(ShardId, String)>) -> Option<Vec<LockWait>> {
+    /// Queries the lock waits of these shards concurrently; `None` if the set is empty. A shard that does not
+    /// respond contributes no waits.
+    async fn collect_lock_waits(&mut self, shards: BTreeSet<(ShardId, String)>) -> Option<Vec<LockWait>> {
         if shards.is_empty() {
             return None;
         }
-        let mut asked: JoinSet<Said> = JoinSet::new();
+        let mut pending: JoinSet<ShardReply> = JoinSet::new();
         for (shard, server) in shards {
             let Ok(pool) = self.worker.pool(shard) else {
                 continue;
             };
-            // One that moved is another server; one that is frozen would hold up the others.
-            if address(&pool.login) == server && pool.health.answers() == Answers::Yes {
+            // Skip a shard whose address has changed, and an unresponsive one, which would delay the others.
+            if address(&pool.login) == server && pool.health.status() == HealthStatus::Up {
                 let conn = self.conns.remove(&shard).filter(|c| !c.is_stale());
-                asked.spawn_local(ask(shard, server, pool.login.clone(), conn));
+                pending.spawn_local(query_shard(shard, server, pool.login.clone(), conn));
             }
         }
         let mut all = Vec::new();
-        while let Some(said) = asked.join_next().await {
-            let Ok((shard, server, said)) = said else {
+        while let Some(reply) = pending.join_next().await {
+            let Ok((shard, server, reply)) = reply else {
                 continue;
             };
-            match said {
+            match reply {
                 Ok((conn, waits)) => {
                     self.conns.insert(shard, conn);
                     let server: Arc<str> = server.into();
@@ -139,7 +139,7 @@ impl Detector {
                     all.extend(waits.into_iter().map(|w| lock_wait(&server, w)));
                 }
                 Err(error) if !std::mem::replace(&mut self.has_warned, true) => {
-                    tracing::warn!(%error, "deadlocks over several shards cannot be looked for");
+                    tracing::warn!(%error, "cannot check for cross-shard deadlocks");
                 }
                 Err(_) => {}
             }
@@ -147,24 +147,25 @@ impl Detector {
         Some(all)
     }
 
-    async fn end(&self, victim: StatementId, number: Option<u16>, own: u64) {
+    async fn kill_victim(&self, victim: StatementId, number: Option<u16>, own: u64) {
         let (proxy, number_there) = (victim.proxy, victim.number);
-        let give_way = GiveWay {
+        let request = AbortVictim {
             proxy,
             number: number_there,
         };
         let shared = &self.worker.shared;
         if proxy == own {
-            shared.give_way(give_way).await;
+            shared.kill_victim(request).await;
         } else if let Some(number) = number {
-            // A proxy that does not answer is asked again after the next look.
-            shared.peers.ask_number(number, give_way).await;
+            // If the proxy does not reply, the request is repeated after the next poll.
+            shared.peers.call_by_number(number, request).await;
         }
     }
 }
 
-/// The shards on which two statements have connections: a circle over several goes through such ones alone.
-fn shards(proxies: &BTreeMap<u64, (u16, Vec<Contender>)>) -> BTreeSet<(ShardId, String)> {
+/// Returns the shards on which at least two statements have connections. A cross-shard cycle can only pass
+/// through these.
+fn shared_shards(proxies: &BTreeMap<u64, (u16, Vec<Contender>)>) -> BTreeSet<(ShardId, String)> {
     let mut once = BTreeSet::new();
     let all = proxies.values().flat_map(|(_, list)| list);
     let connections = all.flat_map(|c| &c.connections);
@@ -178,31 +179,31 @@ fn shards(proxies: &BTreeMap<u64, (u16, Vec<Contender>)>) -> BTreeSet<(ShardId, 
     twice
 }
 
-/// Asks a shard, over `conn` if there is one.
-async fn ask(shard: ShardId, server: String, login: Login, conn: Option<ServerConn>) -> Said {
-    let asked = async {
+/// Queries one shard's lock waits, reusing `conn` if there is one.
+async fn query_shard(shard: ShardId, server: String, login: Login, conn: Option<ServerConn>) -> ShardReply {
+    let pending = async {
         let mut conn = match conn {
             Some(conn) => conn,
             None => ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await?,
         };
-        let waits = conn.row_waits().await?;
+        let waits = conn.row_lock_waits().await?;
         Ok::<_, ShardError>((conn, waits))
     };
     let limit = login.timeouts.ping;
-    let late = |_| {
+    let timed_out = |_| {
         let shard = login.shard.to_string();
         Err(AvailabilityError::ConnectionLost { shard }.into())
     };
-    let said = tokio::time::timeout(limit, asked).await;
-    (shard, server, said.unwrap_or_else(late))
+    let reply = tokio::time::timeout(limit, pending).await;
+    (shard, server, reply.unwrap_or_else(timed_out))
 }
 
-fn statement(proxy: u64, c: &Contender) -> BranchedStatement {
+fn statement(proxy: u64, c: &Contender) -> DistributedStatement {
     let connections = c.connections.iter().map(|c| Thread {
         server: c.server.as_str().into(),
         id: c.thread_id.into(),
     });
-    BranchedStatement {
+    DistributedStatement {
         id: StatementId {
             proxy,
             number: c.number,
@@ -212,13 +213,13 @@ fn statement(proxy: u64, c: &Contender) -> BranchedStatement {
     }
 }
 
-fn lock_wait(server: &Arc<str>, wait: RowWait) -> LockWait {
+fn lock_wait(server: &Arc<str>, wait: RowLockWait) -> LockWait {
     let thread = |id| Thread {
         server: server.clone(),
         id,
     };
-    let holders = |list: Vec<RowHolder>| {
-        let holder = |h: RowHolder| Holder {
+    let holders = |list: Vec<LockBlocker>| {
+        let holder = |h: LockBlocker| LockHolder {
             thread: thread(h.thread_id),
             transaction: h.transaction,
         };

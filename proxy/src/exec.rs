@@ -1,4 +1,4 @@
-//! The primitives that plans are run with, one a file, and one run of a statement as they all see it.
+//! Statement execution: the operators that run a plan, and the per-statement context (`Run`) that they share.
 
 mod accepted;
 mod account_tables;
@@ -60,39 +60,40 @@ pub(crate) mod user_variables;
 pub(crate) mod virtual_tables;
 pub(crate) mod write;
 
-use self::bound::Bound;
+use self::bound::BoundStatement;
 use self::request::Request;
 use crate::plans::CachedPlan;
 use crate::session::client_state::ClientState;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use crate::worker::Worker;
-use crate::worker::in_use::Using;
+use crate::worker::in_use::EpochGuard;
 use catalog::{Catalog, ShardId};
 use router::args::ParamRef;
 use router::stored_function::StoredCalls;
-use router::{Forward, RouteContext, SessionFacts};
+use router::{QueryPlan, RouteContext, SessionFacts};
 use sql::Lexed;
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::resultset::RowFormat;
 
-/// One run of a statement. It keeps the catalog that it was planned against until it ends.
+/// The context of one statement execution. Holds the catalog that the statement was planned against until the
+/// statement ends.
 #[derive(Clone, Copy)]
 pub(crate) struct Run<'a> {
     pub text: &'a [u8],
-    /// Its tokens.
+    /// The tokens of `text`.
     pub lexed: &'a Lexed,
-    /// Parameters, if it is a prepared statement.
-    pub bound: Option<&'a Bound<'a>>,
-    /// SERVER_MORE_RESULTS_EXISTS, if another statement follows, or 0.
+    /// The parameters, for a prepared statement.
+    pub bound: Option<&'a BoundStatement<'a>>,
+    /// `SERVER_MORE_RESULTS_EXISTS` if another statement follows, otherwise 0.
     pub more: u16,
     pub plan: &'a CachedPlan,
-    /// The catalog that it was planned against.
+    /// The catalog that the statement was planned against.
     pub catalog: &'a Arc<Catalog>,
 }
 
 impl<'a> Run<'a> {
-    /// What is sent to a shard if nothing has to change.
+    /// Returns the request that sends the statement to a shard unchanged.
     pub(crate) fn request(&self) -> Request {
         match self.bound {
             None => Request::Query(self.text.into()),
@@ -100,7 +101,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// How rows travel that the proxy makes itself.
+    /// Returns the wire format for rows that the proxy builds itself.
     pub(crate) fn format(&self) -> RowFormat {
         match self.bound {
             Some(_) => RowFormat::Binary,
@@ -108,20 +109,21 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The client wants a cursor. A statement with the session's values in it never has one.
+    /// Returns true if the client requested a cursor. A statement with substituted session values never gets
+    /// one.
     pub(crate) fn wants_cursor(&self) -> bool {
-        self.bound.is_some_and(|b| b.flags != 0) && !self.plan.traits.of_session()
+        self.bound.is_some_and(|b| b.flags != 0) && !self.plan.flags.uses_session_values()
     }
 
-    /// The text from a token on, as the statement that another one is about.
+    /// Returns the text from `token` on, which is the inner statement of a wrapping statement.
     pub(crate) fn text_from(&self, token: usize) -> &'a [u8] {
         let start = self.lexed.tokens.get(token);
         &self.text[start.map_or(self.text.len(), |t| t.start as usize)..]
     }
 
-    /// Notes that the catalog of the plan is used for the tables of the statement, until the answer is
-    /// dropped.
-    pub(crate) fn uses_catalog(&self, s: &Session) -> Using {
+    /// Registers that the statement's tables are in use at the plan's catalog epoch, until the returned guard
+    /// is dropped.
+    pub(crate) fn track_catalog_use(&self, s: &Session) -> EpochGuard {
         let info = &s.client.info;
         let (epoch, mentions) = (self.catalog.epoch, &self.plan.mentions);
         s.worker
@@ -129,7 +131,7 @@ impl<'a> Run<'a> {
             .begin(epoch, info.id, info.since_ms(), mentions)
     }
 
-    /// What routing looks at.
+    /// Returns the inputs for routing.
     pub(crate) fn route_context(&self, s: &Session) -> RouteContext<'a> {
         let locked = s.branches.locked().count();
         let params: &[ParamRef<'_>] = self.bound.map_or(&[], |b| &b.refs);
@@ -141,22 +143,22 @@ impl<'a> Run<'a> {
             session: SessionFacts {
                 select_limit: s.client.settings.select_limit,
                 locked_tables: locked > 0,
-                locked_in_part: locked > 0 && locked < self.catalog.shards.len(),
+                partially_locked: locked > 0 && locked < self.catalog.shards.len(),
                 may_have_temporary: s.branches.iter().any(|b| b.pins.may_have_tables()),
                 cursor: self.wants_cursor(),
                 rounds_as_cursor: self.bound.is_some_and(|b| b.has_declined_cursor)
                     && s.worker.flavor.get().mariadb,
                 prepared: self.bound.is_some(),
-                locks_no_gaps: !isolation::locks_gaps(s),
+                no_gap_locks: !isolation::locks_gaps(s),
                 keeps_locks: s.branches.in_transaction() || !s.client.settings.autocommit,
                 explicit_ids: s.worker.shared.config.explicit_ids,
-                has_no_copies: false,
+                gather_unavailable: false,
             },
         }
     }
 }
 
-/// The plan of a statement: from the cache, or made and kept.
+/// Returns the plan of a statement from the plan cache, planning and caching it on a miss.
 pub(crate) fn plan(
     worker: &Worker,
     client: &ClientState,
@@ -164,20 +166,20 @@ pub(crate) fn plan(
     text: &[u8],
     lexed: &mut Lexed,
 ) -> Rc<CachedPlan> {
-    // What else a plan depends on becomes part of the key.
+    // Add the plan's other inputs to the cache key.
     lexed.key.push(0xff);
     lexed.key.push(client.settings.mode.bits());
     let database = client.database.name().unwrap_or_default();
     lexed.key.extend_from_slice(database.as_bytes());
-    if client.turns.filling.is_some() {
-        // Its catalog has a table that others must not find.
+    if client.ddl.filling.is_some() {
+        // This session's catalog has a table that other sessions must not see.
         return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
     }
     if let Some(plan) = worker.plans.borrow_mut().get(&lexed.key) {
         return plan;
     }
     let plan = new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
-    // A plan against a catalog that the worker has left behind serves this run alone.
+    // A plan for a catalog older than the worker's is valid for this execution only.
     if plan.is_cacheable && catalog.epoch == worker.epoch() {
         let bytes = plan.bytes(lexed.tokens.len());
         let mut plans = worker.plans.borrow_mut();
@@ -186,7 +188,7 @@ pub(crate) fn plan(
     plan
 }
 
-/// A plan that the cache has no part in.
+/// Plans a statement without using the plan cache.
 fn new_plan(
     worker: &Worker,
     client: &ClientState,
@@ -194,7 +196,7 @@ fn new_plan(
     (text, lexed): (&[u8], &Lexed),
     calls: StoredCalls,
 ) -> Rc<CachedPlan> {
-    let known = worker.moving();
+    let known = worker.resharding();
     let moving = match known.epoch == catalog.epoch {
         true => known,
         false => known.next(catalog).into(),
@@ -203,8 +205,8 @@ fn new_plan(
     CachedPlan::make((ctx, calls), worker.text_keys.clone(), &moving, text, lexed)
 }
 
-/// The plan of a statement by another catalog, or under other settings, than it was planned by before.
-pub(crate) fn plan_again(
+/// Plans a statement again after the catalog or the session settings have changed.
+pub(crate) fn replan(
     worker: &Worker,
     client: &ClientState,
     catalog: &Catalog,
@@ -212,8 +214,9 @@ pub(crate) fn plan_again(
     lexed: &Lexed,
 ) -> (Rc<CachedPlan>, Lexed) {
     let mut lexed = lexed.clone();
-    if !lexed.is_for(catalog.lower_case_names) {
-        // It is refused; the cache may have a plan for the same text as it is read now.
+    if !lexed.matches_name_case(catalog.lower_case_names) {
+        // The statement will be refused. Bypass the cache, which may have a plan for the same text under the
+        // current name case setting.
         let plan = new_plan(
             worker,
             client,
@@ -228,11 +231,11 @@ pub(crate) fn plan_again(
     (plan(worker, client, catalog, text, &mut lexed), lexed)
 }
 
-/// Picks a shard for work that any can do: one that the session already uses, else by session id among those
-/// that are up.
+/// Picks a shard for work that any shard can do. Prefers one that the session already uses, otherwise chooses
+/// by session id among those that are up.
 pub(crate) fn any_shard(s: &Session, catalog: &Catalog) -> ShardId {
-    // Temporary tables are where they are, and what stored code did is known there alone.
-    // One that has left the cluster has old copies.
+    // Temporary tables and the effects of stored code exist only on the pinned connection. A shard that has
+    // left the cluster has stale copies.
     let mut used = s
         .branches
         .iter()
@@ -249,9 +252,9 @@ pub(crate) fn any_shard(s: &Session, catalog: &Catalog) -> ShardId {
     in_order.find(|id| s.worker.is_up(*id)).unwrap_or(first)
 }
 
-/// Replaces a shard that is down, for a statement without tables: drivers send those to log in and to check
-/// connections. A session that has state on the shard gets its error.
-fn or_any_up(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
+/// Replaces a shard that is down, for a statement without tables: drivers send these to log in and to check
+/// connections. A session that has state on the shard keeps it and gets its error.
+fn or_any_available(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
     if !s.worker.is_up(shard) && s.branches.iter().all(|b| b.shard != shard) {
         any_shard(s, catalog)
     } else {
@@ -259,33 +262,33 @@ fn or_any_up(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
     }
 }
 
-/// The shard for a statement without tables that the planner has sent to `planned`.
-fn shard_without_tables(s: &Session, catalog: &Catalog, f: &Forward, planned: ShardId) -> ShardId {
-    let traits = f.traits;
-    if traits.named_locks || catalog.default_shard(s.client.database.name()) != Some(planned) {
+/// Returns the shard for a statement without tables that the planner routed to `planned`.
+fn shard_without_tables(s: &Session, catalog: &Catalog, f: &QueryPlan, planned: ShardId) -> ShardId {
+    let flags = f.flags;
+    if flags.named_locks || catalog.default_shard(s.client.database.name()) != Some(planned) {
         return planned;
     }
-    // It may mean a temporary table.
-    let shard = home_of_own_tables(s, catalog).unwrap_or(planned);
-    if traits.keeps_conditions && !traits.sequences && !traits.last_value {
-        or_any_up(s, catalog, shard)
+    // The statement may refer to a temporary table.
+    let shard = temporary_tables_shard(s, catalog).unwrap_or(planned);
+    if flags.keeps_conditions && !flags.sequences && !flags.last_value {
+        or_any_available(s, catalog, shard)
     } else {
         shard
     }
 }
 
-/// The shard of the current database, if the session has temporary tables there: it stays with them while the
-/// shard leaves the cluster, and others begin elsewhere.
-fn home_of_own_tables(s: &Session, catalog: &Catalog) -> Option<ShardId> {
-    let home = catalog.databases.get(s.client.database.name()?)?;
-    let home = home.default_shard;
-    let mut there = s.branches.iter().filter(|b| b.shard == home);
-    there.any(|b| b.pins.temporary_tables).then_some(home)
+/// Returns the current database's default shard if the session has temporary tables there. The session stays
+/// on it while the shard is being removed and other sessions start elsewhere.
+fn temporary_tables_shard(s: &Session, catalog: &Catalog) -> Option<ShardId> {
+    let database = catalog.databases.get(s.client.database.name()?)?;
+    let shard = database.default_shard;
+    let mut on_shard = s.branches.iter().filter(|b| b.shard == shard);
+    on_shard.any(|b| b.pins.temporary_tables).then_some(shard)
 }
 
-/// The shard for statements that any shard can answer.
-pub(crate) fn default_shard(s: &Session, catalog: &Catalog) -> Result<ShardId, Stop> {
-    let home = home_of_own_tables(s, catalog);
-    let shard = home.or_else(|| catalog.default_shard(s.client.database.name()));
+/// Returns the session's default shard, for statements that any shard can run.
+pub(crate) fn default_shard(s: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
+    let owner = temporary_tables_shard(s, catalog);
+    let shard = owner.or_else(|| catalog.default_shard(s.client.database.name()));
     shard.ok_or_else(|| router::plan::no_shards().into())
 }

@@ -1,4 +1,4 @@
-//! What /metrics shows of the proxy at the moment of the request.
+//! Gauges for /metrics, sampled at scrape time.
 
 use crate::process_state::Shared;
 use crate::statistics::durations::Durations;
@@ -11,12 +11,12 @@ use std::sync::atomic::AtomicU64;
 
 type Number = Gauge<u64, AtomicU64>;
 
-/// Gauges, set when somebody asks.
+/// The proxy's gauges, updated on each scrape.
 #[derive(Debug)]
 pub struct ProxyGauges {
     sessions: Number,
     epoch: Number,
-    /// For each shard and what the connections do: leased, pipelined, idle.
+    /// Connections by shard and state: leased, pipelined or idle.
     connections: Family<[(&'static str, String); 2], Number>,
     waiting: Family<[(&'static str, String); 1], Number>,
     prepared: Number,
@@ -36,22 +36,22 @@ impl Default for ProxyGauges {
             gauge
         };
         let sessions = gauge("sessions", "Client sessions");
-        let help = "Epoch of the catalog that every worker plans against";
+        let help = "Catalog epoch that all workers have reached";
         let epoch = gauge("workers_epoch", help);
         let help =
-            "Branches of transactions that are prepared on some shard, as recovery saw them last";
+            "Prepared transaction branches on all shards, as of the last recovery scan";
         let prepared = gauge("prepared_branches", help);
-        let help = "For how long the oldest of them has been prepared that is not blocked";
+        let help = "Age of the oldest prepared branch that is not blocked";
         let prepared_ms = gauge("prepared_branches_oldest_ms", help);
-        let help = "Branches that a person must decide, as somebody else has changed their rows since: \
-                    RESOLVE TRANSACTION";
+        let help = "Branches whose rows were changed by another transaction and that need RESOLVE \
+            TRANSACTION";
         let blocked = gauge("blocked_branches", help);
-        let help = "Branches that recovery ended since the start, for proxies that could not";
+        let help = "Branches resolved by recovery since startup";
         let recovered = gauge("recovered_branches", help);
         let (connections, waiting) = (Family::default(), Family::default());
-        let help = "Server connections in the pools, by shard and by what they do";
+        let help = "Pooled shard connections, by shard and state";
         registry.register("pool_connections", help, connections.clone());
-        let help = "Statements that wait for a server connection, by shard";
+        let help = "Statements waiting for a shard connection, by shard";
         registry.register("pool_waiting", help, waiting.clone());
         let durations = Durations::default();
         registry.register_collector(Box::new(durations.clone()));
@@ -71,10 +71,10 @@ impl Default for ProxyGauges {
 }
 
 impl ProxyGauges {
-    /// Adds them to a page in the OpenMetrics text format.
+    /// Appends the gauges to `page` in the OpenMetrics text format.
     pub fn encode(&self, proxy: &Shared, page: &mut String) {
         self.sessions.set(proxy.registry.count() as u64);
-        self.epoch.set(proxy.epoch_of_all());
+        self.epoch.set(proxy.min_worker_epoch());
         let (prepared, oldest_ms) = proxy.recovery.in_doubt();
         self.prepared.set(prepared);
         self.prepared_ms.set(oldest_ms);
@@ -82,8 +82,8 @@ impl ProxyGauges {
         self.recovered.set(proxy.recovery.recovered());
         let statistics = &proxy.statistics;
         self.durations
-            .set(statistics.totals(), statistics.left_out());
-        // Shards that are gone leave no line.
+            .set(statistics.totals(), statistics.dropped());
+        // Drop the series of removed shards.
         self.connections.clear();
         self.waiting.clear();
         let shards = proxy.shards();

@@ -1,5 +1,5 @@
-//! AUTO_INCREMENT values of sharded and reference tables, from blocks leased ahead. All workers draw from the
-//! same block, so the ids of one proxy ascend.
+//! Generates AUTO_INCREMENT values for sharded and reference tables from blocks leased from the metadata
+//! service. All workers share a table's block, so the ids from one proxy are ascending.
 
 use catalog::{Table, TableId};
 use meta_client::{MetaError, MetaService};
@@ -8,28 +8,29 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Smallest and largest block.
+/// Minimum and maximum block size.
 const BLOCK_MIN: u64 = 100;
 const BLOCK_MAX: u64 = 100_000;
-/// A block that lasts less than this is followed by a larger one.
+/// A block that is used up within this time is followed by a larger one.
 const BLOCK_TIME: Duration = Duration::from_secs(5);
-/// Leases for one statement: an explicit id can overtake a block that is being leased.
+/// Maximum leases per statement. Several may be needed, because an explicit id can overtake a block while it
+/// is being leased.
 const LEASES_MAX: u32 = 16;
 
-/// The ids of one table in this process.
+/// The id sequence of one table in this process.
 #[derive(Debug, Default)]
 struct Sequence {
     free: Range<u64>,
-    /// Above every explicit id, also one that arrived while a block was being leased.
+    /// Greater than every explicit id seen, including one that arrived while a block was being leased.
     floor: u64,
     /// Size and time of the last lease.
     last_lease: Option<(u64, Instant)>,
-    /// One lease at a time, so that blocks are used in ascending order.
+    /// Serializes leases, so that blocks are used in ascending order.
     leasing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Sequence {
-    /// The next `count` ids, if the block has them.
+    /// Takes the next `count` ids, if the current block has enough.
     fn take(&mut self, count: u64) -> Option<Range<u64>> {
         let start = self.free.start.max(self.floor);
         let end = start
@@ -48,14 +49,14 @@ impl Sequence {
     }
 }
 
-/// Why there is no id.
+/// An error generating ids.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IdError {
-    /// The service gave none.
+    /// The metadata service did not lease a block.
     #[error(transparent)]
     Meta(#[from] MetaError),
-    /// ER_AUTOINC_READ_FAILED: the column's type is used up.
-    #[error("the column is full at {0}")]
+    /// ER_AUTOINC_READ_FAILED: the range of the column's type is exhausted.
+    #[error("the column has reached its maximum value {0}")]
     Full(u64),
 }
 
@@ -66,7 +67,7 @@ pub(crate) struct IdBlocks {
 }
 
 impl IdBlocks {
-    /// Without any block yet.
+    /// Creates the allocator with no blocks leased.
     pub(crate) fn new(meta: Arc<dyn MetaService>) -> Self {
         let sequences = Mutex::default();
         Self { meta, sequences }
@@ -80,12 +81,13 @@ impl IdBlocks {
         work(all.entry(table).or_default())
     }
 
-    /// The ids of a table came from its server for a while: what is left of a block may be in use.
+    /// Discards a table's block. Its server generated the ids for a while, so the rest of the block may be in
+    /// use.
     pub(crate) fn forget(&self, table: TableId) {
         self.with(table, |s| (s.free, s.last_lease) = (0..0, None));
     }
 
-    /// `count` consecutive ids; leases a block if need be.
+    /// Returns `count` consecutive ids, leasing a block if necessary.
     pub(crate) async fn get(&self, table: &Table, count: u64) -> Result<Range<u64>, IdError> {
         let max = table.auto_increment.as_ref().map_or(u64::MAX, |a| a.max);
         let ids = self.draw(table.id, count, |s| s.take(count)).await?;
@@ -93,8 +95,8 @@ impl IdBlocks {
             .ok_or(IdError::Full(max))
     }
 
-    /// Notes an explicit id: later generated ones lie above it, as on one server. Blocks that other proxies
-    /// hold are not affected.
+    /// Records an explicit id so that later generated ids are greater, as on a single server. Blocks held by
+    /// other proxies are not affected.
     pub(crate) async fn observe(&self, table: TableId, given: u64) -> Result<(), IdError> {
         let raise = |s: &mut Sequence| {
             s.floor = s.floor.max(given.saturating_add(1));
@@ -103,7 +105,8 @@ impl IdBlocks {
         self.draw(table, 1, raise).await.map(drop)
     }
 
-    /// Leases blocks of at least `count` ids until `attempt` succeeds; `None` at the end of the number range.
+    /// Leases blocks of at least `count` ids until `attempt` succeeds. Returns `None` when the id range is
+    /// exhausted.
     async fn draw<T>(
         &self,
         table: TableId,
@@ -122,7 +125,7 @@ impl IdBlocks {
             }
             let (floor, size) = self.with(table, |s| (s.floor, s.next_block_size()));
             let free = self.meta.lease_ids(table, floor, size.max(count)).await?;
-            // Under one lock, so that no other worker uses the block up first.
+            // Install and use the block under one lock, so that no other worker exhausts it first.
             drawn = self.with(table, |s| {
                 (s.free, s.last_lease) = (free, Some((size, Instant::now())));
                 attempt(s)

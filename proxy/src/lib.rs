@@ -1,9 +1,9 @@
-//! The proxy: clients on one side, shards on the other.
+//! The MySQL proxy between clients and shards.
 //!
-//! Layer 3. One worker a core, each with its own runtime, listener, pools and plans; a session lives
-//! and dies on its worker. `listener` accepts, `auth` lets in, `session` holds the state, `command` reads
-//! commands and has one COM_ per file, `statement` matches a plan, `exec` has one primitive per file,
-//! `show` and `ddl` are what the proxy answers and changes by itself.
+//! Layer 3. There is one worker per core, each with its own runtime, listener, pools and plan cache; a
+//! session stays on one worker. `listener` accepts connections, `auth` authenticates them, `session` holds
+//! their state, `command` implements one COM_ command per file, `statement` dispatches on the plan, and
+//! `exec` has one operator per file. `show` implements SHOW statements and `ddl` schema changes.
 
 mod auth;
 mod buffers;
@@ -38,7 +38,7 @@ mod worker;
 pub use gauges::ProxyGauges;
 pub use listener::check_free;
 pub use metrics::Metrics;
-pub use process_state::{LogLevels, Shared, StartsReshards};
-pub use server::{Parts, Proxy, check_exposure};
+pub use process_state::{LogLevels, Shared, ReshardStarter};
+pub use server::{ProxyParts, Proxy, check_exposure};
 pub use start_error::StartError;
-pub use statistics::{Observing, Statistics, Traces};
+pub use statistics::{ObservabilityOptions, Statistics, Traces};

@@ -1,21 +1,21 @@
-//! Listening sockets and the workers behind them: one thread, one runtime, one socket each.
+//! Listening sockets and the workers' accept loops. Each worker has one thread, runtime and socket.
 
 mod spread;
 
-pub(crate) use spread::Spread;
+pub(crate) use spread::ClientBalancer;
 
 use crate::auth::handshake;
 use crate::buffers::BufferShare;
 use crate::deadlocks;
 use crate::process_state::Shared;
-use crate::questions::Question;
+use crate::questions::WorkerRequest;
 use crate::session::client_io::ClientIo;
 use crate::session::{Session, err_packet};
 use crate::worker::{Worker, batching};
 use errors::{ClientError, LoginError};
 use shard::NetStream;
 use socket2::{Domain, Protocol, Socket, Type};
-use spread::Arrival;
+use spread::AcceptedClient;
 use stats::audit::AuditEvent;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::rc::Rc;
@@ -25,16 +25,16 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// Connections that the kernel may hold before they are accepted.
+/// Length of the kernel's queue of connections waiting to be accepted.
 const BACKLOG: i32 = 4096;
-/// How often a worker looks after its pools.
+/// Interval of a worker's pool maintenance.
 const HOUSEKEEPING: Duration = Duration::from_secs(5);
 
-/// Finds out whether an address can be listened on, without listening: a client or a load balancer that got
-/// a connection now would take the proxy for ready, and then be refused.
+/// Checks that an address is free without listening on it. A client or load balancer that connected now would
+/// consider the proxy ready and then be refused.
 ///
 /// # Errors
-/// `AddrInUse` if another socket listens there; whatever else keeps the address from being bound.
+/// `AddrInUse` if another socket is listening there, or any other error from binding the address.
 pub fn check_free(address: SocketAddr) -> std::io::Result<()> {
     socket_for(address)?.bind(&address.into())
 }
@@ -49,7 +49,7 @@ fn socket_for(address: SocketAddr) -> std::io::Result<Socket> {
     Ok(socket)
 }
 
-/// A socket of its own for each worker, all on one port.
+/// Opens one worker's listening socket. All workers share the port.
 pub(crate) fn bind(address: SocketAddr) -> std::io::Result<StdListener> {
     let socket = socket_for(address)?;
     socket.set_reuse_port(true)?;
@@ -59,37 +59,37 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<StdListener> {
     Ok(socket.into())
 }
 
-/// Runs a worker until the proxy closes.
+/// Runs a worker until the proxy shuts down.
 pub(crate) fn run_worker(
     shared: Arc<Shared>,
     index: usize,
-    clients: (StdListener, Spread),
-    questions: mpsc::Receiver<Question>,
+    clients: (StdListener, ClientBalancer),
+    requests: mpsc::Receiver<WorkerRequest>,
 ) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(127)
-        .on_thread_start(batching::leave_the_workers_core)
+        .on_thread_start(batching::reset_affinity)
         .build_local(Default::default());
     match runtime {
-        Ok(runtime) => runtime.block_on(serve(shared, index, clients, questions)),
-        Err(error) => tracing::error!(%error, "a worker has no runtime"),
+        Ok(runtime) => runtime.block_on(serve(shared, index, clients, requests)),
+        Err(error) => tracing::error!(%error, "cannot create a worker's runtime"),
     }
 }
 
 async fn serve(
     shared: Arc<Shared>,
     index: usize,
-    (socket, mut spread): (StdListener, Spread),
-    questions: mpsc::Receiver<Question>,
+    (socket, mut spread): (StdListener, ClientBalancer),
+    requests: mpsc::Receiver<WorkerRequest>,
 ) {
     let listener = match TcpListener::from_std(socket) {
         Ok(l) => l,
-        Err(error) => return tracing::error!(%error, "a worker has no listener"),
+        Err(error) => return tracing::error!(%error, "cannot register a worker's listener"),
     };
     let worker = Worker::new(shared.clone(), index);
     worker.clone().start_tasks(HOUSEKEEPING);
-    worker.clone().answer(questions);
+    worker.clone().serve_requests(requests);
     if index == 0 {
         let worker = worker.clone();
         supervisor::spawn_local("deadlock_detection", move || {
@@ -115,16 +115,16 @@ async fn serve(
             Ok(Some(arrival)) => drop(tokio::task::spawn_local(session(worker.clone(), arrival))),
             Ok(None) => {}
             Err(error) => {
-                // Too many open files and the like: wait, others may close theirs.
+                // For example too many open files: back off until some are closed.
                 if last_error_logged.elapsed() > Duration::from_secs(1) {
-                    tracing::warn!(%error, "a client could not be accepted");
+                    tracing::warn!(%error, "cannot accept a client connection");
                     last_error_logged = std::time::Instant::now();
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
     }
-    // Sessions were told to end; give them a moment to say goodbye.
+    // The sessions were killed; give them a moment to send their final error.
     for _ in 0..100 {
         if shared.registry.count() == 0 {
             return;
@@ -133,7 +133,7 @@ async fn serve(
     }
 }
 
-async fn session(worker: Rc<Worker>, arrival: Arrival) {
+async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     let (peer, _counted) = (arrival.peer, arrival.counted);
     let Ok(stream) = TcpStream::from_std(arrival.stream) else {
         return;
@@ -141,8 +141,8 @@ async fn session(worker: Rc<Worker>, arrival: Arrival) {
     let shared = worker.shared.clone();
     let keepalive = Duration::from_secs(shared.config.tcp_keepalive_s);
     let unacknowledged = Duration::from_millis(shared.config.tcp_user_timeout_ms);
-    let noticed = shard::net::notice_silence(&stream, keepalive, unacknowledged);
-    if stream.set_nodelay(true).is_err() || noticed.is_err() {
+    let keepalive_set = shard::net::enable_keepalive(&stream, keepalive, unacknowledged);
+    if stream.set_nodelay(true).is_err() || keepalive_set.is_err() {
         return;
     }
     let write_timeout = Duration::from_secs(shared.config.write_timeout_s);
@@ -183,7 +183,7 @@ async fn session(worker: Rc<Worker>, arrival: Arrival) {
     drop(entered);
 }
 
-/// The client learns why it is not let in.
+/// Sends the client the error that explains why its connection is refused.
 async fn refuse(mut io: ClientIo, error: ClientError) {
     io.put_err(&err_packet(&error));
     let _ = io.flush().await;

@@ -1,7 +1,7 @@
-//! What the proxy counts. /metrics and SHOW PROXY STATUS read the same values.
+//! The proxy's counters, exposed by /metrics and SHOW PROXY STATUS.
 //!
-//! Every counter is made and registered at the start, one for each value of a label: to count is one
-//! relaxed addition, and no label is looked up on the way of a statement.
+//! Every counter is registered at startup, one per label value, so an increment is one relaxed atomic
+//! addition with no label lookup on the statement path.
 
 use errors::ErrorClass;
 use prometheus_client::encoding::text::encode_registry;
@@ -9,7 +9,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
-/// One counter as people read it.
+/// A counter with its display name and description.
 #[derive(Debug, Clone)]
 struct Row {
     name: String,
@@ -17,53 +17,54 @@ struct Row {
     counter: Counter,
 }
 
-/// Counters since the start.
+/// Counters since startup.
 #[derive(Debug)]
 pub struct Metrics {
-    /// Commands that clients sent.
+    /// Commands received from clients.
     pub commands: Counter,
-    /// Statements that the proxy answered without a shard.
+    /// Statements executed by the proxy without a shard.
     pub statements_local: Counter,
-    /// Statements answered on a pipelined connection.
+    /// Statements executed on a pipelined connection.
     pub statements_pipelined: Counter,
-    /// Statements answered on a connection leased for them.
+    /// Statements executed on a leased connection.
     pub statements_exclusive: Counter,
-    /// Statements that several shards answered.
-    pub statements_several: Counter,
-    /// Statements that the proxy did not run or gave up, in the order of [`ErrorClass::ALL`].
+    /// Statements executed on multiple shards.
+    pub statements_multi_shard: Counter,
+    /// Statements that the proxy refused or aborted, in the order of [`ErrorClass::ALL`].
     statements_refused: [Counter; ErrorClass::ALL.len()],
-    /// Statements ended by KILL or because the client left.
+    /// Statements cancelled by KILL or a client disconnect.
     pub statements_cancelled: Counter,
-    /// Statements run again because a pipelined connection ended before it answered.
+    /// Statements retried because a pipelined connection closed before responding.
     pub retries: Counter,
-    /// Transactions over several shards that committed.
+    /// Distributed transactions that committed.
     pub commits: Counter,
-    /// Transactions over several shards of which only a part is known to have committed.
+    /// Distributed transactions known to have committed on only some shards.
     pub commits_partial: Counter,
-    /// Transactions ended to break deadlocks over several shards.
+    /// Transactions rolled back as victims of cross-shard deadlocks.
     pub deadlocks: Counter,
-    /// Transactions over several shards that COMMIT rolled back.
+    /// Distributed transactions rolled back at COMMIT.
     pub commits_refused: Counter,
-    /// COMMITs over several shards whose home shard did not say in time.
+    /// Distributed commits whose coordinator shard did not respond in time.
     pub commits_in_doubt: Counter,
-    /// Plans found in the cache.
+    /// Plan cache hits.
     pub plan_cache_hits: Counter,
-    /// Plans made.
+    /// Plan cache misses.
     pub plan_cache_misses: Counter,
-    /// Logins that failed.
+    /// Failed logins.
     pub logins_refused: Counter,
     registry: Registry,
     rows: Vec<Row>,
 }
 
-/// Registers counters and remembers what they mean.
+/// Registers counters and records their descriptions.
 struct Builder {
     registry: Registry,
     rows: Vec<Row>,
 }
 
 impl Builder {
-    /// A counter without labels; `_total` is added to its name, and a full stop to its meaning.
+    /// Registers a counter without labels. The registry appends `_total` to its name and a full stop to its
+    /// description.
     fn one(&mut self, name: &'static str, meaning: &'static str) -> Counter {
         let counter = Counter::default();
         self.registry.register(name, meaning, counter.clone());
@@ -76,7 +77,7 @@ impl Builder {
         counter
     }
 
-    /// One counter for each value of a label.
+    /// Registers one counter per value of a label.
     fn each<const N: usize>(
         &mut self,
         name: &'static str,
@@ -97,22 +98,22 @@ impl Builder {
         })
     }
 
-    fn statements_answered(&mut self) -> [Counter; 4] {
+    fn statements_executed(&mut self) -> [Counter; 4] {
         self.each(
             "statements",
-            "Statements that were answered, by where",
+            "Statements executed, by execution path",
             "path",
             [
                 (
                     "local",
-                    "Statements that the proxy answered without a shard",
+                    "Statements executed by the proxy without a shard",
                 ),
-                ("pipelined", "Statements answered on a pipelined connection"),
+                ("pipelined", "Statements executed on a pipelined connection"),
                 (
                     "exclusive",
-                    "Statements answered on a connection leased for them",
+                    "Statements executed on a leased connection",
                 ),
-                ("several_shards", "Statements that several shards answered"),
+                ("several_shards", "Statements executed on multiple shards"),
             ],
         )
     }
@@ -120,30 +121,30 @@ impl Builder {
     fn statements_refused(&mut self) -> [Counter; ErrorClass::ALL.len()] {
         self.each(
             "statements_refused",
-            "Statements that the proxy did not run or gave up, by class of the error (docs/reference/errors.md)",
+            "Statements refused or aborted by the proxy, by error class (docs/reference/errors.md)",
             "class",
             ErrorClass::ALL.map(|class| (class.name(), refusals_of(class))),
         )
     }
 
     fn transactions(&mut self) -> [Counter; 4] {
-        let partly = "Transactions over several shards of which a part is known to have committed";
+        let partly = "Distributed transactions known to have committed on only some shards";
         self.each(
             "multi_shard_transactions",
-            "Transactions over several shards, by outcome",
+            "Distributed transactions, by outcome",
             "outcome",
             [
                 (
                     "committed",
-                    "Transactions over several shards that committed",
+                    "Distributed transactions that committed",
                 ),
                 (
                     "rolled_back",
-                    "Transactions over several shards that COMMIT rolled back",
+                    "Distributed transactions rolled back at COMMIT",
                 ),
                 (
                     "in_doubt",
-                    "COMMITs over several shards whose home shard did not say in time",
+                    "Distributed commits whose coordinator shard did not respond in time",
                 ),
                 ("partially_committed", partly),
             ],
@@ -157,28 +158,28 @@ impl Default for Metrics {
             registry: Registry::with_prefix("shardwright"),
             rows: Vec::new(),
         };
-        let commands = b.one("commands", "Commands that clients sent");
-        let [local, pipelined, exclusive, several] = b.statements_answered();
+        let commands = b.one("commands", "Commands received from clients");
+        let [local, pipelined, exclusive, several] = b.statements_executed();
         let refused = b.statements_refused();
-        let ended = "Statements ended by KILL or because the client left";
+        let ended = "Statements cancelled by KILL or a client disconnect";
         let cancelled = b.one("statements_cancelled", ended);
-        let again = "Statements run again because a pipelined connection ended before it answered";
-        let retries = b.one("statement_retries", again);
+        let retried = "Statements retried because a pipelined connection closed before responding";
+        let retries = b.one("statement_retries", retried);
         let [commits, commits_refused, commits_in_doubt, commits_partial] = b.transactions();
-        let gave_way = "Transactions ended to break deadlocks over several shards";
-        let deadlocks = b.one("multi_shard_deadlocks", gave_way);
+        let victims = "Transactions rolled back as victims of cross-shard deadlocks";
+        let deadlocks = b.one("multi_shard_deadlocks", victims);
         let [plan_cache_hits, plan_cache_misses] = b.each(
             "plan_cache_lookups",
-            "Look-ups of plans, by result",
+            "Plan cache lookups, by result",
             "result",
-            [("hit", "Plans found in the cache"), ("miss", "Plans made")],
+            [("hit", "Plan cache hits"), ("miss", "Plan cache misses")],
         );
         Metrics {
             commands,
             statements_local: local,
             statements_pipelined: pipelined,
             statements_exclusive: exclusive,
-            statements_several: several,
+            statements_multi_shard: several,
             statements_refused: refused,
             statements_cancelled: cancelled,
             retries,
@@ -189,7 +190,7 @@ impl Default for Metrics {
             deadlocks,
             plan_cache_hits,
             plan_cache_misses,
-            logins_refused: b.one("logins_refused", "Logins that failed"),
+            logins_refused: b.one("logins_refused", "Failed logins"),
             registry: b.registry,
             rows: b.rows,
         }
@@ -198,19 +199,19 @@ impl Default for Metrics {
 
 fn refusals_of(class: ErrorClass) -> &'static str {
     match class {
-        ErrorClass::Mistake => "Statements that were wrong",
-        ErrorClass::Denied => "Statements that their user has no right to",
+        ErrorClass::Mistake => "Invalid statements",
+        ErrorClass::Denied => "Statements denied for lack of privileges",
         ErrorClass::Unsupported => "Statements that Shardwright does not support",
         ErrorClass::Unavailable => {
-            "Statements that found a shard, the metadata service or room missing"
+            "Statements that failed because a shard, the metadata service or a resource was unavailable"
         }
-        ErrorClass::Aborted => "Statements that were begun and given up",
-        ErrorClass::Internal => "Statements that met a fault of Shardwright or of a shard",
+        ErrorClass::Aborted => "Statements aborted during execution",
+        ErrorClass::Internal => "Statements that hit an internal error in Shardwright or a shard",
     }
 }
 
 impl Metrics {
-    /// The counter of statements that ended with an error of this class of the proxy's own.
+    /// Returns the counter of statements that failed with a proxy error of this class.
     pub fn refused(&self, class: ErrorClass) -> &Counter {
         let [mistake, denied, unsupported, unavailable, aborted, internal] =
             &self.statements_refused;
@@ -224,20 +225,20 @@ impl Metrics {
         }
     }
 
-    /// Names, meanings and values.
+    /// Returns the name, description and value of every counter.
     pub fn all(&self) -> impl Iterator<Item = (&str, &'static str, u64)> {
         let rows = self.rows.iter();
         rows.map(|r| (r.name.as_str(), r.meaning, r.counter.get()))
     }
 
-    /// Adds them to a page in the OpenMetrics text format.
+    /// Appends the counters to `page` in the OpenMetrics text format.
     pub fn encode(&self, page: &mut String) {
         // Writing to a String cannot fail.
         let _ = encode_registry(page, &self.registry);
     }
 }
 
-/// Adds one.
+/// Increments a counter.
 pub(crate) fn count(counter: &Counter) {
     counter.inc();
 }

@@ -1,80 +1,81 @@
-//! Tables on their way to other shards, and those that have arrived: which statements that concerns.
+//! Tracks the tables that are being or have been resharded, and which statements they affect.
 
 use catalog::reshard::named_locks;
 use catalog::{Catalog, JobId, Reshard, TableName, Tables};
-use router::Mentions;
+use router::IdentifierSet;
 use router::views::Views;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A table whose rows move or have moved.
+/// A table that is being or has been resharded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MovingTable {
-    /// Its name, for people.
+pub(crate) struct ReshardedTable {
+    /// The table's name, for error messages.
     name: Rc<str>,
-    /// The redistribution that it is under way by; its tables change their place together.
+    /// The resharding job in progress, if any. All tables of a job are cut over together.
     pub job: Option<JobId>,
-    /// Only sessions that have a claim on the job's tables may use it.
-    pub is_held: bool,
+    /// Statements are being buffered: only sessions with a claim on the job's tables may use this table.
+    pub is_buffering: bool,
 }
 
-/// What a statement must know of tables whose rows move or have moved.
+/// The resharding state of the tables that a statement uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Moving {
-    pub tables: Vec<MovingTable>,
-    /// The epoch at which the last rows arrived: older transactions would see the half-made copy of then.
-    pub arrived: u64,
+pub(crate) struct ReshardState {
+    pub tables: Vec<ReshardedTable>,
+    /// The epoch of the latest cutover. Older transactions would see the incomplete shadow table in their
+    /// snapshot.
+    pub cutover_epoch: u64,
 }
 
-impl Moving {
-    /// True if one is held.
-    pub(crate) fn is_held(&self) -> bool {
-        self.tables.iter().any(|t| t.is_held)
+impl ReshardState {
+    /// Returns true if statements on any of the tables are being buffered.
+    pub(crate) fn is_buffering(&self) -> bool {
+        self.tables.iter().any(|t| t.is_buffering)
     }
 
-    /// One of them for an error, a held one if there is one.
+    /// Returns a table name for an error message, preferring a table that is being buffered.
     pub(crate) fn table(&self) -> String {
-        let held = self.tables.iter().find(|t| t.is_held);
-        let any = held.or(self.tables.first());
+        let buffering = self.tables.iter().find(|t| t.is_buffering);
+        let any = buffering.or(self.tables.first());
         any.map_or(String::new(), |t| t.name.to_string())
     }
 }
 
-/// The named locks of all sessions, while the shard that keeps them leaves: meanwhile none is given, since
-/// two sessions could have the same one on two shards.
-fn moving_locks(catalog: &Catalog) -> Option<(Vec<TableName>, Moving)> {
-    let keeper = catalog.lock_keeper()?;
-    let leaves = |r: &Reshard| r.phase.is_held() && r.asked.leaves.contains(&keeper);
+/// Buffers named-lock statements while the shard that holds named locks is being removed. Otherwise two
+/// sessions could get the same lock on different shards.
+fn named_lock_state(catalog: &Catalog) -> Option<(Vec<TableName>, ReshardState)> {
+    let lock_shard = catalog.named_lock_shard()?;
+    let leaves = |r: &Reshard| r.phase.is_buffering() && r.spec.leaves.contains(&lock_shard);
     let (job, _) = catalog.reshards.iter().find(|(_, r)| leaves(r))?;
-    let locks = MovingTable {
-        name: "the shard of named locks".into(),
+    let locks = ReshardedTable {
+        name: "the named-lock shard".into(),
         job: Some(*job),
-        is_held: true,
+        is_buffering: true,
     };
-    let moving = Moving {
+    let state = ReshardState {
         tables: vec![locks],
-        arrived: 0,
+        cutover_epoch: 0,
     };
-    Some((named_locks().collect(), moving))
+    Some((named_locks().collect(), state))
 }
 
-/// The tables of one catalog that rows move of, with the views that show them.
+/// The resharded tables of one catalog, with the views over them.
 #[derive(Debug, Default)]
-pub(crate) struct MovingTables {
+pub(crate) struct ReshardedTables {
     pub epoch: u64,
-    all: Vec<(Vec<TableName>, Moving)>,
-    /// The views of these tables: read again only when a table has changed.
+    all: Vec<(Vec<TableName>, ReshardState)>,
+    /// Cached view definitions, parsed again only when a table has changed.
     views: Option<(Arc<Tables>, Rc<Views>)>,
 }
 
-impl MovingTables {
-    /// Those of a later catalog.
-    pub(crate) fn next(&self, catalog: &Catalog) -> MovingTables {
+impl ReshardedTables {
+    /// Builds the set for a newer catalog.
+    pub(crate) fn next(&self, catalog: &Catalog) -> ReshardedTables {
         let epoch = catalog.epoch;
         if catalog.reshards.is_empty() && catalog.moved.is_empty() {
-            return MovingTables {
+            return ReshardedTables {
                 epoch,
-                ..MovingTables::default()
+                ..ReshardedTables::default()
             };
         }
         let known = self.views.as_ref();
@@ -85,36 +86,36 @@ impl MovingTables {
         };
         let mut all = Vec::new();
         for table in catalog.tables.values() {
-            let under_way = catalog.reshards.iter().find(|(_, r)| r.moves(&table.name));
+            let in_progress = catalog.reshards.iter().find(|(_, r)| r.moves(&table.name));
             let arrived = catalog.moved.get(&table.id).copied();
-            if under_way.is_none() && arrived.is_none() {
+            if in_progress.is_none() && arrived.is_none() {
                 continue;
             }
             let mut names = vec![table.name.clone()];
             names.extend(views.over(&names));
-            let moving = Moving {
-                tables: vec![MovingTable {
+            let state = ReshardState {
+                tables: vec![ReshardedTable {
                     name: table.name.to_string().into(),
-                    job: under_way.map(|(id, _)| *id),
-                    is_held: under_way.is_some_and(|(_, r)| r.phase.is_held()),
+                    job: in_progress.map(|(id, _)| *id),
+                    is_buffering: in_progress.is_some_and(|(_, r)| r.phase.is_buffering()),
                 }],
-                arrived: arrived.unwrap_or(0),
+                cutover_epoch: arrived.unwrap_or(0),
             };
-            all.push((names, moving));
+            all.push((names, state));
         }
-        all.extend(moving_locks(catalog));
+        all.extend(named_lock_state(catalog));
         let views = Some((catalog.tables.clone(), views));
-        MovingTables { epoch, all, views }
+        ReshardedTables { epoch, all, views }
     }
 
-    /// What a statement with these names must know: all of it at once, if it names several.
-    pub(crate) fn concerning(&self, mentions: &Mentions) -> Option<Moving> {
-        let meant =
-            |(names, _): &&(Vec<TableName>, Moving)| names.iter().any(|n| mentions.may_mean(n));
-        let all = self.all.iter().filter(meant).map(|(_, moving)| moving);
-        all.cloned().reduce(|a, b| Moving {
+    /// Returns the combined resharding state of all tables that a statement may reference.
+    pub(crate) fn state_for(&self, mentions: &IdentifierSet) -> Option<ReshardState> {
+        let is_referenced =
+            |(names, _): &&(Vec<TableName>, ReshardState)| names.iter().any(|n| mentions.may_reference(n));
+        let all = self.all.iter().filter(is_referenced).map(|(_, state)| state);
+        all.cloned().reduce(|a, b| ReshardState {
             tables: [a.tables, b.tables].concat(),
-            arrived: a.arrived.max(b.arrived),
+            cutover_epoch: a.cutover_epoch.max(b.cutover_epoch),
         })
     }
 }

@@ -1,4 +1,4 @@
-//! How a server's `max_connections` is divided among proxies and their workers.
+//! Divides a server's `max_connections` among proxies and their workers.
 
 use crate::config::PoolConfig;
 use crate::process_state::Shared;
@@ -10,14 +10,14 @@ use std::time::Duration;
 const RESERVED_PER_SERVER_MIN: usize = 16;
 /// Left for each proxy's transaction recovery, health checks, deadlock detection and KILL.
 const RESERVED_PER_PROXY: usize = 8;
-/// Bounds of a derived size. More concurrent statements than the upper one only slow a server down.
+/// Bounds of a derived pool size. More concurrent statements than the upper bound only slow a server down.
 const DERIVED_MIN: usize = 8;
 const DERIVED_MAX: usize = 1_000;
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// A proxy that is silent for longer leaves its share to the others.
+/// A proxy without a heartbeat for longer than this loses its share to the others.
 const SILENT_MS_MAX: u64 = 5_000;
 
-/// Connections of one proxy to one server.
+/// Returns the number of connections from one proxy to one server.
 fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize) -> usize {
     let reserved = (max_connections / 10).max(RESERVED_PER_SERVER_MIN);
     let share = |proxies: usize| {
@@ -30,7 +30,7 @@ fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize) -> usi
     }
 }
 
-/// One worker's part of a pool of `size` connections.
+/// Returns one worker's share of a pool of `size` connections.
 fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -> PoolLimits {
     let connections_max = (size / workers + usize::from(worker < size % workers)).max(1);
     let pipelines_max = match config.pipelines_per_profile {
@@ -50,7 +50,7 @@ fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -
 }
 
 impl Shared {
-    /// The current limits of a worker's pool to an instance.
+    /// Returns the current limits of a worker's pool for an instance.
     pub(crate) fn pool_limits(&self, worker: usize, health: &InstanceHealth) -> PoolLimits {
         let max_connections = health.detail().defaults.max_connections();
         let size = pool_size(
@@ -68,7 +68,7 @@ impl Shared {
             if let Ok(all) = self.meta.proxies().await {
                 let serving = all
                     .iter()
-                    .filter(|p| !p.mover && p.silent_ms.is_none_or(|ms| ms <= SILENT_MS_MAX));
+                    .filter(|p| !p.resharding_worker && p.silent_ms.is_none_or(|ms| ms <= SILENT_MS_MAX));
                 self.proxies.store(serving.count(), Ordering::Relaxed);
                 supervisor::succeeded();
             }
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn each_worker_has_its_part() {
+    fn each_worker_gets_its_share() {
         let of = |size, pipelines_per_profile, worker| {
             let config = PoolConfig {
                 pipelines_per_profile,

@@ -1,11 +1,11 @@
-//! What all workers share.
+//! Process-wide state shared by all workers.
 
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
 use crate::ids::IdBlocks;
 use crate::metrics::Metrics;
 use crate::published_pools::PublishedPools;
-use crate::questions::Question;
+use crate::questions::WorkerRequest;
 use crate::registry::Registry;
 use crate::statistics::Statistics;
 use crate::traffic::TrafficStates;
@@ -13,80 +13,80 @@ use crate::users::Users;
 use catalog::TableName;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use peers::Peers;
-use schema::size::KnownSizes;
-use shard::health::Detail;
+use schema::size::SizeCache;
+use shard::health::ServerInfo;
 use shard::{ShardDirectory, ShardMap};
 use sql::Flavor;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, mpsc};
 use txn::TransactionConfig;
-use txn::driver::RecoveryBoard;
+use txn::driver::RecoveryState;
 use txn::gate::CommitGate;
 use txn::key_moves::KeyMoves;
 use wire::auth::RsaKey;
 use wire::handshake::{CACHING_SHA2, NATIVE};
 
-/// What all workers share.
+/// State shared by all workers.
 pub struct Shared {
-    /// Configuration of the clients' side.
+    /// Client-facing settings.
     pub config: ProxyConfig,
-    /// Configuration of the shards' side.
+    /// Settings for shard connections.
     pub pool: PoolConfig,
-    /// What all clients' buffers may hold together.
+    /// The memory budget for client input buffers.
     pub(crate) buffers: Arc<BufferBudget>,
-    /// Threads that serve clients.
+    /// Number of worker threads.
     pub workers: usize,
-    /// Proxies that serve clients, this one among them.
+    /// Number of proxies that serve clients, including this one.
     pub(crate) proxies: AtomicUsize,
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
-    /// The shards, which change when one is added or moves to another address.
+    /// The shard directory, updated when a shard is added or changes its address.
     pub directory: Arc<ShardDirectory>,
-    /// Who may log in.
+    /// The users who may log in.
     pub users: Users,
-    /// TLS for clients.
+    /// TLS configuration for client connections.
     pub tls: Option<Arc<rustls::ServerConfig>>,
-    /// The proxies of the cluster, this one among them.
+    /// All proxies of the cluster, including this one.
     pub peers: Peers,
     /// All sessions.
     pub registry: Arc<Registry>,
-    /// How transactions over several shards end.
+    /// Settings for distributed transactions.
     pub transactions: TransactionConfig,
-    /// What recovery is asked, and says.
-    pub recovery: Arc<RecoveryBoard>,
-    /// Where commits over several shards wait for snapshots.
+    /// State shared with transaction recovery.
+    pub recovery: Arc<RecoveryState>,
+    /// The gate at which distributed commits wait for consistent snapshots.
     pub(crate) commits: Arc<CommitGate>,
     /// Commits that move rows to other shards.
     pub(crate) key_moves: Arc<KeyMoves>,
     /// Counters.
     pub metrics: Metrics,
-    /// What is known of statements.
+    /// Statement statistics.
     pub statistics: Arc<Statistics>,
-    /// What the process logs.
+    /// Controls the log filter.
     pub(crate) log: LogLevels,
-    /// What traffic rules have counted.
+    /// Counters of the traffic rules.
     pub(crate) traffic: TrafficStates,
-    /// What the workers' pools hold.
+    /// Connection counts of the workers' pools.
     pub(crate) pools: PublishedPools,
     /// AUTO_INCREMENT blocks.
     pub(crate) ids: IdBlocks,
-    /// Sizes of tables, as far as somebody asked.
-    pub sizes: Arc<KnownSizes>,
-    /// Starts redistributions; set once orders are taken here.
-    pub reshards: OnceLock<Arc<dyn StartsReshards>>,
+    /// Cached table sizes.
+    pub sizes: Arc<SizeCache>,
+    /// Starts resharding jobs; set once this proxy accepts admin commands.
+    pub reshards: OnceLock<Arc<dyn ReshardStarter>>,
     pub(crate) rsa: OnceLock<Arc<RsaKey>>,
     pub(crate) epochs: Vec<AtomicU64>,
-    /// Told of statements on several shards that take long enough to be in a deadlock.
+    /// Notified when a statement in a distributed transaction has run long enough to suggest a deadlock.
     pub(crate) slow_statements: Arc<Notify>,
-    /// Where each worker is asked.
-    pub(crate) questions: Vec<mpsc::Sender<Question>>,
+    /// The request channel of each worker.
+    pub(crate) worker_queues: Vec<mpsc::Sender<WorkerRequest>>,
 }
 
-/// Changes what the process logs, and gives it; without a wish it only gives it.
+/// Sets the log filter, if one is given, and returns the current filter.
 type ChangeLog = fn(Option<String>) -> Result<String, String>;
 
-/// What the process logs. The binary has the log.
+/// Access to the log filter, which the binary owns.
 #[derive(Debug, Clone, Copy)]
 pub struct LogLevels(pub ChangeLog);
 
@@ -97,29 +97,30 @@ impl LogLevels {
 }
 
 impl Shared {
-    /// The newest catalog that the proxy has.
+    /// Returns the latest catalog known to this proxy.
     pub fn catalog(&self) -> Arc<catalog::Catalog> {
         self.meta.watch().borrow().clone()
     }
 
-    /// The shards by name, as they are now.
+    /// Returns the current shards by name.
     pub fn shards(&self) -> ShardMap {
         self.directory.all()
     }
 
-    /// The version that clients are told: that of a shard, so that drivers expect what they get.
+    /// Returns the server version reported to clients. It is a shard's version, so that drivers see the
+    /// behaviour they expect.
     pub fn version(&self) -> String {
         let oldest = self.directory.oldest();
         oldest.map_or_else(|| "10.11.0-MariaDB".to_string(), |d| d.version)
     }
 
-    /// The version in the greeting, which drivers decide by.
+    /// Returns the version string for the handshake, which drivers use to detect features.
     pub(crate) fn greeting_version(&self) -> String {
         let oldest = self.directory.oldest();
         oldest.map_or_else(|| self.version(), |d| d.greeting)
     }
 
-    /// The authentication plugin of the greeting: what a server like the shards would name.
+    /// Returns the authentication plugin for the handshake: the default of the shards' server version.
     pub(crate) fn default_plugin(&self) -> &'static str {
         let flavor = self.flavor();
         if !flavor.mariadb && flavor.version >= 80_004 {
@@ -129,15 +130,17 @@ impl Shared {
         }
     }
 
-    /// What all shards' servers can do: how version comments are read and which functions there are.
+    /// Returns the flavor common to all shards, which decides how version comments are parsed and which
+    /// functions exist.
     pub fn flavor(&self) -> Flavor {
         self.directory.flavor()
     }
 
-    /// A shard on which XA is not safe, if there is one and the configuration does not allow it all the same.
+    /// Returns the name of a shard on which XA is not crash-safe, unless `xa_with_replicas` accepts that
+    /// risk.
     pub(crate) fn xa_risk(&self) -> Option<String> {
         let shards = self.directory.all();
-        let unsafe_on = |d: Detail| d.has_replicas && !d.flavor.has_crash_safe_xa();
+        let unsafe_on = |d: ServerInfo| d.has_replicas && !d.flavor.has_crash_safe_xa();
         let risk = shards
             .iter()
             .find(|(_, h)| h.health.known().is_some_and(unsafe_on));
@@ -145,13 +148,13 @@ impl Shared {
         risk.map(|(name, _)| name.clone())
     }
 
-    /// What new sessions begin with.
+    /// Returns the server defaults for new sessions.
     pub(crate) fn defaults(&self) -> Arc<shard::ServerDefaults> {
         let oldest = self.directory.oldest();
         oldest.map(|d| d.defaults).unwrap_or_default()
     }
 
-    /// The isolation level of new sessions; where shards differ, the weakest.
+    /// Returns the isolation level of new sessions; the weakest one if the shards differ.
     pub(crate) fn default_isolation(&self) -> shard::Isolation {
         let shards = self.directory.all();
         let known = shards.values().filter_map(|h| h.health.known());
@@ -161,35 +164,36 @@ impl Shared {
             .unwrap_or_default()
     }
 
-    /// Notes that a worker plans against this epoch.
+    /// Records that a worker now plans against this epoch.
     pub(crate) fn worker_reached(&self, worker: usize, epoch: u64) {
         if let Some(e) = self.epochs.get(worker) {
             e.store(epoch, Ordering::Release);
         }
     }
 
-    /// The epoch that every worker has reached.
-    pub fn epoch_of_all(&self) -> u64 {
+    /// Returns the lowest epoch of all workers.
+    pub fn min_worker_epoch(&self) -> u64 {
         let epochs = self.epochs.iter().map(|e| e.load(Ordering::Acquire));
         epochs.min().unwrap_or(0)
     }
 
-    /// The key pair for passwords without TLS, made at the first use.
+    /// Returns the RSA key pair for password exchange without TLS, generating it on first use.
     pub(crate) async fn rsa_key(&self) -> Option<Arc<RsaKey>> {
         if let Some(key) = self.rsa.get() {
             return Some(key.clone());
         }
-        let made = tokio::task::spawn_blocking(RsaKey::generate)
+        let generated = tokio::task::spawn_blocking(RsaKey::generate)
             .await
             .ok()?
             .ok()?;
-        Some(self.rsa.get_or_init(|| Arc::new(made)).clone())
+        Some(self.rsa.get_or_init(|| Arc::new(generated)).clone())
     }
 }
 
-/// What the SQL of clients may order of those who move rows.
-pub trait StartsReshards: Send + Sync {
-    /// Gives a table another sharding rule, `HASH (id)` or the like, in a user's name. Says what has begun.
+/// Lets SQL statements start resharding jobs.
+pub trait ReshardStarter: Send + Sync {
+    /// Starts resharding `table` to the rule in `clause`, such as `HASH (id)`, on behalf of user `who`.
+    /// Returns messages that describe what was started.
     fn start(
         &self,
         who: String,

@@ -1,10 +1,10 @@
-//! What the workers' pools hold, for other threads to read.
+//! Snapshots of the workers' pool counts, readable from other threads.
 
 use shard::PoolCounts;
 use std::sync::{Mutex, PoisonError};
 
-/// What each worker's pools hold, by shard: workers publish it now and then, because nobody else may
-/// touch their pools.
+/// Each worker's pool counts by shard. Workers publish them periodically, because no other thread may access
+/// their pools.
 #[derive(Debug)]
 pub(crate) struct PublishedPools(Vec<Mutex<Vec<(String, PoolCounts)>>>);
 

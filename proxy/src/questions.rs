@@ -1,47 +1,47 @@
-//! Questions to a worker from other threads, which may not look at anything of it themselves.
+//! Requests to a worker from other threads, which cannot access its state directly.
 
 use catalog::TableName;
-use peers::call::epochs::{StatementBehind, WorkerBehind};
-use peers::call::{Contender, DigestsAsked};
-use stats::{DigestSums, PartitionKey, PartitionLoad};
+use peers::call::epochs::{StaleStatement, LaggingWorker};
+use peers::call::{Contender, DigestsRequest};
+use stats::{DigestReport, PartitionKey, PartitionLoad};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
-/// Questions that may wait for a worker.
+/// Capacity of a worker's request queue.
 const WAITING_MAX: usize = 64;
 
-/// A question, and where its answer goes.
-pub(crate) enum Question {
-    /// Who is behind an epoch?
-    Behind(Epoch, oneshot::Sender<Behind>),
-    /// Which statements may be part of a deadlock over several shards?
+/// A request to a worker, with the channel for its reply.
+pub(crate) enum WorkerRequest {
+    /// Reports whether the worker or its statements still use an older epoch.
+    CheckEpoch(EpochCheck, oneshot::Sender<WorkerLag>),
+    /// Lists the statements that may be part of a cross-shard deadlock.
     Contenders(oneshot::Sender<Vec<Contender>>),
-    /// What has been counted by digest?
-    Digests(DigestsAsked, oneshot::Sender<DigestSums>),
-    /// How much is each partition used?
+    /// Returns the statistics by digest.
+    Digests(DigestsRequest, oneshot::Sender<DigestReport>),
+    /// Returns the load of each partition.
     Partitions(oneshot::Sender<Vec<(PartitionKey, PartitionLoad)>>),
-    /// The one with this number is to end; false if it has.
-    GiveWay(u64, oneshot::Sender<bool>),
+    /// Kills the statement with this number as a deadlock victim. Replies false if it has already finished.
+    KillVictim(u64, oneshot::Sender<bool>),
 }
 
-/// An epoch, and who is asked about.
-pub(crate) struct Epoch {
+/// The parameters of an epoch check.
+pub(crate) struct EpochCheck {
     pub epoch: u64,
-    /// Tables that statements are asked about.
+    /// Only statements that may use these tables are reported.
     pub tables: Arc<[TableName]>,
-    /// A session that does not count.
+    /// A session to ignore.
     pub except: Option<u32>,
 }
 
-/// Who is behind.
+/// The result of an epoch check on one worker.
 #[derive(Debug, Default)]
-pub(crate) struct Behind {
-    /// The worker itself.
-    pub worker: Option<WorkerBehind>,
-    pub statements: Vec<StatementBehind>,
+pub(crate) struct WorkerLag {
+    /// Set if the worker itself is still on an older epoch.
+    pub worker: Option<LaggingWorker>,
+    pub statements: Vec<StaleStatement>,
 }
 
-/// The ends of a worker's channel.
-pub(crate) fn channel() -> (mpsc::Sender<Question>, mpsc::Receiver<Question>) {
+/// Creates a worker's request channel.
+pub(crate) fn channel() -> (mpsc::Sender<WorkerRequest>, mpsc::Receiver<WorkerRequest>) {
     mpsc::channel(WAITING_MAX)
 }

@@ -1,9 +1,10 @@
-//! Who reads which database in pipelines. Users with different rights have different accounts, and so could
-//! share no pipeline. Once a second account reads a database, plain reads of it alone run on an account that
-//! may do nothing else: fewer rights than any of its users has, and one pipeline for all of them.
+//! Shared read-only accounts for pipelined reads. Users with different privileges have different shard
+//! accounts and so cannot share a pipeline. Once a second account reads a database, plain reads of only that
+//! database run under an account that may do nothing else. That account has no privilege that any of its
+//! users lacks, and they all share one pipeline.
 
-use catalog::{Catalog, RightsSet};
-use shard::account::{AccountBook, AccountId};
+use catalog::{Catalog, EffectivePrivileges};
+use shard::account::{AccountRegistry, AccountId};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -12,9 +13,9 @@ use std::rc::Rc;
 enum ReadBy {
     NoAccount,
     OneAccount(AccountId),
-    /// Several, and the account for all of them is being made.
-    SeveralApart(AccountId),
-    SeveralTogether(AccountId),
+    /// Several accounts read the database, and the shared account is being created.
+    CreatingShared(AccountId),
+    SharedAccount(AccountId),
 }
 
 /// The accounts that read one database.
@@ -25,17 +26,17 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    /// Notes a read by a session with the account `own`. The account that only reads this database, if
-    /// several do and it is there.
-    pub(crate) fn account(&self, own: AccountId, book: &AccountBook) -> Option<AccountId> {
+    /// Records a read by a session with the account `own`. Returns the shared read-only account if several
+    /// accounts read this database and it has been created.
+    pub(crate) fn account(&self, own: AccountId, accounts: &AccountRegistry) -> Option<AccountId> {
         self.by.set(match self.by.get() {
-            ReadBy::SeveralTogether(account) => return Some(account),
+            ReadBy::SharedAccount(account) => return Some(account),
             ReadBy::NoAccount => ReadBy::OneAccount(own),
             ReadBy::OneAccount(one) if one != own => {
-                ReadBy::SeveralApart(book.account_of(&RightsSet::reading(&self.database)))
+                ReadBy::CreatingShared(accounts.account_of(&EffectivePrivileges::reading(&self.database)))
             }
-            ReadBy::SeveralApart(account) if book.is_made(account) => {
-                ReadBy::SeveralTogether(account)
+            ReadBy::CreatingShared(account) if accounts.is_created(account) => {
+                ReadBy::SharedAccount(account)
             }
             same => same,
         });
@@ -43,7 +44,7 @@ impl Readers {
     }
 }
 
-/// Those of a worker, for databases of the catalog alone.
+/// A worker's [`Readers`], for databases in the catalog only.
 #[derive(Default)]
 pub(crate) struct ReadersByDatabase(RefCell<HashMap<Rc<str>, Rc<Readers>>>);
 
@@ -60,7 +61,7 @@ impl ReadersByDatabase {
         Some(readers.clone())
     }
 
-    /// The account of a database that is dropped is ended after a while.
+    /// Removes the entries of dropped databases, whose shared accounts are dropped after a while.
     pub(crate) fn forget_dropped(&self, catalog: &Catalog) {
         let mut all = self.0.borrow_mut();
         all.retain(|database, _| catalog.databases.contains_key(&**database));

@@ -1,4 +1,4 @@
-//! Every session of every worker: for SHOW PROCESSLIST, KILL and the connection limit.
+//! The sessions of all workers, for SHOW PROCESSLIST, KILL and the connection limit.
 
 mod ids;
 mod info;
@@ -20,23 +20,23 @@ struct Sessions {
     ids: Ids,
 }
 
-/// All sessions.
+/// The registry of all sessions.
 #[derive(Debug)]
 pub struct Registry {
     sessions: Mutex<Sessions>,
     count: AtomicUsize,
     max: usize,
     started: Instant,
-    /// Sessions so far.
+    /// Number of sessions accepted since startup.
     pub accepted: AtomicU64,
-    /// Set when the workers are to stop.
+    /// Set when the workers must stop.
     pub closing: AtomicBool,
     draining: AtomicBool,
     shutting_down: AtomicBool,
 }
 
 impl Registry {
-    /// At most `max` sessions.
+    /// Creates a registry for at most `max` sessions.
     pub fn new(max: usize) -> Arc<Self> {
         Arc::new(Self {
             sessions: Mutex::default(),
@@ -50,8 +50,8 @@ impl Registry {
         })
     }
 
-    /// A new session, or `None` if there are too many.
-    pub fn enter(self: &Arc<Self>, host: String, worker: usize) -> Option<Entered> {
+    /// Registers a new session. Returns `None` if the connection limit is reached.
+    pub fn enter(self: &Arc<Self>, host: String, worker: usize) -> Option<SessionRegistration> {
         if self.count.fetch_add(1, Ordering::AcqRel) >= self.max {
             self.count.fetch_sub(1, Ordering::AcqRel);
             return None;
@@ -66,7 +66,7 @@ impl Registry {
         let info = Arc::new(SessionInfo::new(id, host, worker, self.now_ms()));
         by_id.insert(id, info.clone());
         drop(sessions);
-        Some(Entered {
+        Some(SessionRegistration {
             registry: self.clone(),
             info,
         })
@@ -76,12 +76,12 @@ impl Registry {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// New sessions' ids begin with this number of the proxy. If it had another one, that is somebody
-    /// else's by now, and sessions with such ids are ended: KILL must never reach the wrong one.
+    /// Sets the proxy number that prefixes new session ids. A previous number now belongs to another proxy,
+    /// so sessions whose ids use it are killed: KILL must never reach the wrong session.
     pub fn set_number(&self, number: u16) {
         let mut sessions = self.sessions();
         let old = sessions.ids.number();
-        // A service that gives no numbers gives the old one to nobody.
+        // A metadata service that assigns no numbers cannot reassign the old one either.
         if number == old || number == 0 {
             return;
         }
@@ -92,32 +92,32 @@ impl Registry {
         }
     }
 
-    /// Milliseconds since the start.
+    /// Returns the milliseconds since startup.
     pub fn now_ms(&self) -> u64 {
         self.ms_at(Instant::now())
     }
 
-    /// Milliseconds from the start to a moment.
+    /// Returns the milliseconds from startup to `moment`.
     pub(crate) fn ms_at(&self, moment: Instant) -> u64 {
         moment.duration_since(self.started).as_millis() as u64
     }
 
-    /// A session by number.
+    /// Looks up a session by id.
     pub fn get(&self, id: u32) -> Option<Arc<SessionInfo>> {
         self.sessions().by_id.get(&id).cloned()
     }
 
-    /// Sessions now.
+    /// Returns the current number of sessions.
     pub fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Sessions allowed.
+    /// Returns the session limit.
     pub fn max(&self) -> usize {
         self.max
     }
 
-    /// Ends all sessions.
+    /// Kills all sessions.
     pub(crate) fn kill_all(&self) {
         self.begin_shutdown();
         self.closing.store(true, Ordering::Release);
@@ -126,56 +126,57 @@ impl Registry {
         }
     }
 
-    /// True if no new session is let in.
+    /// Returns true if new sessions are refused.
     pub fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Acquire) || self.is_shutting_down()
     }
 
-    /// True from the start of a shutdown on.
+    /// Returns true once shutdown has begun.
     pub fn is_shutting_down(&self) -> bool {
         self.shutting_down.load(Ordering::Acquire)
     }
 
-    /// Drains for good.
+    /// Starts draining irreversibly.
     pub(crate) fn begin_shutdown(&self) {
         self.shutting_down.store(true, Ordering::Release);
         self.sessions().by_id.values().for_each(|s| s.wake());
     }
 
-    /// Starts or stops draining: no new session is let in, and each closes itself between two transactions.
+    /// Starts or stops draining: new sessions are refused, and existing ones close between transactions.
     pub fn drain(&self, draining: bool) {
         if !self.draining.swap(draining, Ordering::AcqRel) && draining {
             self.sessions().by_id.values().for_each(|s| s.wake());
         }
     }
 
-    /// Lets the sessions of a worker look again at what they wait for.
+    /// Wakes a worker's sessions so that they recheck what they are waiting for.
     pub(crate) fn wake_sessions_of(&self, worker: usize) {
         let sessions = self.sessions();
         let own = sessions.by_id.values().filter(|s| s.worker == worker);
         own.for_each(|s| s.wake());
     }
 
-    /// Ends the sessions of a worker that sent nothing for `limit_ms`, or their own wait_timeout.
+    /// Kills a worker's sessions that have been idle for `limit_ms`, or for their own wait_timeout.
     pub(crate) fn end_idle(&self, worker: usize, limit_ms: u64) {
         let now = self.now_ms();
         let sessions = self.sessions();
         let own = sessions.by_id.values().filter(|s| s.worker == worker);
-        let late = |s: &Arc<SessionInfo>| {
+        let is_expired = |s: &Arc<SessionInfo>| {
             let limit_ms = s.idle_limit_ms().unwrap_or(limit_ms);
             s.idle_ms(now).is_some_and(|ms| ms > limit_ms)
         };
-        for s in own.filter(|s| late(s)) {
+        for s in own.filter(|s| is_expired(s)) {
             s.kill(Kill::Idle);
         }
     }
 
-    /// Notes whose session it is; false if the user has `max` others already, where 0 is no limit.
-    pub(crate) fn is_one_of(&self, own: &SessionInfo, user: &str, max: usize) -> bool {
+    /// Assigns the session to `user`. Returns false if the user already has `max` other sessions; 0 means no
+    /// limit.
+    pub(crate) fn try_assign_user(&self, own: &SessionInfo, user: &str, max: usize) -> bool {
         if max == 0 {
             return true;
         }
-        // Under one lock, so that two logins at once do not both find the last place.
+        // Count and assign under one lock, so that two concurrent logins cannot both take the last slot.
         let sessions = self.sessions();
         let others = sessions.by_id.values().filter(|s| s.id != own.id);
         let others = others.filter(|s| s.user() == user).count();
@@ -185,7 +186,7 @@ impl Registry {
         others < max
     }
 
-    /// All sessions, for people.
+    /// Returns a snapshot of all sessions for display.
     pub fn views(&self) -> Vec<SessionView> {
         let all: Vec<_> = self.sessions().by_id.values().cloned().collect();
         let now = self.now_ms();
@@ -193,14 +194,14 @@ impl Registry {
     }
 }
 
-/// A session's place in the registry, given back when dropped.
-pub struct Entered {
+/// A session's entry in the registry, removed on drop.
+pub struct SessionRegistration {
     registry: Arc<Registry>,
     /// The session.
     pub info: Arc<SessionInfo>,
 }
 
-impl Drop for Entered {
+impl Drop for SessionRegistration {
     fn drop(&mut self) {
         self.registry.sessions().by_id.remove(&self.info.id);
         self.registry.count.fetch_sub(1, Ordering::AcqRel);
@@ -211,19 +212,19 @@ impl Drop for Entered {
 mod tests {
     use super::*;
 
-    fn enter(r: &Arc<Registry>) -> Entered {
+    fn enter(r: &Arc<Registry>) -> SessionRegistration {
         r.enter("127.0.0.1:1".to_string(), 0).unwrap()
     }
 
     #[test]
-    fn another_number_ends_sessions_of_the_old_one() {
+    fn a_new_proxy_number_kills_sessions_with_the_old_one() {
         let r = Registry::new(10);
         let before = enter(&r);
         r.set_number(2);
         let old = enter(&r);
         r.set_number(2);
         assert_eq!(old.info.kill_state(), Kill::No);
-        // The service was set back to a version without numbers.
+        // The metadata service was downgraded to a version that assigns no numbers.
         r.set_number(0);
         assert_eq!(number_of(enter(&r).info.id), 2);
         r.set_number(3);
@@ -233,19 +234,19 @@ mod tests {
     }
 
     #[test]
-    fn users_have_their_number_of_sessions() {
+    fn the_session_limit_applies_per_user() {
         let r = Registry::new(10);
         let (a, b, c) = (enter(&r), enter(&r), enter(&r));
-        let lets_in = |e: &Entered, user, max| r.is_one_of(&e.info, user, max);
-        assert!(lets_in(&a, "app", 2) && lets_in(&b, "app", 2));
-        assert!(!lets_in(&c, "app", 2) && lets_in(&c, "other", 2));
+        let admits = |e: &SessionRegistration, user, max| r.try_assign_user(&e.info, user, max);
+        assert!(admits(&a, "app", 2) && admits(&b, "app", 2));
+        assert!(!admits(&c, "app", 2) && admits(&c, "other", 2));
         drop(a);
         let d = enter(&r);
-        assert!(lets_in(&d, "app", 2) && lets_in(&c, "app", 0));
+        assert!(admits(&d, "app", 2) && admits(&c, "app", 0));
     }
 
     #[test]
-    fn a_session_over_the_limit_is_not_let_in() {
+    fn a_session_over_the_limit_is_refused() {
         let r = Registry::new(1);
         let one = enter(&r);
         assert!(r.enter(String::new(), 0).is_none());

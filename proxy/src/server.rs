@@ -2,7 +2,7 @@
 
 mod answers;
 
-use self::answers::Answers;
+use self::answers::RpcHandler;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
 use crate::ids::IdBlocks;
@@ -11,7 +11,7 @@ use crate::process_state::{LogLevels, Shared};
 use crate::published_pools::PublishedPools;
 use crate::registry::Registry;
 use crate::start_error::StartError;
-use crate::statistics::{Observing, Statistics};
+use crate::statistics::{ObservabilityOptions, Statistics};
 use crate::traffic::TrafficStates;
 use crate::users::Users;
 use crate::{listener, questions};
@@ -29,40 +29,40 @@ const WORKER_STACK_BYTES: usize = 8 << 20;
 const DRAIN_POLL: Duration = Duration::from_millis(20);
 const WORKER_POLL: Duration = Duration::from_secs(1);
 
-/// The parts that a proxy is made of.
-pub struct Parts {
-    /// Configuration of the clients' side.
+/// The configuration and services needed to start a proxy.
+pub struct ProxyParts {
+    /// Client-facing settings.
     pub config: ProxyConfig,
-    /// Configuration of the shards' side.
+    /// Settings for shard connections.
     pub pool: PoolConfig,
-    /// How transactions over several shards end.
+    /// Settings for distributed transactions.
     pub transactions: TransactionConfig,
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
-    /// The shards.
+    /// The shard directory.
     pub directory: Arc<ShardDirectory>,
-    /// Who may log in.
+    /// The users who may log in.
     pub users: Users,
-    /// TLS for clients.
+    /// TLS configuration for client connections.
     pub tls: Option<Arc<rustls::ServerConfig>>,
-    /// The proxies of the cluster, this one among them.
+    /// All proxies of the cluster, including this one.
     pub peers: Peers,
-    /// What is to be known of statements.
-    pub observing: Observing,
-    /// What the process logs.
+    /// Settings for statistics, the slow log, traces and the audit log.
+    pub observing: ObservabilityOptions,
+    /// Controls the log filter.
     pub log: LogLevels,
 }
 
 /// A running proxy.
 pub struct Proxy {
-    /// What its workers share.
+    /// State shared by the workers.
     pub shared: Arc<Shared>,
-    /// Where it listens.
+    /// The address that the proxy listens on.
     pub address: SocketAddr,
     threads: Vec<std::thread::JoinHandle<()>>,
 }
 
-/// Threads that serve clients.
+/// Returns the number of worker threads.
 fn workers(config: &ProxyConfig) -> usize {
     match config.workers {
         0 => std::thread::available_parallelism().map_or(1, usize::from),
@@ -70,7 +70,7 @@ fn workers(config: &ProxyConfig) -> usize {
     }
 }
 
-/// Refuses what anybody on a network could read, or log in to.
+/// Refuses a non-loopback listener that has no TLS or allows a login without a password.
 pub fn check_exposure(listen: SocketAddr, has_tls: bool, users: &Users) -> Result<(), StartError> {
     match listen.ip().is_loopback() {
         true => Ok(()),
@@ -80,10 +80,10 @@ pub fn check_exposure(listen: SocketAddr, has_tls: bool, users: &Users) -> Resul
     }
 }
 
-/// A socket for each worker, and where they listen.
+/// Opens one listening socket per worker, and returns them with the bound address.
 fn sockets(listen: SocketAddr, workers: usize) -> std::io::Result<(SocketAddr, Vec<TcpListener>)> {
-    // They share the port (SO_REUSEPORT), and would share it with another proxy too: make sure that nobody
-    // listens there yet.
+    // With SO_REUSEPORT the sockets would also share the port with another proxy, so check first that it is
+    // free.
     listener::check_free(listen)?;
     let first = listener::bind(listen)?;
     let address = first.local_addr()?;
@@ -96,8 +96,8 @@ fn sockets(listen: SocketAddr, workers: usize) -> std::io::Result<(SocketAddr, V
 
 impl Proxy {
     /// Starts the workers; clients can connect when this returns.
-    pub fn start(parts: Parts) -> Result<Proxy, StartError> {
-        let Parts {
+    pub fn start(parts: ProxyParts) -> Result<Proxy, StartError> {
+        let ProxyParts {
             config,
             pool,
             transactions,
@@ -115,7 +115,7 @@ impl Proxy {
         let statistics = Statistics::new(observing, workers)?;
         let registry = Registry::new(config.max_connections);
         registry.set_number(peers.me().registered().number);
-        let (questions, receivers): (Vec<_>, Vec<_>) =
+        let (worker_queues, receivers): (Vec<_>, Vec<_>) =
             (0..workers).map(|_| questions::channel()).unzip();
         let shared = Arc::new(Shared {
             buffers: BufferBudget::new(config.client_buffers_bytes),
@@ -144,19 +144,19 @@ impl Proxy {
             rsa: OnceLock::new(),
             epochs: (0..workers).map(|_| AtomicU64::new(0)).collect(),
             slow_statements: Arc::default(),
-            questions,
+            worker_queues,
         });
-        shared.peers.answer_with(Arc::new(Answers::of(&shared)));
+        shared.peers.set_handler(Arc::new(RpcHandler::of(&shared)));
         let (address, sockets) =
             sockets(listen, workers).map_err(|e| StartError::Listen(listen, e))?;
         let mut threads = Vec::new();
-        let clients = sockets.into_iter().zip(listener::Spread::over(workers));
-        for (index, (clients, asked)) in clients.zip(receivers).enumerate() {
+        let clients = sockets.into_iter().zip(listener::ClientBalancer::over(workers));
+        for (index, (clients, requests)) in clients.zip(receivers).enumerate() {
             let shared = shared.clone();
             let thread = std::thread::Builder::new()
                 .name(format!("worker-{index}"))
                 .stack_size(WORKER_STACK_BYTES)
-                .spawn(move || listener::run_worker(shared, index, clients, asked));
+                .spawn(move || listener::run_worker(shared, index, clients, requests));
             threads.push(thread.map_err(StartError::Worker)?);
         }
         Ok(Proxy {
@@ -166,7 +166,7 @@ impl Proxy {
         })
     }
 
-    /// Returns when a worker thread has ended although the proxy runs.
+    /// Completes when a worker thread exits while the proxy is running.
     pub async fn worker_died(&self) {
         while !self.threads.iter().any(|thread| thread.is_finished()) {
             tokio::time::sleep(WORKER_POLL).await;
@@ -184,7 +184,7 @@ impl Proxy {
         } = &*self.shared;
         registry.begin_shutdown();
         let drained = async {
-            while registry.count() > 0 || !recovery.finished.is_idle() {
+            while registry.count() > 0 || !recovery.purge_queue.is_idle() {
                 tokio::time::sleep(DRAIN_POLL).await;
             }
         };
@@ -193,12 +193,12 @@ impl Proxy {
             let sessions = registry.count();
             tracing::warn!(
                 sessions,
-                "proxy.drain_timeout_ms is over; killing the remaining sessions"
+                "proxy.drain_timeout_ms expired; killing the remaining sessions"
             );
         }
     }
 
-    /// Ends all sessions and waits for the workers, at most `grace`.
+    /// Kills all sessions and waits up to `grace` for the workers to exit.
     pub fn stop(self, grace: Duration) {
         self.shared.registry.kill_all();
         let until = Instant::now() + grace;

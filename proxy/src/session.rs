@@ -1,7 +1,7 @@
-//! A session and its parts.
+//! A client session and its components.
 //!
-//! Commands (`command/`) and operators (`exec/`) are functions over the parts that they need; each statement
-//! ends in [`Session::end_statement`].
+//! Commands (`command/`) and operators (`exec/`) are functions over the components that they need. Every
+//! statement ends in [`Session::end_statement`].
 
 mod after_steps;
 pub(crate) mod allowed;
@@ -33,10 +33,10 @@ pub(crate) mod waiting;
 use self::branches::Branches;
 use self::client_io::ClientIo;
 use self::client_state::{ClientState, TransactionChoice};
-use self::outcome::Last;
+use self::outcome::LastStatement;
 use self::settings::SessionSettings;
 use self::statements::Statements;
-use self::waiting::{UnlessEnded, unless_ended};
+use self::waiting::{Cancellable, cancellable};
 use crate::registry::SessionInfo;
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -53,17 +53,17 @@ use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
 
 pub(crate) use outcome::Outcome;
-pub(crate) use stop::{Done, Stop, err_packet};
+pub(crate) use stop::{ExecResult, ExecError, err_packet};
 
-/// Who logged in, and with what.
+/// The result of a successful login.
 #[derive(Debug)]
 pub(crate) struct LoggedIn {
     pub user: Arc<LoginUser>,
-    /// Database asked for.
+    /// The database requested at login.
     pub database: Option<String>,
-    /// Collation number of the client.
+    /// The client's collation id.
     pub collation: u16,
-    /// What all its statements are a part of, if a connection attribute says so.
+    /// The trace that all statements belong to, from the `traceparent` connection attribute.
     pub trace: Option<TraceContext>,
 }
 
@@ -72,51 +72,51 @@ pub(crate) struct Session {
     pub worker: Rc<Worker>,
     /// The client's stream.
     pub io: ClientIo,
-    /// What it knows of its client.
+    /// The session state: user, settings, database and prepared statements.
     pub client: ClientState,
-    /// Its server connections and transaction.
+    /// The shard connections and the transaction.
     pub branches: Branches,
-    /// Where answers of pipelined connections arrive.
+    /// Receives responses from pipelined connections.
     pub slot: Rc<ReplySlot>,
-    /// Others were last shown a transaction or pins.
+    /// The state last published to the registry had a transaction or pins.
     shown_busy: bool,
 }
 
 impl Session {
-    /// True if its servers may sort and group texts by fewer bytes than the planner counts on.
-    pub(crate) fn may_sort_by_less(&self) -> bool {
+    /// Returns true if the shards may sort and group strings by fewer bytes than the planner assumes.
+    pub(crate) fn has_short_sort_length(&self) -> bool {
         let is_set = self.client.settings.all.get("max_sort_length").is_some();
-        is_set || self.worker.default_sort_bytes.get() < shard::defaults::USUAL_SORT_BYTES
+        is_set || self.worker.default_sort_bytes.get() < shard::defaults::DEFAULT_SORT_BYTES
     }
 
-    /// A session that just logged in.
+    /// Creates the session of a client that has just logged in.
     pub(crate) fn new(
         worker: Rc<Worker>,
         mut io: ClientIo,
         info: Arc<SessionInfo>,
-        who: LoggedIn,
+        login: LoggedIn,
     ) -> Self {
-        io.user = who.user.clone();
+        io.user = login.user.clone();
         let mut settings = SessionSettings::fresh(&worker);
-        settings.set_collation(&worker, who.collation);
+        settings.set_collation(&worker, login.collation);
         if io.capabilities & CLIENT_IGNORE_SPACE != 0 {
             settings.ignore_space(&worker);
         }
         let max = worker.shared.config.prepared_per_session_max;
         let mut client = ClientState {
             info,
-            user: who.user,
+            user: login.user,
             class: ConnClass::of(io.capabilities, AccountId::OWN),
-            rights_of: None,
+            account_epoch: None,
             settings,
-            collation: who.collation,
-            trace: who.trace,
+            collation: login.collation,
+            trace: login.trace,
             database: Default::default(),
-            turns: Default::default(),
+            ddl: Default::default(),
             statement_time: Default::default(),
             multi_statements: io.capabilities & CLIENT_MULTI_STATEMENTS != 0,
             counters: Default::default(),
-            last: Last::default(),
+            last: LastStatement::default(),
             transactions: TransactionChoice::default(),
             default_mode: worker.shared.transactions.mode,
             statements: Statements::new(max),
@@ -124,10 +124,10 @@ impl Session {
             running: None,
         };
         client.info.set_identity(&client.user.name, None);
-        if let Some(db) = who.database
+        if let Some(db) = login.database
             && client.use_database(&worker, &db).is_err()
         {
-            // Dropped since the login looked.
+            // The database was dropped after the login checked it.
             client.database = Default::default();
         }
         Self {
@@ -140,22 +140,22 @@ impl Session {
         }
     }
 
-    /// Waits; ends with KILL and with the client's leaving. What was waited for is dropped then.
-    pub(crate) fn unless_ended<F: Future>(&mut self, work: F) -> UnlessEnded<'_, F> {
-        unless_ended(&self.worker, &self.io, &self.client.info, work)
+    /// Waits for `work`, dropping it if the session is killed or the client disconnects.
+    pub(crate) fn cancellable<F: Future>(&mut self, work: F) -> Cancellable<'_, F> {
+        cancellable(&self.worker, &self.io, &self.client.info, work)
     }
 
-    /// Makes a database current.
-    pub(crate) fn use_database(&mut self, name: &str) -> Result<(), Stop> {
-        let is_own = router::virtual_tables::is_own(&self.worker.catalog(), name);
-        if is_own && self.branches.iter().next().is_some() {
+    /// Sets the current database.
+    pub(crate) fn use_database(&mut self, name: &str) -> Result<(), ExecError> {
+        let is_virtual = router::virtual_tables::is_own(&self.worker.catalog(), name);
+        if is_virtual && self.branches.iter().next().is_some() {
             let database = VIRTUAL_DATABASE;
-            return Err(NameError::OwnDatabaseLater { database }.into());
+            return Err(NameError::VirtualDatabasePinned { database }.into());
         }
         self.client.use_database(&self.worker, name)
     }
 
-    /// Takes over what COM_RESET_CONNECTION or a new login says.
+    /// Resets the session for COM_RESET_CONNECTION or COM_CHANGE_USER.
     pub(crate) async fn reset(&mut self) {
         self.branches.rollback_all().await;
         self.branches = Branches::default();
@@ -164,8 +164,7 @@ impl Session {
         self.publish();
     }
 
-    /// After an error of a statement that several shards had: each may have ended its part of the
-    /// transaction.
+    /// Checks after a failed cross-shard statement whether any shard has ended its branch of the transaction.
     pub(crate) async fn check_after_error(&mut self, shards: &[ShardId]) {
         let autocommit = self.client.settings.autocommit;
         for shard in shards {
@@ -173,7 +172,7 @@ impl Session {
         }
     }
 
-    /// Status flags of an answer that the proxy makes.
+    /// Returns the status flags for a response that the proxy generates.
     pub(crate) fn status(&self) -> u16 {
         let settings = &self.client.settings;
         let is_open = self.branches.in_transaction() && !self.branches.transaction.is_hidden();
@@ -199,7 +198,7 @@ impl Session {
         self.io.put_ok(&OkPacket { status, ..ok });
     }
 
-    /// OK that gives clients with session tracking the current database.
+    /// Queues an OK packet that reports the current database to clients with session tracking.
     pub(crate) fn put_ok_with_database(&mut self, more: u16) {
         let mut ok = OkPacket::default();
         if self.io.capabilities & CLIENT_SESSION_TRACK != 0
@@ -211,17 +210,17 @@ impl Session {
         self.put_ok(ok, more);
     }
 
-    /// Shows others the session's transaction and pins, if there are or were any.
+    /// Publishes the session's transaction state and pins to the registry, if there are or were any.
     pub(crate) fn publish(&mut self) {
         let open = self.branches.in_transaction();
         let busy = open || self.branches.pin_reasons().next().is_some();
         if busy || self.shown_busy {
             let pins: Vec<&str> = self.branches.pin_reasons().collect();
-            // The youngest job is the one that waits.
-            let moving = self.branches.claims.iter().map(|(job, _)| job).max();
-            let moving = moving.filter(|_| self.branches.is_begun());
-            let keeps = moving.map_or(0, |job| job.0);
-            self.client.info.set_state(open, &pins.join(", "), keeps);
+            // The most recent job is the one waiting for cutover.
+            let waiting_job = self.branches.claims.iter().map(|(job, _)| job).max();
+            let waiting_job = waiting_job.filter(|_| self.branches.is_begun());
+            let blocked_job = waiting_job.map_or(0, |job| job.0);
+            self.client.info.set_state(open, &pins.join(", "), blocked_job);
             self.shown_busy = busy;
         }
     }

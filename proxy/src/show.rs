@@ -1,4 +1,4 @@
-//! SHOW statements that the proxy answers: one file each.
+//! SHOW statements that the proxy handles itself, one per file.
 
 mod advice;
 pub(crate) mod condition;
@@ -28,8 +28,8 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{Outcome, Session};
 use wire::resultset::ResultSet;
 
-/// Answers with a result that the proxy made.
-pub(crate) fn answer(s: &mut Session, set: &ResultSet, run: Run<'_>) -> Outcome {
+/// Sends a result set that the proxy has built.
+pub(crate) fn send_result(s: &mut Session, set: &ResultSet, run: Run<'_>) -> Outcome {
     let (caps, status) = (s.io.capabilities, s.status() | run.more);
     s.io.put_packets(|out, seq| set.encode(out, seq, caps, status, run.format()));
     Outcome {
@@ -39,15 +39,15 @@ pub(crate) fn answer(s: &mut Session, set: &ResultSet, run: Run<'_>) -> Outcome 
     }
 }
 
-/// The same, with warnings for what is missing in the result.
-pub(crate) fn answer_in_part(
+/// Sends a result set that may be incomplete, with warnings that say what is missing.
+pub(crate) fn send_partial_result(
     s: &mut Session,
     mut set: ResultSet,
     missing: Diagnostics,
     run: Run<'_>,
 ) -> Outcome {
     set.warnings = missing.count() as u16;
-    let outcome = answer(s, &set, run);
+    let outcome = send_result(s, &set, run);
     Outcome {
         conditions: missing.into(),
         ..outcome

@@ -1,34 +1,35 @@
-//! Why a proxy does not start.
+//! Errors that prevent a proxy from starting.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Why a proxy does not start.
+/// An error that prevents a proxy from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The address cannot be listened on.
+    /// The listen address cannot be bound.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, std::io::Error),
-    /// A log of statements cannot be written.
+    /// The slow log or the audit log cannot be opened.
     #[error("cannot write {}: {error} ({setting})", path.display())]
     LogFile {
-        /// Which setting names it.
+        /// The configuration key that names the file.
         setting: &'static str,
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         error: std::io::Error,
     },
-    /// A thread or runtime cannot be made.
+    /// A worker thread or runtime cannot be created.
     #[error("cannot start a worker: {0}")]
     Worker(std::io::Error),
-    /// Clients would send passwords and data in clear over a network.
+    /// Clients would send passwords and data in plaintext over a network.
     #[error(
         "proxy.listen = {0} is not loopback, and there is no TLS certificate: \
          set proxy.tls_cert and proxy.tls_key, or listen on 127.0.0.1"
     )]
     NoTls(SocketAddr),
-    /// Anybody could log in.
-    #[error("proxy.listen = {0} is not loopback, and a user has no password")]
+    /// Anyone on the network could log in.
+    #[error("proxy.listen = {0} is not loopback, and a user has no password: set one in [[users]], or \
+        listen on 127.0.0.1")]
     NoPassword(SocketAddr),
 }

@@ -1,7 +1,7 @@
-//! The life of a planned statement: it is admitted, and its plan is matched, once.
+//! Executes a planned statement: admits it, then dispatches once on its plan.
 //!
-//! Rows are `exec`'s, structure is `ddl`'s, listings are `show`'s. This folder has the statements that are
-//! about other statements.
+//! Queries and DML go to `exec`, schema changes to `ddl`, and listings to `show`. The submodules handle
+//! statements that wrap or refer to other statements.
 
 mod dynamic;
 mod explain;
@@ -12,25 +12,25 @@ mod resolve;
 mod set_statement;
 pub(crate) mod typed_values;
 
-use crate::exec::admission::admitted;
+use crate::exec::admission::run_admitted;
 use crate::exec::{Run, lock_tables, rows, set, transaction};
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use crate::{ddl, show};
 use router::{Local, Plan};
 use wire::reply::OkPacket;
 
-/// Runs a planned statement.
-pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> Done {
-    admitted(s, run, carry_out).await
+/// Checks privileges and traffic rules, then executes a planned statement.
+pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
+    run_admitted(s, run, dispatch).await
 }
 
-async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
+async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
     match &run.plan.plan {
-        Plan::Forward(_) | Plan::Insert(_) | Plan::Temporary(_) | Plan::Refuse(_) => {
-            rows::carry_out(s, run).await
+        Plan::Query(_) | Plan::Insert(_) | Plan::Temporary(_) | Plan::Refuse(_) => {
+            rows::execute(s, run).await
         }
         Plan::Local(plan) => match &**plan {
-            // By itself: a COMMIT must not carry what the others need.
+            // Boxed separately, so that COMMIT does not allocate the much larger future of `local`.
             Local::Transaction(t) => Box::pin(transaction::run(s, t, run)).await,
             other => Box::pin(local(s, other, run)).await,
         },
@@ -47,18 +47,18 @@ async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
     }
 }
 
-async fn flush(s: &mut Session, run: Run<'_>) -> Done {
+async fn flush(s: &mut Session, run: Run<'_>) -> ExecResult {
     transaction::commit_all(s).await?;
     let mut words = run.lexed.tokens.iter().map(|t| &run.text[t.range()]);
     if words.any(|w| w.eq_ignore_ascii_case(b"STATUS")) {
-        show::server_status::begin_anew(s).await?;
+        show::server_status::reset_counters(s).await?;
     }
     s.put_ok(OkPacket::default(), run.more);
     Ok(Outcome::nothing())
 }
 
-/// What the proxy does by itself.
-async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
+/// Executes a statement that the proxy handles itself.
+async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
     match local {
         Local::Comment => {
             s.put_ok(OkPacket::default(), run.more);
@@ -76,7 +76,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
             Ok(Outcome::nothing())
         }
         Local::Kill { query, target } => kill::run(s, target, *query, run).await,
-        Local::AccountTables(_) | Local::VirtualTables(_) => rows::carry_out(s, run).await,
+        Local::AccountTables(_) | Local::VirtualTables(_) => rows::execute(s, run).await,
         Local::VirtualListing(listing) => show::virtual_tables::run(s, listing, run).await,
         Local::LockTables(lock) => lock_tables::lock(s, lock, run).await,
         Local::UnlockTables => lock_tables::unlock(s, run).await,
@@ -89,31 +89,31 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
         }
         Local::Resolve(resolve) => resolve::run(s, resolve, run).await,
         Local::ExplainShard(at) => show::plan::run(s, *at, run),
-        Local::ShowShards => Ok(show::answer(s, &show::shards::rows(s), run)),
+        Local::ShowShards => Ok(show::send_result(s, &show::shards::rows(s), run)),
         Local::ShowShardedTables => {
             let set = show::sharded_tables::rows(s, run.catalog)?;
-            Ok(show::answer(s, &set, run))
+            Ok(show::send_result(s, &set, run))
         }
         Local::ShowProxySessions => show::sessions::run(s, run).await,
         Local::ShowProcessList { full } => show::processlist::run(s, *full, run).await,
         Local::ShowStatus { global, condition } => {
             show::server_status::run(s, *global, *condition, run).await
         }
-        Local::ShowProxyStatus => Ok(show::answer(s, &show::status::rows(s), run)),
-        Local::ShowUnsupported => Ok(show::answer(s, &show::unsupported::rows(), run)),
+        Local::ShowProxyStatus => Ok(show::send_result(s, &show::status::rows(s), run)),
+        Local::ShowUnsupported => Ok(show::send_result(s, &show::unsupported::rows(), run)),
         Local::ShowTransactionStatus(gid) => show::transactions::status(s, gid, run).await,
         Local::ShowGlobalTransactions => show::transactions::all(s, run).await,
         Local::ShowReshardJobs => {
             let rows = show::reshards::rows(s).await?;
-            Ok(show::answer(s, &rows, run))
+            Ok(show::send_result(s, &rows, run))
         }
-        Local::ShowDdlJobs => Ok(show::answer(s, &show::jobs::rows(run.catalog), run)),
+        Local::ShowDdlJobs => Ok(show::send_result(s, &show::jobs::rows(run.catalog), run)),
         Local::ShowGrants { of } => {
             let set = show::grants::rows(s, run.catalog, of.as_deref())?;
-            Ok(show::answer(s, &set, run))
+            Ok(show::send_result(s, &set, run))
         }
         Local::ShowOfShard { what, shard } => show::of_shard::run(s, what, shard, run).await,
-        Local::GetDiagnostics(asked) => get_diagnostics::run(s, asked, run).await,
-        Local::ShowDiagnostics(asked) => show::diagnostics::run(s, *asked, run).await,
+        Local::GetDiagnostics(request) => get_diagnostics::run(s, request, run).await,
+        Local::ShowDiagnostics(request) => show::diagnostics::run(s, *request, run).await,
     }
 }

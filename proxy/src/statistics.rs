@@ -1,5 +1,5 @@
-//! What the workers count of statements together: totals, the course of the last minutes, and slow
-//! statements. Digests stay with their workers, which are asked for them.
+//! Process-wide statement statistics: totals, recent load history and slow statements. Digest statistics stay
+//! with the workers and are requested from them.
 
 mod audit_log;
 pub(crate) mod durations;
@@ -16,22 +16,22 @@ use crate::start_error::StartError;
 use stats::audit::{AuditEntry, AuditEvent};
 use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig};
 use stats::{
-    DigestId, LoadHistory, LoadSecond, LoadSums, Moment, SlowRing, SlowStatement, WorkerTotals,
+    DigestId, LoadHistory, LoadSecond, LoadTotals, UtcTimestamp, SlowRing, SlowStatement, WorkerTotals,
 };
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How often the totals are noted.
+/// Sampling interval of the load history.
 const SECOND: Duration = Duration::from_secs(1);
 
-/// What all workers know of statements.
+/// Statement statistics shared by all workers.
 #[derive(Debug)]
 pub struct Statistics {
-    /// What is counted.
+    /// The `[statistics]` settings.
     pub config: StatisticsConfig,
-    /// Which statements are slow.
+    /// The `[slow_log]` settings.
     pub slow: SlowLogConfig,
     totals: Vec<WorkerTotals>,
     history: Mutex<LoadHistory>,
@@ -39,9 +39,9 @@ pub struct Statistics {
     file: Option<LogFile>,
     pub(crate) traces: Option<Traces>,
     audit: Option<AuditLog>,
-    /// Slow statements that were counted alone: there were too many, or the file could not take them.
-    left_out: Arc<AtomicU64>,
-    /// Milliseconds since 1970 at the registry's start.
+    /// Slow statements that were counted but not logged, because of the rate limit or a write failure.
+    dropped: Arc<AtomicU64>,
+    /// Unix time of the registry's start, in milliseconds.
     start_ms: AtomicU64,
 }
 
@@ -54,31 +54,31 @@ fn unix_ms() -> u64 {
     now.map_or(0, |t| t.as_millis() as u64)
 }
 
-/// Text and error of an event.
-type Audited = (String, Option<u16>);
+/// The text and error code of an audit event.
+type AuditDetail = (String, Option<u16>);
 
-/// What is to be known of statements.
+/// Settings for statistics, the slow log, traces and the audit log.
 #[derive(Debug)]
-pub struct Observing {
-    /// What is counted.
+pub struct ObservabilityOptions {
+    /// The `[statistics]` settings.
     pub statistics: StatisticsConfig,
-    /// Which statements are slow, and where these are written.
+    /// The slow log's thresholds and file.
     pub slow_log: SlowLogConfig,
-    /// Where traced ones go, if any are traced.
+    /// The destination of traced statements, if tracing is enabled.
     pub traces: Option<Traces>,
-    /// What is written to the audit log.
+    /// The audit log settings.
     pub audit: AuditConfig,
 }
 
 impl Statistics {
-    /// For so many workers. A slow log that cannot be opened is an error.
-    pub(crate) fn new(asked: Observing, workers: usize) -> Result<Self, StartError> {
-        let Observing {
+    /// Creates the statistics for `workers` workers. Fails if the slow log or audit log cannot be opened.
+    pub(crate) fn new(options: ObservabilityOptions, workers: usize) -> Result<Self, StartError> {
+        let ObservabilityOptions {
             statistics: config,
             slow_log: slow,
             traces,
             audit,
-        } = asked;
+        } = options;
         let cannot_write = |setting, path: &Path, error| StartError::LogFile {
             setting,
             path: path.to_path_buf(),
@@ -91,64 +91,64 @@ impl Statistics {
                 Some(opened.map_err(|e| cannot_write("audit.file", path, e))?)
             }
         };
-        let left_out = Arc::new(AtomicU64::new(0));
+        let dropped = Arc::new(AtomicU64::new(0));
         let file = match &slow.file {
             None => None,
             Some(path) => {
                 let opened =
-                    LogFile::open(path, slow.format, slow.file_bytes_max, left_out.clone());
+                    LogFile::open(path, slow.format, slow.file_bytes_max, dropped.clone());
                 Some(opened.map_err(|e| cannot_write("slow_log.file", path, e))?)
             }
         };
         Ok(Self {
             totals: (0..workers).map(|_| WorkerTotals::default()).collect(),
             history: Mutex::default(),
-            ring: Mutex::new(SlowRing::new(slow.kept)),
+            ring: Mutex::new(SlowRing::new(slow.entries_max)),
             file,
             traces,
             audit,
-            left_out,
+            dropped,
             start_ms: AtomicU64::new(unix_ms()),
             config,
             slow,
         })
     }
 
-    /// Bytes for the digests of one worker.
+    /// Returns the memory limit for one worker's digests.
     fn digests_bytes(&self) -> usize {
         self.config.digests_bytes / self.totals.len().max(1)
     }
 
-    /// Statements since the start.
-    pub(crate) fn totals(&self) -> LoadSums {
-        let mut sum = LoadSums::default();
+    /// Returns the statement totals since startup.
+    pub(crate) fn totals(&self) -> LoadTotals {
+        let mut sum = LoadTotals::default();
         self.totals.iter().for_each(|t| sum.merge(&t.load()));
         sum
     }
 
-    /// Slow statements that were counted alone.
-    pub(crate) fn left_out(&self) -> u64 {
-        self.left_out.load(Ordering::Relaxed)
+    /// Returns the number of slow statements that were not logged.
+    pub(crate) fn dropped(&self) -> u64 {
+        self.dropped.load(Ordering::Relaxed)
     }
 
-    /// Keeps a slow statement, and hands it to the file; nobody waits for that.
-    pub(crate) fn keep(&self, statement: SlowStatement) {
-        let kept = lock(&self.ring).add(statement);
-        if self.file.as_ref().is_some_and(|f| !f.put(kept)) {
-            self.leave_out();
+    /// Stores a slow statement and queues it for the log file, without blocking.
+    pub(crate) fn log_slow(&self, statement: SlowStatement) {
+        let stored = lock(&self.ring).add(statement);
+        if self.file.as_ref().is_some_and(|f| !f.put(stored)) {
+            self.count_dropped();
         }
     }
 
-    pub(crate) fn leave_out(&self) {
-        self.left_out.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn count_dropped(&self) {
+        self.dropped.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Writes an event to the audit log, if there is one. `what` is made then alone.
+    /// Writes an event to the audit log, if it is enabled. `what` is evaluated only then.
     pub(crate) fn audit(
         &self,
         event: AuditEvent,
         who: (&str, &SessionInfo),
-        what: impl FnOnce() -> Audited,
+        what: impl FnOnce() -> AuditDetail,
     ) {
         let Some(log) = &self.audit else {
             return;
@@ -156,7 +156,7 @@ impl Statistics {
         let (text, error) = what();
         log.put(AuditEntry {
             number: 0,
-            at: Moment(unix_ms()).to_string(),
+            at: UtcTimestamp(unix_ms()).to_string(),
             event,
             user: who.0.to_string(),
             host: who.1.host.clone(),
@@ -167,7 +167,7 @@ impl Statistics {
         });
     }
 
-    /// The last slow statements, the newest first; of one digest if one is given.
+    /// Returns recent slow statements, newest first, optionally only those of one digest.
     pub(crate) fn slow_statements(
         &self,
         digest: Option<DigestId>,
@@ -176,23 +176,23 @@ impl Statistics {
     ) -> Vec<SlowStatement> {
         let chosen: Vec<Arc<SlowStatement>> = {
             let ring = lock(&self.ring);
-            let asked = |s: &&Arc<SlowStatement>| {
+            let is_match = |s: &&Arc<SlowStatement>| {
                 (digest.is_none() || s.digest == digest) && is_visible(&s.user)
             };
-            ring.newest().filter(asked).take(limit).cloned().collect()
+            ring.newest().filter(is_match).take(limit).cloned().collect()
         };
         chosen.iter().map(|s| (**s).clone()).collect()
     }
 
-    /// The seconds behind one.
-    pub(crate) fn seconds_behind(&self, at_s: u64) -> Vec<LoadSecond> {
-        lock(&self.history).behind(at_s)
+    /// Returns the load samples after the second `at_s`.
+    pub(crate) fn seconds_after(&self, at_s: u64) -> Vec<LoadSecond> {
+        lock(&self.history).after(at_s)
     }
 
-    /// Notes each second what happened in it, for as long as the runtime lives.
-    pub async fn keep_history(self: Arc<Self>, registry: Arc<Registry>) {
+    /// Samples the load once a second, for the lifetime of the runtime.
+    pub async fn sample_load(self: Arc<Self>, registry: Arc<Registry>) {
         loop {
-            // Noted at the end of each second, so that the seconds of several proxies belong together.
+            // Sample on second boundaries, so that the samples of several proxies line up.
             let now_ms = unix_ms();
             let rest = SECOND - Duration::from_millis(now_ms % 1_000);
             tokio::time::sleep(rest).await;

@@ -1,5 +1,5 @@
-//! Traffic rules at work: each statement is compared with them before it runs. Without rules that costs a
-//! look at an empty list.
+//! Enforces traffic rules. Each statement is matched against them before it runs; without rules, that is one
+//! check of an empty list.
 
 use crate::registry::SessionInfo;
 use catalog::Catalog;
@@ -12,30 +12,30 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Bits of a second's count in [`RuleState::second`].
+/// Width of the per-second count in [`RuleState::second`].
 const COUNT_BITS: u32 = 24;
-/// What a statement is told where nobody gave a reason.
-const NO_REASON: &str = "ask your DBA, who has made it";
+/// The reason shown for a rule that has none.
+const NO_REASON: &str = "ask the DBA who created the rule";
 
-/// The address in `address:port` or an address alone. One of version 4 is the same however it came.
+/// Parses `address:port` or a bare address. An IPv4-mapped address is converted to IPv4.
 fn address_of(host: &str) -> Option<IpAddr> {
     let address = host.parse::<SocketAddr>().map(|a| a.ip());
     let address = address.or_else(|_| host.parse());
     address.ok().map(|a| a.to_canonical())
 }
 
-/// What all workers know of a rule's statements.
+/// A rule's counters, shared by all workers.
 #[derive(Debug, Default)]
 pub(crate) struct RuleState {
     running: AtomicU32,
-    /// A second, and how many began in it.
+    /// The current second, packed with the number of statements started in it.
     second: AtomicU64,
-    /// Statements that it stopped, or would have.
+    /// Statements that the rule rejected, or would have rejected.
     hits: AtomicU64,
 }
 
 impl RuleState {
-    /// Counts a statement that begins in a second; gives how many have with it.
+    /// Counts a statement that starts in `second`. Returns that second's count, including this one.
     fn begins(&self, second: u64) -> u32 {
         let count = |old: u64| match old >> COUNT_BITS == second {
             true => old + 1,
@@ -49,7 +49,7 @@ impl RuleState {
     }
 }
 
-/// The states of all rules, by their numbers.
+/// The counters of all rules, by rule number.
 #[derive(Debug, Default)]
 pub(crate) struct TrafficStates(Mutex<HashMap<u64, Arc<RuleState>>>);
 
@@ -58,7 +58,7 @@ impl TrafficStates {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many statements each rule has stopped.
+    /// Returns the number of hits of each rule.
     pub(crate) fn hits(&self) -> BTreeMap<u64, u64> {
         let all = self.all();
         let hits = |(n, s): (&u64, &Arc<RuleState>)| (*n, s.hits.load(Ordering::Relaxed));
@@ -66,9 +66,9 @@ impl TrafficStates {
     }
 }
 
-/// A rule as a worker compares statements with it.
+/// A rule prepared for matching.
 #[derive(Debug)]
-struct Compiled {
+struct CompiledRule {
     number: u64,
     digest: Option<DigestId>,
     client: Option<IpAddr>,
@@ -76,12 +76,12 @@ struct Compiled {
     state: Arc<RuleState>,
 }
 
-/// A worker's rules.
+/// A worker's traffic rules.
 #[derive(Debug, Default)]
-pub(crate) struct TrafficRules(Vec<Compiled>);
+pub(crate) struct TrafficRules(Vec<CompiledRule>);
 
-/// What a statement is compared by.
-pub(crate) struct Incoming<'a> {
+/// The attributes of a statement that rules match on.
+pub(crate) struct IncomingStatement<'a> {
     pub(crate) digest: DigestId,
     pub(crate) user: &'a str,
     pub(crate) database: &'a str,
@@ -89,7 +89,7 @@ pub(crate) struct Incoming<'a> {
     pub(crate) now_ms: u64,
 }
 
-/// A statement that is counted among those that run; ends when dropped.
+/// Counts a statement toward a rule's concurrency limit until dropped.
 #[derive(Debug)]
 pub(crate) struct Admitted(Arc<RuleState>);
 
@@ -100,7 +100,7 @@ impl Drop for Admitted {
 }
 
 impl TrafficRules {
-    /// The rules of a catalog; what was counted for them goes on.
+    /// Compiles the rules of a catalog, preserving the counters of existing rules.
     pub(crate) fn new(catalog: &Catalog, states: &TrafficStates) -> Rc<Self> {
         if catalog.traffic.is_empty() {
             states.all().clear();
@@ -109,7 +109,7 @@ impl TrafficRules {
         let mut all = states.all();
         all.retain(|number, _| catalog.traffic.contains_key(number));
         let rules = catalog.traffic.iter();
-        let compiled = rules.map(|(number, rule)| Compiled {
+        let compiled = rules.map(|(number, rule)| CompiledRule {
             number: *number,
             digest: rule.digest.as_ref().and_then(|d| d.parse().ok()),
             client: rule.client.as_deref().and_then(address_of),
@@ -119,23 +119,24 @@ impl TrafficRules {
         Rc::new(Self(compiled.collect()))
     }
 
-    /// True if nothing has to be compared.
+    /// Returns true if there are no rules.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Lets a statement begin, or says which rule forbids it. What it gives is kept until the statement ends.
-    pub(crate) fn admit(&self, s: &Incoming<'_>) -> Result<Vec<Admitted>, ClientError> {
+    /// Admits a statement, or returns the error of the rule that rejects it. The caller holds the returned
+    /// guards until the statement ends.
+    pub(crate) fn admit(&self, s: &IncomingStatement<'_>) -> Result<Vec<Admitted>, ClientError> {
         let mut admitted = Vec::new();
-        for c in self.0.iter().filter(|c| c.concerns(s)) {
+        for c in self.0.iter().filter(|c| c.matches(s)) {
             let (rule, state) = (&c.rule, &c.state);
-            let refused = match (rule.running_max, rule.per_second_max) {
+            let refused = match (rule.concurrency_max, rule.qps_max) {
                 (None, None) => Some(Limit::Refused),
-                (running_max, per_second_max) => {
+                (concurrency_max, qps_max) => {
                     let running = state.running.fetch_add(1, Ordering::Relaxed);
                     admitted.push(Admitted(state.clone()));
-                    let too_many = running_max.filter(|max| running >= *max);
-                    let begun = per_second_max.map(|max| (max, state.begins(s.now_ms / 1_000)));
+                    let too_many = concurrency_max.filter(|max| running >= *max);
+                    let begun = qps_max.map(|max| (max, state.begins(s.now_ms / 1_000)));
                     let too_fast = begun.filter(|(max, n)| n > max).map(|(max, _)| max);
                     let too_many = too_many.map(Limit::Running);
                     too_many.or(too_fast.map(Limit::PerSecond))
@@ -152,15 +153,15 @@ impl TrafficRules {
     }
 }
 
-/// Which limit of a rule a statement met.
+/// The limit of a rule that a statement exceeded.
 enum Limit {
     Refused,
     Running(u32),
     PerSecond(u32),
 }
 
-impl Compiled {
-    fn concerns(&self, s: &Incoming<'_>) -> bool {
+impl CompiledRule {
+    fn matches(&self, s: &IncomingStatement<'_>) -> bool {
         let rule = &self.rule;
         let is = |name: &Option<String>, value: &str| name.as_ref().is_none_or(|n| n == value);
         (rule.digest.is_none() || self.digest == Some(s.digest))
@@ -180,9 +181,9 @@ impl Compiled {
             },
         );
         match limit {
-            Limit::Refused => TrafficError::Refused { rule, reason }.into(),
-            Limit::Running(max) => TrafficError::TooManyRunning { rule, max, reason }.into(),
-            Limit::PerSecond(max) => TrafficError::TooManyPerSecond { rule, max, reason }.into(),
+            Limit::Refused => TrafficError::BlockedByRule { rule, reason }.into(),
+            Limit::Running(max) => TrafficError::ConcurrencyLimit { rule, max, reason }.into(),
+            Limit::PerSecond(max) => TrafficError::RateLimit { rule, max, reason }.into(),
         }
     }
 }
@@ -203,7 +204,7 @@ mod tests {
     fn admit(rules: &TrafficRules, user: &str, now_ms: u64) -> Result<Vec<Admitted>, ClientError> {
         let registry = Registry::new(1);
         let session = registry.enter("10.0.0.1:5000".to_string(), 0).unwrap();
-        rules.admit(&Incoming {
+        rules.admit(&IncomingStatement {
             digest: "0123456789abcdef".parse().unwrap(),
             user,
             database: "shop",
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_refuses_what_it_names_until_it_expires() {
+    fn a_rule_blocks_matching_statements_until_it_expires() {
         let (rules, states) = rules(TrafficRule {
             user: Some("report".to_string()),
             client: Some("10.0.0.1".to_string()),
@@ -222,17 +223,17 @@ mod tests {
         });
         assert!(admit(&rules, "app", 0).is_ok());
         let e = admit(&rules, "report", 4_999).unwrap_err();
-        assert!(e.to_string().contains("traffic rule 1 refuses"), "{e}");
+        assert!(e.to_string().contains("Traffic rule 1 blocks"), "{e}");
         assert!(admit(&rules, "report", 5_000).is_ok());
         assert_eq!(states.hits(), [(1, 1)].into());
     }
 
     #[test]
-    fn limits_count_those_that_run_and_those_of_a_second() {
-        let of = |running_max, per_second_max| TrafficRule {
+    fn concurrency_and_rate_limits_are_enforced() {
+        let of = |concurrency_max, qps_max| TrafficRule {
             database: Some("shop".to_string()),
-            running_max,
-            per_second_max,
+            concurrency_max,
+            qps_max,
             ..Default::default()
         };
         let (running, _) = rules(of(Some(2), None));
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_only_counts_stops_nothing() {
+    fn a_count_only_rule_blocks_nothing() {
         let (rules, states) = rules(TrafficRule {
             user: Some("a".to_string()),
             only_count: true,

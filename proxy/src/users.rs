@@ -1,8 +1,8 @@
-//! Who may log in, and how their passwords are checked.
+//! Login users and password verification.
 //!
-//! Kept are verifiers, never passwords: `*HEX` (SHA1 of SHA1, for mysql_native_password) and
-//! `$5$rounds=...$salt$hash` (SHA-256 crypt, for caching_sha2_password). The fast path of the latter
-//! needs SHA256(SHA256(password)), which is kept in memory after the first full login.
+//! Only verifiers are stored, never passwords: `*HEX` (SHA1 of SHA1, for mysql_native_password) and
+//! `$5$rounds=...$salt$hash` (SHA-256 crypt, for caching_sha2_password). The fast path of the latter needs
+//! SHA256(SHA256(password)), which is cached in memory after the first full authentication.
 
 use crate::config::UserConfig;
 use catalog::{Catalog, Verifiers};
@@ -12,54 +12,54 @@ use std::sync::{Arc, Mutex, PoisonError};
 use wire::auth::{native_check, sha2_check, sha2_verifier};
 use wire::handshake::{CACHING_SHA2, NATIVE};
 
-/// A user.
+/// A user who can log in, with the password verifiers.
 #[derive(Debug, Default)]
 pub struct LoginUser {
-    /// The name.
+    /// The user name.
     pub name: String,
     native: Option<[u8; 20]>,
     crypt: Option<String>,
     fast: Mutex<Option<[u8; 32]>>,
     no_password: bool,
-    /// What it was made of, for users of the cluster.
-    of_cluster: Option<Verifiers>,
+    /// The catalog verifiers that this value was built from; `None` for a user from the configuration file.
+    catalog_verifiers: Option<Verifiers>,
 }
 
-/// A verifier that cannot be read.
+/// An invalid password verifier.
 #[derive(Debug, thiserror::Error)]
-#[error("user {0}: a password must be what `shardwright hash-password` prints")]
+#[error("user {0}: the password must be a verifier printed by `shardwright hash-password`")]
 pub struct BadVerifier(String);
 
-/// What a scramble proves.
+/// The result of checking a scramble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The password is right.
+    /// The password is correct.
     Accepted,
-    /// It is wrong.
+    /// The password is wrong.
     Rejected,
-    /// Only the password itself can tell (full authentication).
+    /// Full authentication with the password itself is required.
     NeedsPassword,
 }
 
 impl LoginUser {
-    /// One of the cluster's.
-    fn of_cluster(name: &str, user: &catalog::User) -> Result<LoginUser, BadVerifier> {
+    /// Builds a login user from a catalog user.
+    fn from_catalog(name: &str, user: &catalog::User) -> Result<LoginUser, BadVerifier> {
         let config = UserConfig {
             name: name.to_string(),
             password: user.password.0.clone(),
         };
-        let mut made = LoginUser::new(&config)?;
-        made.of_cluster = Some(user.password.clone());
-        Ok(made)
+        let mut login = LoginUser::new(&config)?;
+        login.catalog_verifiers = Some(user.password.clone());
+        Ok(login)
     }
 
-    /// True if its rights are in the catalog; false if the configuration names it and it may do
-    /// everything.
-    pub(crate) fn is_of_cluster(&self) -> bool {
-        self.of_cluster.is_some()
+    /// Returns true if the user's privileges are in the catalog, and false for a superuser from the
+    /// configuration file.
+    pub(crate) fn is_catalog_user(&self) -> bool {
+        self.catalog_verifiers.is_some()
     }
 
-    /// From the configuration.
+    /// Builds a login user from its configuration entry.
     pub fn new(config: &UserConfig) -> Result<LoginUser, BadVerifier> {
         let mut user = LoginUser {
             name: config.name.clone(),
@@ -79,13 +79,13 @@ impl LoginUser {
         Ok(user)
     }
 
-    /// The plugin that this user can log in with; `asked` is taken if it is possible. A user that does
-    /// not exist (the default) takes either, so that nobody learns from the answer which users there are.
-    pub fn plugin(&self, asked: &str) -> &'static str {
+    /// Returns the authentication plugin for this user, preferring `requested`. An unknown user (the default
+    /// value) accepts either plugin, so that the response does not reveal which users exist.
+    pub fn plugin(&self, requested: &str) -> &'static str {
         let any = self.no_password || (self.native.is_none() && self.crypt.is_none());
         let native = self.native.is_some() || any;
         let sha2 = self.crypt.is_some() || any;
-        match asked {
+        match requested {
             NATIVE if native => NATIVE,
             CACHING_SHA2 if sha2 => CACHING_SHA2,
             _ if sha2 => CACHING_SHA2,
@@ -93,13 +93,13 @@ impl LoginUser {
         }
     }
 
-    /// True if the user logs in without a password.
+    /// Returns true if the user has no password.
     pub(crate) fn without_password(&self) -> bool {
         self.no_password
     }
 
     /// Checks a scramble.
-    pub fn check(&self, plugin: &str, nonce: &[u8], answer: &[u8]) -> Verdict {
+    pub fn check(&self, plugin: &str, nonce: &[u8], scramble: &[u8]) -> Verdict {
         let verdict = |ok: bool| {
             if ok {
                 Verdict::Accepted
@@ -108,23 +108,23 @@ impl LoginUser {
             }
         };
         if self.no_password {
-            return verdict(answer.is_empty());
+            return verdict(scramble.is_empty());
         }
-        if answer.is_empty() {
+        if scramble.is_empty() {
             return Verdict::Rejected;
         }
         if plugin == NATIVE {
-            return verdict(self.native.is_some_and(|v| native_check(&v, nonce, answer)));
+            return verdict(self.native.is_some_and(|v| native_check(&v, nonce, scramble)));
         }
         let fast = *self.fast.lock().unwrap_or_else(PoisonError::into_inner);
         match fast {
-            Some(v) if sha2_check(&v, nonce, answer) => Verdict::Accepted,
-            // A changed password is told by the full check alone.
+            Some(v) if sha2_check(&v, nonce, scramble) => Verdict::Accepted,
+            // Only full authentication can detect a changed password.
             _ => Verdict::NeedsPassword,
         }
     }
 
-    /// Checks the password itself; takes milliseconds of CPU, so it runs on a blocking thread.
+    /// Checks the plaintext password. This takes milliseconds of CPU time, so call it on a blocking thread.
     pub(crate) fn check_password(&self, password: &[u8]) -> bool {
         let Some(crypt) = &self.crypt else {
             return false;
@@ -140,45 +140,45 @@ impl LoginUser {
     }
 }
 
-/// All users by name: those of the configuration, and those of the cluster that logged in here.
+/// All users by name: those from the configuration file, and the catalog users who have logged in here.
 #[derive(Debug, Default)]
 pub struct Users {
-    of_file: HashMap<String, Arc<LoginUser>>,
-    of_cluster: Mutex<HashMap<String, Arc<LoginUser>>>,
+    config_users: HashMap<String, Arc<LoginUser>>,
+    catalog_users: Mutex<HashMap<String, Arc<LoginUser>>>,
 }
 
 impl Users {
-    /// From the configuration.
+    /// Loads the users from the configuration file.
     pub fn new(list: &[UserConfig]) -> Result<Self, BadVerifier> {
         let mut out = HashMap::new();
         for config in list {
             out.insert(config.name.clone(), Arc::new(LoginUser::new(config)?));
         }
         Ok(Self {
-            of_file: out,
-            of_cluster: Mutex::default(),
+            config_users: out,
+            catalog_users: Mutex::default(),
         })
     }
 
-    /// True if the configuration names the user.
-    pub(crate) fn is_of_file(&self, name: &str) -> bool {
-        self.of_file.contains_key(name)
+    /// Returns true if the user is defined in the configuration file.
+    pub(crate) fn is_config_user(&self, name: &str) -> bool {
+        self.config_users.contains_key(name)
     }
 
-    /// Names of the configuration's users, in order.
-    pub(crate) fn names_of_file(&self) -> impl Iterator<Item = &str> {
-        let mut names: Vec<_> = self.of_file.keys().map(String::as_str).collect();
+    /// Returns the sorted names of the users in the configuration file.
+    pub(crate) fn config_user_names(&self) -> impl Iterator<Item = &str> {
+        let mut names: Vec<_> = self.config_users.keys().map(String::as_str).collect();
         names.sort_unstable();
         names.into_iter()
     }
 
-    /// A user by name. One of the configuration comes before one of the cluster.
+    /// Looks up a user by name. The configuration file takes precedence over the catalog.
     pub fn find(&self, name: &str, catalog: &Catalog) -> Option<Arc<LoginUser>> {
-        if let Some(user) = self.of_file.get(name) {
+        if let Some(user) = self.config_users.get(name) {
             return Some(user.clone());
         }
         let mut seen = self
-            .of_cluster
+            .catalog_users
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let Some(user) = catalog.users.get(name) else {
@@ -186,19 +186,19 @@ impl Users {
             return None;
         };
         match seen.get(name) {
-            // What was learned from a full login holds as long as the password does.
-            Some(known) if known.of_cluster.as_ref() == Some(&user.password) => Some(known.clone()),
+            // The cached fast-path verifier stays valid until the password changes.
+            Some(known) if known.catalog_verifiers.as_ref() == Some(&user.password) => Some(known.clone()),
             _ => {
-                let made = Arc::new(LoginUser::of_cluster(name, user).ok()?);
-                seen.insert(name.to_string(), made.clone());
-                Some(made)
+                let login = Arc::new(LoginUser::from_catalog(name, user).ok()?);
+                seen.insert(name.to_string(), login.clone());
+                Some(login)
             }
         }
     }
 
-    /// True if somebody may log in without a password.
+    /// Returns true if any user may log in without a password.
     pub(crate) fn any_without_password(&self) -> bool {
-        self.of_file.values().any(|u| u.no_password)
+        self.config_users.values().any(|u| u.no_password)
     }
 }
 

@@ -1,4 +1,4 @@
-//! One worker: what the sessions of one thread share. Nothing here is ever touched by another thread.
+//! A worker: the state shared by the sessions of one thread. No other thread ever accesses it.
 
 mod answers;
 pub(crate) mod batching;
@@ -15,12 +15,12 @@ pub(crate) mod texts;
 mod user_shares;
 
 use self::exact_definitions::ExactDefinitions;
-use self::in_use::InUse;
-use self::kept_tables::KeptTables;
+use self::in_use::EpochTracker;
+use self::kept_tables::UndoTableCache;
 use self::lock_waits::LockWaits;
 use self::pipelines::Pipelines;
-use self::texts::{Assigned, Texts};
-use crate::moving::MovingTables;
+use self::texts::{Assigned, TextCaches};
+use crate::moving::ReshardedTables;
 use crate::plans::CachedPlan;
 use crate::process_state::Shared;
 use crate::readers::ReadersByDatabase;
@@ -28,7 +28,7 @@ use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId, TableName};
 use router::PlanCache;
-use router::args::text_keys::TextKeys;
+use router::args::text_keys::TextKeyCache;
 use shard::settings::Interner;
 use shard::verbs::collation::Pad;
 use shard::{Settings, ShardError, ShardPool};
@@ -40,71 +40,71 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A digest is the same in every database.
+/// A statement's digest and tables. The digest alone is the same in every database.
 type StatementOnTables = (DigestId, Vec<TableName>);
 
-/// Lexers that are kept for the next statements.
+/// Maximum number of token buffers cached for reuse.
 const LEXERS_MAX: usize = 64;
-/// A worker.
+/// The state of one worker thread.
 pub(crate) struct Worker {
-    /// What all workers share.
+    /// State shared by all workers.
     pub shared: Arc<Shared>,
-    /// Its number.
+    /// The worker's index.
     pub index: usize,
     catalog: RefCell<Arc<Catalog>>,
-    moving: RefCell<Rc<MovingTables>>,
+    resharding: RefCell<Rc<ReshardedTables>>,
     pools: RefCell<HashMap<InstanceId, InstancePool>>,
-    /// Statements that may be part of a deadlock over several shards.
+    /// Statements that may be part of a cross-shard deadlock.
     pub lock_waits: Rc<LockWaits>,
-    /// The version of the shards' accounts and addresses that the pools are for.
-    pools_of: Cell<u64>,
+    /// The version of the shard directory (accounts and addresses) that the pools were created for.
+    pools_version: Cell<u64>,
     pipelines: Pipelines,
     pub readers: ReadersByDatabase,
     pub user_shares: user_shares::UserShares,
-    /// How its thread is scheduled.
+    /// Controls the thread's scheduling policy.
     pub batching: batching::Batching,
-    /// Plans by digest.
+    /// The plan cache, keyed by digest.
     pub plans: RefCell<PlanCache<CachedPlan>>,
-    /// Digests of statements whose groups have texts longer than servers sort by; they outlive plans.
+    /// Digests of statements whose GROUP BY strings exceed the servers' sort length. Entries outlive plans.
     pub long_groups: RefCell<HashSet<DigestId>>,
-    /// When locking reads with LIMIT last met other sessions at their first rows; that outlives plans too.
+    /// When each locking read with LIMIT last met contention on its first rows. Entries outlive plans.
     pub contended: RefCell<HashMap<StatementOnTables, Instant>>,
-    /// What servers said of variables in SET STATEMENT and in hints, by their text.
+    /// Server-evaluated variables of SET STATEMENT and of hints, cached by their text.
     pub statement_variables: RefCell<HashMap<Box<[u8]>, Assigned>>,
-    /// Equal settings are one value.
+    /// Interns settings, so that equal ones share one allocation.
     pub interner: RefCell<Interner>,
-    /// The catalogs that statements use.
-    pub(crate) in_use: Rc<InUse>,
-    kept_tables: KeptTables,
+    /// The catalog epochs in use by running statements.
+    pub(crate) in_use: Rc<EpochTracker>,
+    undo_tables: UndoTableCache,
     /// Settings of a fresh connection.
     pub fresh: Rc<Settings>,
-    /// Which statements are refused or limited.
+    /// The traffic rules.
     pub traffic: RefCell<Rc<TrafficRules>>,
-    /// What it counts.
+    /// The worker's statement statistics.
     pub recorder: Recorder,
-    /// What is known of collations, by their names.
+    /// Cached pad attributes, by collation name.
     pads: RefCell<HashMap<String, Option<Pad>>>,
-    /// Texts whose places as keys servers have said.
-    pub text_keys: Rc<TextKeys>,
-    /// How version comments and names are read.
+    /// Cached string key values that servers have resolved for routing.
+    pub text_keys: Rc<TextKeyCache>,
+    /// The server flavor, which decides how version comments and identifiers are parsed.
     pub flavor: Cell<Flavor>,
-    /// Of sessions that have set none.
+    /// The default isolation level.
     pub default_isolation: Cell<shard::Isolation>,
-    /// Their auto_increment_increment and auto_increment_offset.
+    /// The default auto_increment_increment and auto_increment_offset.
     pub default_id_steps: Cell<(u64, u64)>,
-    /// Their max_sort_length.
+    /// The default max_sort_length.
     pub default_sort_bytes: Cell<usize>,
     default_mode: Cell<LexMode>,
     no_auto_value_on_zero: Cell<bool>,
     lexers: RefCell<Vec<Lexed>>,
     databases: RefCell<Vec<Rc<str>>>,
-    /// What shards have said of texts.
-    pub texts: Texts,
+    /// Caches keyed by statement text.
+    pub texts: TextCaches,
     pub exact_definitions: ExactDefinitions,
 }
 
 impl Worker {
-    /// A worker with the newest catalog.
+    /// Creates a worker with the latest catalog.
     pub(crate) fn new(shared: Arc<Shared>, index: usize) -> Rc<Self> {
         let mut interner = Interner::default();
         let fresh = interner.intern(Settings::default());
@@ -113,11 +113,11 @@ impl Worker {
         let after = Duration::from_millis(shared.pool.deadlock_check_after_ms);
         let worker = Rc::new(Self {
             index,
-            moving: RefCell::new(MovingTables::default().next(&catalog).into()),
+            resharding: RefCell::new(ReshardedTables::default().next(&catalog).into()),
             catalog: RefCell::new(catalog.clone()),
             pools: RefCell::default(),
             lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
-            pools_of: Cell::new(shared.directory.version()),
+            pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
             readers: ReadersByDatabase::default(),
             user_shares: user_shares::UserShares::new(shared.pool.connections_per_user_percent),
@@ -131,7 +131,7 @@ impl Worker {
             statement_variables: RefCell::default(),
             interner: RefCell::new(interner),
             in_use: Rc::default(),
-            kept_tables: KeptTables::default(),
+            undo_tables: UndoTableCache::default(),
             fresh,
             traffic: RefCell::new(TrafficRules::new(&catalog, &shared.traffic)),
             recorder: Recorder::new(shared.statistics.clone(), index),
@@ -145,7 +145,7 @@ impl Worker {
             no_auto_value_on_zero: Cell::new(false),
             lexers: RefCell::default(),
             databases: RefCell::default(),
-            texts: Texts::default(),
+            texts: TextCaches::default(),
             exact_definitions: ExactDefinitions::default(),
             shared,
         });
@@ -154,15 +154,15 @@ impl Worker {
         worker
     }
 
-    /// Follows the catalog and looks after the pools, for as long as the runtime lives.
+    /// Starts the tasks that follow catalog changes and maintain the pools, for the lifetime of the runtime.
     pub(crate) fn start_tasks(self: Rc<Self>, interval: Duration) {
         let worker = self.clone();
         supervisor::spawn_local("worker_catalog", async move || {
-            let mut news = worker.shared.meta.watch();
+            let mut updates = worker.shared.meta.watch();
             // The catalog may have changed before this task started.
-            news.mark_changed();
-            while news.changed().await.is_ok() {
-                let catalog = news.borrow_and_update().clone();
+            updates.mark_changed();
+            while updates.changed().await.is_ok() {
+                let catalog = updates.borrow_and_update().clone();
                 worker.set_catalog(catalog);
                 supervisor::succeeded();
             }
@@ -177,7 +177,7 @@ impl Worker {
         });
     }
 
-    /// Plans against another catalog from now on, unless it is older.
+    /// Switches to `catalog` for planning, if it is newer than the current one.
     pub(crate) fn set_catalog(&self, catalog: Arc<Catalog>) {
         if catalog.epoch > self.catalog.borrow().epoch {
             self.drop_moved_instances(&catalog);
@@ -187,8 +187,8 @@ impl Worker {
             let before = self.epoch();
             let moved = catalog.moved.iter().filter(|(_, at)| **at > before);
             moved.for_each(|(table, _)| self.shared.ids.forget(*table));
-            let moving = self.moving().next(&catalog);
-            self.moving.replace(moving.into());
+            let resharded = self.resharding().next(&catalog);
+            self.resharding.replace(resharded.into());
             self.shared.worker_reached(self.index, catalog.epoch);
             let flavor = self.flavor.get();
             self.flavor
@@ -198,14 +198,14 @@ impl Worker {
         }
     }
 
-    /// The catalog that statements are planned against.
+    /// Returns the catalog that statements are planned against.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         self.catalog.borrow().clone()
     }
 
-    /// Tables whose rows move or have moved, as that catalog has them.
-    pub(crate) fn moving(&self) -> Rc<MovingTables> {
-        self.moving.borrow().clone()
+    /// Returns the resharded tables of the current catalog.
+    pub(crate) fn resharding(&self) -> Rc<ReshardedTables> {
+        self.resharding.borrow().clone()
     }
 
     pub(crate) fn epoch(&self) -> u64 {
@@ -226,13 +226,13 @@ impl Worker {
             .set(mode.contains("NO_AUTO_VALUE_ON_ZERO"));
     }
 
-    /// How text of a session with the servers' own sql_mode is read, and NO_AUTO_VALUE_ON_ZERO.
+    /// Returns the lexer mode and the NO_AUTO_VALUE_ON_ZERO flag of the servers' default sql_mode.
     pub(crate) fn default_mode(&self) -> (LexMode, bool) {
         (self.default_mode.get(), self.no_auto_value_on_zero.get())
     }
 
     fn housekeeping(&self) {
-        self.batching.forget_past_load();
+        self.batching.decay_load();
         self.refresh_modes();
         let idle_ms = self.shared.config.idle_timeout_s.saturating_mul(1000);
         self.shared.registry.end_idle(self.index, idle_ms);
@@ -241,7 +241,7 @@ impl Worker {
         self.publish_counts();
     }
 
-    /// What only this thread can count, for whoever asks for metrics.
+    /// Publishes the worker's thread-local counts for metrics.
     fn publish_counts(&self) {
         let (m, mut plans) = (&self.shared.metrics, self.plans.borrow_mut());
         m.plan_cache_hits.inc_by(std::mem::take(&mut plans.hits));
@@ -253,7 +253,7 @@ impl Worker {
         self.shared.pools.publish(self.index, pools.collect());
     }
 
-    /// How weights of a collation go on; a shard is asked once.
+    /// Returns the pad attribute of a collation, querying a shard on first use.
     pub(crate) async fn pad_of(
         &self,
         shard: ShardId,
@@ -273,12 +273,12 @@ impl Worker {
         Ok(pad)
     }
 
-    /// A lexer to fill; give it back with [`Self::put_lexer`].
+    /// Takes a token buffer; return it with [`Self::put_lexer`].
     pub(crate) fn take_lexer(&self) -> Lexed {
         self.lexers.borrow_mut().pop().unwrap_or_default()
     }
 
-    /// Takes a lexer back; one that grew large is dropped.
+    /// Returns a token buffer for reuse. A large one is dropped.
     pub(crate) fn put_lexer(&self, lexed: Lexed) {
         let mut all = self.lexers.borrow_mut();
         if all.len() < LEXERS_MAX && lexed.tokens.capacity() < 10_000 {
@@ -286,7 +286,7 @@ impl Worker {
         }
     }
 
-    /// One value for equal database names.
+    /// Interns a database name.
     pub(crate) fn database_name(&self, name: &str) -> Rc<str> {
         let mut all = self.databases.borrow_mut();
         if let Some(d) = all.iter().find(|d| &***d == name) {

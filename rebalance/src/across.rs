@@ -1,15 +1,16 @@
-//! Tables that move between a guest and the shards: what they are on the other kind of server. That server is
-//! asked: an empty table is made there, read back and dropped.
+//! Translates table definitions for moves between an external server and the shards, which run different
+//! engines (MySQL and MariaDB). The target server validates the translation: an empty table is created there,
+//! read back and dropped.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
+use crate::copy_plan::CopyPlan;
 use crate::names::{MOVE_DATABASE, quoted};
-use crate::prepare::exact_definition;
-use crate::table::Route;
+use crate::table_definition::exact_definition;
 use catalog::guest::Translation;
 use catalog::{Catalog, JobId, ShardId, Table, TableDefinition, TableName};
 use meta_client::MetaService;
-use schema::translate::{Collations, Draft, DraftItem, obstacles, unlike};
+use schema::translate::{CollationMap, TranslatedTable, TranslatedItem, obstacles, mismatches};
 use schema::weights::charset_of;
 use schema::{difference, read};
 use shard::{ServerConn, ShardDirectory, ShardError};
@@ -19,18 +20,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// ER_KEY_COLUMN_DOES_NOT_EXITS, ER_BAD_FIELD_ERROR, ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN.
-const LACKS_COLUMN: [u16; 3] = [1072, 1054, 3820];
+const UNKNOWN_COLUMN: [u16; 3] = [1072, 1054, 3820];
 
-/// A translation, or everything that stands in its way.
-pub type Translated = Result<Translation, Vec<String>>;
+/// A translated definition, or every obstacle to the translation.
+pub type TranslationResult = Result<Translation, Vec<String>>;
 
-/// What a table of the server `from` is on the server `to`, with these collations instead of others.
+/// Translates a table from server `from` to server `to`, applying the substitutions in `collations`.
 pub async fn translate(
     (meta, shards): (Arc<dyn MetaService>, Arc<ShardDirectory>),
     table: &Table,
     (from, to): (ShardId, ShardId),
-    collations: &Collations,
-) -> Result<Translated, Trouble> {
+    collations: &CollationMap,
+) -> Result<TranslationResult, ReshardError> {
     let servers = Servers {
         shards,
         meta,
@@ -38,9 +39,9 @@ pub async fn translate(
         driver: 0,
     };
     let (name, before) = (&table.name, &table.definition);
-    let (mut source, mut target) = (servers.plain(from).await?, servers.plain(to).await?);
-    let (create, default) = as_it_is(&mut source, name).await?;
-    if let Some(why) = changed(&mut source, table).await? {
+    let (mut source, mut target) = (servers.connect(from).await?, servers.connect(to).await?);
+    let (create, default) = read_definition(&mut source, name).await?;
+    if let Some(why) = schema_drift(&mut source, table).await? {
         return Ok(Err(vec![why]));
     }
     let mut found = obstacles(name, before, collations);
@@ -48,33 +49,33 @@ pub async fn translate(
     let columns = before.columns.iter().map(|c| c.collation.as_str());
     let used: BTreeSet<_> = columns.chain([&*default]).collect();
     for collation in used.into_iter().filter(|c| !c.is_empty()) {
-        if let Some(why) = lacking(&mut target, collation, collations).await? {
+        if let Some(why) = missing_collation(&mut target, collation, collations).await? {
             found.push(why);
-            // With one that every server has, what else is in the way is found too.
+            // Substitute a collation that every server has, so that the other obstacles are found too.
             let charset = charset_of(collation).unwrap_or("utf8mb4");
             usable.insert(collation, &format!("{charset}_bin"));
         }
     }
     let flavors = [&source, &target].map(|c| Flavor::from_version(&c.version));
-    let draft = Draft::of(&create, (before, &default), flavors, &usable);
-    let unread = || Trouble::new(format!("the definition of {name} could not be read"));
-    let draft = draft.ok_or_else(unread)?;
-    let mut trial = Trial::on(target).await?;
+    let draft = TranslatedTable::of(&create, (before, &default), flavors, &usable);
+    let unreadable = || ReshardError::new(format!("the definition of {name} could not be read"));
+    let draft = draft.ok_or_else(unreadable)?;
+    let mut trial = TrialTable::on(target).await?;
     let (create, shard) = (draft.create(), trial.conn.shard.clone());
     let mut after = match trial.read_back(&create).await? {
         Ok(after) => after,
-        Err((_, whole)) => {
+        Err((_, message)) => {
             let mut refused = trial.refused_items(&draft).await?;
             if refused.is_empty() {
-                refused.push(format!("its options or partitions ({whole})"));
+                refused.push(format!("its table options or partitioning ({message})"));
             }
-            let text = |what| format!("{name}: {shard} does not take {what}: change that first");
+            let text = |what| format!("{name}: {shard} does not accept {what}: change that first");
             found.extend(refused.into_iter().map(text));
             return Ok(Err(found));
         }
     };
-    let text = |what| format!("{name} would not be the same on {shard}: {what}");
-    found.extend(unlike(before, &after, &usable).into_iter().map(text));
+    let text = |what| format!("{name} would differ on {shard}: {what}");
+    found.extend(mismatches(before, &after, &usable).into_iter().map(text));
     after.foreign_keys.clone_from(&before.foreign_keys);
     Ok(match found.is_empty() {
         true => Ok(Translation {
@@ -86,33 +87,33 @@ pub async fn translate(
     })
 }
 
-/// SHOW CREATE TABLE, and the collation that new columns get.
-async fn as_it_is(conn: &mut ServerConn, name: &TableName) -> Result<(String, String), Trouble> {
+/// Returns the table's `CREATE TABLE` statement and its default collation.
+async fn read_definition(conn: &mut ServerConn, name: &TableName) -> Result<(String, String), ReshardError> {
     let create = exact_definition(conn, name).await?;
-    let ask = format!(
+    let sql = format!(
         "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
         quote_string(&name.database, false),
         quote_string(&name.table, false)
     );
-    let default = conn.run(&ask).await?.text_rows()?.concat().pop();
-    let missing = || Trouble::new(format!("{name} is no table on {}", conn.shard));
+    let default = conn.run(&sql).await?.text_rows()?.concat().pop();
+    let missing = || ReshardError::new(format!("table {name} does not exist on {}", conn.shard));
     Ok((create, default.ok_or_else(missing)?))
 }
 
-/// Why a collation cannot be had on a server, as it is or as what was chosen for it.
-async fn lacking(
+/// Returns an obstacle if the server lacks the collation, or the substitute chosen for it.
+async fn missing_collation(
     conn: &mut ServerConn,
     collation: &str,
-    chosen: &Collations,
-) -> Result<Option<String>, Trouble> {
+    chosen: &CollationMap,
+) -> Result<Option<String>, ReshardError> {
     let charset = charset_of(collation).unwrap_or("utf8mb4");
     let wanted = chosen.of(collation);
-    let ask = format!(
+    let sql = format!(
         "SELECT CONVERT('' USING {charset}) COLLATE {}",
         quote_name(wanted)
     );
-    let is_there = match conn.run(&ask).await {
-        // Where MariaDB has these names of MySQL, they stand for collations of a later Unicode.
+    let is_there = match conn.run(&sql).await {
+        // MariaDB accepts these MySQL names as aliases for collations of a later Unicode version.
         Ok(_) => chosen.has(collation) || !wanted.contains("_0900_"),
         Err(ShardError::Server { .. }) => false,
         Err(e) => return Err(e.into()),
@@ -120,37 +121,37 @@ async fn lacking(
     let shard = &conn.shard;
     Ok((!is_there).then(|| {
         format!(
-            "{shard} has no collation {wanted} for {charset}: choose one that it has, by which texts are \
-             compared and sorted from then on, with --collation {collation}=NAME"
+            "{shard} has no collation {wanted} for {charset}: choose a replacement with --collation \
+             {collation}=NAME; strings are compared and sorted by it after the move"
         )
     }))
 }
 
-/// A server's code and text.
-type Refused = (u16, String);
+/// A server's error code and message.
+type ServerRefusal = (u16, String);
 
-/// Makes empty tables and drops them again.
-struct Trial {
+/// Creates and drops an empty table to test which definitions a server accepts.
+struct TrialTable {
     conn: ServerConn,
     name: TableName,
 }
 
-impl Trial {
-    async fn on(mut conn: ServerConn) -> Result<Trial, Trouble> {
+impl TrialTable {
+    async fn on(mut conn: ServerConn) -> Result<TrialTable, ReshardError> {
         let database = quote_name(MOVE_DATABASE);
         conn.run(&format!("CREATE DATABASE IF NOT EXISTS {database}"))
             .await?;
-        // What a server would change in silence is refused.
+        // Make the server refuse definitions that it would otherwise adjust silently.
         let strict =
             "SET SESSION sql_mode = 'STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION'";
         conn.run(strict).await?;
         let name = TableName::new(MOVE_DATABASE, format!("trial_{}", conn.thread_id));
-        let mut trial = Trial { conn, name };
+        let mut trial = TrialTable { conn, name };
         trial.drop_table().await?;
         Ok(trial)
     }
 
-    async fn drop_table(&mut self) -> Result<(), Trouble> {
+    async fn drop_table(&mut self) -> Result<(), ReshardError> {
         let sql = format!("DROP TABLE IF EXISTS {}", quoted(&self.name));
         Ok(self.conn.run(&sql).await.map(drop)?)
     }
@@ -158,7 +159,7 @@ impl Trial {
     async fn read_back(
         &mut self,
         create: &str,
-    ) -> Result<Result<TableDefinition, Refused>, Trouble> {
+    ) -> Result<Result<TableDefinition, ServerRefusal>, ReshardError> {
         let sql = format!("CREATE TABLE {} {create}", quoted(&self.name));
         match self.conn.run(&sql).await {
             Ok(_) => {}
@@ -167,23 +168,24 @@ impl Trial {
         }
         let found = read::table(&mut self.conn, &self.name).await?;
         self.drop_table().await?;
-        let gone = || Trouble::new(format!("{} was dropped while it was read", self.name));
+        let gone = || ReshardError::new(format!("{} was dropped while being read", self.name));
         Ok(Ok(found.ok_or_else(gone)?.definition))
     }
 
-    /// Columns, keys and checks that the server refuses, each tried beside the columns that it takes.
-    async fn refused_items(&mut self, draft: &Draft) -> Result<Vec<String>, Trouble> {
-        let (mut columns, mut out) = (Vec::<&DraftItem>::new(), Vec::new());
-        for item in draft.in_order_of_need() {
-            let with_it = Draft::alone(columns.iter().copied().chain([item]));
-            match self.read_back(&with_it).await? {
+    /// Lists the columns, keys and checks that the server refuses. Each is tested together with the columns
+    /// accepted so far.
+    async fn refused_items(&mut self, draft: &TranslatedTable) -> Result<Vec<String>, ReshardError> {
+        let (mut columns, mut out) = (Vec::<&TranslatedItem>::new(), Vec::new());
+        for item in draft.in_dependency_order() {
+            let with_item = TranslatedTable::trial_table(columns.iter().copied().chain([item]));
+            match self.read_back(&with_item).await? {
                 Ok(_) => columns.extend(item.is_column().then_some(item)),
-                // Only the trial's table lacks it.
+                // Only the trial table lacks a primary key.
                 Err((code, _)) if shard::LACKS_PRIMARY_KEY.contains(&code) => {
                     columns.extend(item.is_column().then_some(item))
                 }
-                // It uses a column that is named already.
-                Err((code, _)) if LACKS_COLUMN.contains(&code) && !out.is_empty() => {}
+                // The item uses a column that was already reported.
+                Err((code, _)) if UNKNOWN_COLUMN.contains(&code) && !out.is_empty() => {}
                 Err((_, why)) => out.push(format!("{} ({why})", item.text)),
             }
         }
@@ -191,36 +193,37 @@ impl Trial {
     }
 }
 
-/// What has come in the way of tables that change the kind of server: the applications of a guest may change
-/// its tables, and make others.
-pub(crate) async fn in_the_way(
+/// Finds obstacles that have appeared for cross-engine moves: applications of an external server can alter
+/// its tables and create new ones at any time.
+pub(crate) async fn find_obstacles(
     servers: &Servers,
     catalog: &Catalog,
-    route: &Route,
-) -> Result<Vec<String>, Trouble> {
+    plan: &CopyPlan,
+) -> Result<Vec<String>, ReshardError> {
     let mut out = Vec::new();
-    for table in route.tables.iter().filter(|t| t.crossing.is_some()) {
+    for table in plan.tables.iter().filter(|t| t.cross_engine.is_some()) {
         let name = &table.name;
         for shard in &table.targets {
-            let mut conn = servers.plain(*shard).await?;
+            let mut conn = servers.connect(*shard).await?;
             let (found, at) = (read::table(&mut conn, name).await?, &conn.shard);
-            out.extend(found.map(|_| format!("{at} has a table {name} already: drop it there")));
+            out.extend(found.map(|_| format!("{at} already has a table {name}: drop it there")));
         }
         if let Some((shard, known)) = table.sources.first().zip(catalog.tables.get(name)) {
-            out.extend(changed(&mut servers.plain(*shard).await?, known).await?);
+            out.extend(schema_drift(&mut servers.connect(*shard).await?, known).await?);
         }
     }
     Ok(out)
 }
 
-/// In what a server's table is not the one of the catalog.
-async fn changed(conn: &mut ServerConn, known: &Table) -> Result<Option<String>, Trouble> {
+/// Describes how the server's table differs from its definition in the catalog, if it does.
+async fn schema_drift(conn: &mut ServerConn, known: &Table) -> Result<Option<String>, ReshardError> {
     let name = &known.name;
     let (found, at) = (read::table(conn, name).await?, &conn.shard);
     let what = found.and_then(|f| difference(&f.definition, &known.definition, "the catalog"));
     Ok(what.map(|what| {
         format!(
-            "{name} was changed on {at} ({what}): shardctl table refresh, while it does not move"
+            "{name} was changed on {at} ({what}): run shardctl table refresh while the table is not being \
+             moved"
         )
     }))
 }

@@ -1,15 +1,15 @@
-//! What to move so that every shard has its share: as little as evens things out.
+//! Balances a partition function across shards while moving as little data as possible.
 
 use catalog::function::HashPartition;
 use catalog::slot::SLOTS;
 use catalog::{Function, ShardId};
 use std::collections::BTreeMap;
 
-/// Partitions with their weight: rows, bytes or load.
+/// Weight of each partition by name: rows, bytes or load.
 pub type PartitionWeights = BTreeMap<String, u64>;
 
-/// The function with its keys spread evenly over these shards, and on no others. Of ranges and lists whole
-/// partitions move, by their weight. An error says why there is no such function.
+/// Returns `function` with its keys spread evenly over exactly these shards. RANGE and LIST partitions move
+/// as a whole, according to their weight. Fails if `shards` is empty.
 pub fn spread(
     function: &Function,
     shards: &[ShardId],
@@ -22,16 +22,16 @@ pub fn spread(
         Function::Hash(parts) => Ok(Function::Hash(spread_slots(parts, shards))),
         Function::Range(parts) => {
             let names = parts.iter().map(|p| (p.name.as_str(), p.shard));
-            let places = spread_partitions(names, shards, weights);
+            let assignments = spread_partitions(names, shards, weights);
             let mut parts = parts.clone();
-            parts.iter_mut().zip(places).for_each(|(p, s)| p.shard = s);
+            parts.iter_mut().zip(assignments).for_each(|(p, s)| p.shard = s);
             Ok(Function::Range(parts))
         }
         Function::List(parts) => {
             let names = parts.iter().map(|p| (p.name.as_str(), p.shard));
-            let places = spread_partitions(names, shards, weights);
+            let assignments = spread_partitions(names, shards, weights);
             let mut parts = parts.clone();
-            parts.iter_mut().zip(places).for_each(|(p, s)| p.shard = s);
+            parts.iter_mut().zip(assignments).for_each(|(p, s)| p.shard = s);
             Ok(Function::List(parts))
         }
     }
@@ -49,7 +49,7 @@ fn spread_slots(parts: &[HashPartition], shards: &[ShardId]) -> Vec<HashPartitio
             *n += 1;
         }
     }
-    // Who has most already keeps the odd slots.
+    // The shards that already have the most slots keep the remainder of the division.
     let mut by_size: Vec<ShardId> = shards.to_vec();
     by_size.sort_by_key(|s| (std::cmp::Reverse(has[s]), *s));
     let share = |n: usize| total / shards.len() + usize::from(n < total % shards.len());
@@ -60,7 +60,7 @@ fn spread_slots(parts: &[HashPartition], shards: &[ShardId]) -> Vec<HashPartitio
         .map(|(s, n)| (*s, n.saturating_sub(has[s])))
         .filter(|(_, n)| *n > 0)
         .collect();
-    // From the end of what a shard has, so that its ranges stay long.
+    // Take slots from the end, so that each shard's ranges stay contiguous.
     for owner in owners.iter_mut().rev() {
         let keeps = has.get(owner).is_some_and(|n| *n <= want[owner]);
         let Some((to, left)) = lacking.last_mut().filter(|_| !keeps) else {
@@ -93,9 +93,9 @@ fn spread_partitions<'p>(
     weights: &PartitionWeights,
 ) -> Vec<ShardId> {
     let parts: Vec<_> = parts.collect();
-    // An empty partition weighs something too: it may be the one that fills next.
+    // An empty partition has some weight too: it may be the next one to fill.
     let weight = |name: &str| weights.get(name).copied().unwrap_or(0).max(1);
-    let mut places: Vec<ShardId> = parts.iter().map(|p| p.1).collect();
+    let mut assignments: Vec<ShardId> = parts.iter().map(|p| p.1).collect();
     let mut load: BTreeMap<ShardId, u64> = shards.iter().map(|s| (*s, 0)).collect();
     for (name, shard) in &parts {
         if let Some(l) = load.get_mut(shard) {
@@ -104,39 +104,40 @@ fn spread_partitions<'p>(
     }
     let least =
         |load: &BTreeMap<ShardId, u64>| load.iter().min_by_key(|(_, l)| **l).map(|(s, _)| *s);
-    // Those that may not stay, the heaviest first.
-    let mut homeless: Vec<usize> = (0..parts.len())
-        .filter(|n| !load.contains_key(&places[*n]))
+    // First place the partitions that must leave their shard, heaviest first.
+    let mut displaced: Vec<usize> = (0..parts.len())
+        .filter(|n| !load.contains_key(&assignments[*n]))
         .collect();
-    homeless.sort_by_key(|n| std::cmp::Reverse(weight(parts[*n].0)));
-    for n in homeless {
+    displaced.sort_by_key(|n| std::cmp::Reverse(weight(parts[*n].0)));
+    for n in displaced {
         if let Some(to) = least(&load) {
-            places[n] = to;
+            assignments[n] = to;
             *load.entry(to).or_default() += weight(parts[n].0);
         }
     }
-    // Then whatever brings the fullest and the emptiest closest together, for as long as that helps.
+    // Then move the partition that best narrows the gap between the fullest and the emptiest shard, until no
+    // move helps.
     for _ in 0..parts.len() {
         let fullest = load.iter().max_by_key(|(_, l)| **l).map(|(s, l)| (*s, *l));
         let (Some((from, most)), Some(to)) = (fullest, least(&load)) else {
             break;
         };
         let gap = most - load[&to];
-        let here = (0..parts.len()).filter(|n| places[*n] == from && weight(parts[*n].0) < gap);
+        let here = (0..parts.len()).filter(|n| assignments[*n] == from && weight(parts[*n].0) < gap);
         let best = here.min_by_key(|n| gap.abs_diff(2 * weight(parts[*n].0)));
         let Some(best) = best else { break };
-        places[best] = to;
+        assignments[best] = to;
         let moved = weight(parts[best].0);
         *load.entry(from).or_default() -= moved;
         *load.entry(to).or_default() += moved;
     }
-    places
+    assignments
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::Upper;
+    use catalog::BoundLiteral;
     use catalog::function::RangePartition;
 
     fn sizes(function: &Function) -> BTreeMap<u32, usize> {
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn as_few_slots_move_as_even_things_out() {
+    fn the_fewest_slots_move() {
         let two = Function::even_hash(&[ShardId(1), ShardId(2)]);
         let four = spread(&two, &[1, 2, 3, 4].map(ShardId), &PartitionWeights::new()).unwrap();
         let quarter = usize::from(SLOTS) / 4;
@@ -180,7 +181,7 @@ mod tests {
         assert_eq!(moved(&four, &back), 2 * quarter);
         let three = spread(&four, &[1, 3, 4].map(ShardId), &PartitionWeights::new()).unwrap();
         assert_eq!(sizes(&three).values().sum::<usize>(), usize::from(SLOTS));
-        assert_eq!(moved(&four, &three), quarter, "only what must");
+        assert_eq!(moved(&four, &three), quarter, "only the necessary slots move");
         assert_eq!(
             spread(&three, &[1, 3, 4].map(ShardId), &PartitionWeights::new()),
             Ok(three)
@@ -188,10 +189,10 @@ mod tests {
     }
 
     #[test]
-    fn partitions_move_by_their_weight() {
+    fn partitions_move_by_weight() {
         let part = |n: u32, shard: u32| RangePartition {
             name: format!("p{n}"),
-            upper: vec![Upper::Number(n.to_string())],
+            upper: vec![BoundLiteral::Number(n.to_string())],
             shard: ShardId(shard),
         };
         let function = Function::Range((1..=4).map(|n| part(n, 1)).collect());

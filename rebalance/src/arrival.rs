@@ -1,36 +1,36 @@
-//! A guest gets its tables when the catalog has decided, and not during the attempt as shards do: its
-//! applications write to whatever has the name, and an attempt that is given up would take that away again.
-//! No proxy serves these tables, so nothing waits for it.
+//! Renames tables into place on an external server. Unlike on shards, this happens after the catalog has
+//! committed the cutover: the server's applications write to whichever table has the name, and an aborted
+//! attempt would lose those writes. No proxy serves these tables, so no statement waits for the rename.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::{Role, Servers};
 use crate::foreign;
-use crate::names::{Copy, quoted};
-use crate::progress::Reporter;
+use crate::names::{Layout, quoted};
+use crate::progress::ProgressReporter;
 use catalog::record::PlacementRecord;
 use catalog::{Catalog, Reshard, ShardId, Table, TableName};
-use schema::size::of_table;
+use schema::size::table_size;
 use shard::ServerConn;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a job that has switched waits for a guest, before it may end without it.
-const GUEST_TIME: Duration = Duration::from_secs(300);
-const GUEST_PAUSE: Duration = Duration::from_millis(500);
+/// How long a job retries an external server after cutover before it may end without that server.
+const EXTERNAL_TIMEOUT: Duration = Duration::from_secs(300);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Tables that the catalog has on a guest, each with the name that it has there until it has arrived.
-fn due<'c>(
+/// Returns the tables that the catalog places on an external server, each with its shadow table's name.
+fn pending_renames<'c>(
     (servers, catalog): (&Servers, &'c Catalog),
     reshard: &Reshard,
-    guest: ShardId,
+    external: ShardId,
 ) -> Vec<(&'c Table, TableName)> {
     let mut out = Vec::new();
-    for moved in &reshard.asked.tables {
-        let is_there = |t: &&Table| catalog.guest_of(&t.placement).map(|g| g.id) == Some(guest);
+    for moved in &reshard.spec.tables {
+        let is_there = |t: &&Table| catalog.external_server_of(&t.placement).map(|g| g.id) == Some(external);
         let table = catalog.tables.get(&moved.name).map(|t| &**t);
-        let copy = match moved.after == PlacementRecord::Single(guest) {
-            true => Copy::New,
-            false => Copy::Old,
+        let copy = match moved.after == PlacementRecord::Single(external) {
+            true => Layout::New,
+            false => Layout::Old,
         };
         out.extend(
             table
@@ -41,15 +41,15 @@ fn due<'c>(
     out
 }
 
-/// Gives them their names on one server, unless that is done. Not while the tables are held.
-pub(crate) async fn on(
+/// Renames the pending tables on one server; idempotent. Must not run while statements are buffered.
+pub(crate) async fn rename_on(
     of: (&Servers, &Catalog),
     reshard: &Reshard,
-    (guest, conn): (ShardId, &mut ServerConn),
-) -> Result<(), Trouble> {
+    (external, conn): (ShardId, &mut ServerConn),
+) -> Result<(), ReshardError> {
     let mut waiting = Vec::new();
-    for (table, copy) in due(of, reshard, guest) {
-        if of_table(conn, &copy).await?.is_some() {
+    for (table, copy) in pending_renames(of, reshard, external) {
+        if table_size(conn, &copy).await?.is_some() {
             waiting.push((table, copy));
         }
     }
@@ -58,7 +58,7 @@ pub(crate) async fn on(
     }
     let copies: Vec<_> = waiting.iter().map(|(t, copy)| (&t.name, copy)).collect();
     for (table, copy) in &waiting {
-        foreign::give_ahead(conn, copy, &table.definition.foreign_keys, &copies).await?;
+        foreign::add_before_rename(conn, copy, &table.definition.foreign_keys, &copies).await?;
     }
     let pairs = copies.iter();
     let pairs = pairs.map(|(name, copy)| format!("{} TO {}", quoted(copy), quoted(name)));
@@ -67,33 +67,33 @@ pub(crate) async fn on(
     for (table, _) in waiting {
         let keys = &table.definition.foreign_keys;
         if !keys.is_empty() {
-            foreign::give_back(conn, &table.name, keys).await?;
+            foreign::restore(conn, &table.name, keys).await?;
         }
     }
     Ok(())
 }
 
-/// The same on every guest that has some.
-pub(crate) async fn on_all(of: (&Servers, &Catalog), reshard: &Reshard) -> Result<(), Trouble> {
+/// Renames the pending tables on every external server that has any.
+pub(crate) async fn rename_on_all(of: (&Servers, &Catalog), reshard: &Reshard) -> Result<(), ReshardError> {
     let (servers, catalog) = of;
-    for guest in catalog.guests.keys() {
-        if !due(of, reshard, *guest).is_empty() {
-            let mut conn = servers.open(*guest, Role::Switch).await?;
-            on(of, reshard, (*guest, &mut conn)).await?;
+    for external in catalog.external_servers.keys() {
+        if !pending_renames(of, reshard, *external).is_empty() {
+            let mut conn = servers.open(*external, Role::Cutover).await?;
+            rename_on(of, reshard, (*external, &mut conn)).await?;
         }
     }
     Ok(())
 }
 
-/// Right behind a switch. A job ends without a guest that does not answer, and one that has switched back
-/// ends at once: a short outage must not leave the tables without their names.
-pub(crate) async fn insist(of: (&Servers, &Catalog), reshard: &Reshard, report: &Reporter) {
-    let until = Instant::now() + GUEST_TIME;
-    while let Err(trouble) = on_all(of, reshard).await {
-        report.trouble(&trouble).await;
+/// Retries [`rename_on_all`] right after a cutover. A job can end without an unreachable external server, and
+/// ends immediately after a rollback, so a short outage must not leave the tables without their names.
+pub(crate) async fn rename_with_retries(of: (&Servers, &Catalog), reshard: &Reshard, report: &ProgressReporter) {
+    let until = Instant::now() + EXTERNAL_TIMEOUT;
+    while let Err(error) = rename_on_all(of, reshard).await {
+        report.publish_error(&error).await;
         if Instant::now() > until || of.0.check_driver().await.is_err() {
             return;
         }
-        tokio::time::sleep(GUEST_PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

@@ -1,14 +1,15 @@
-//! Tables whose copies change places: each stage of their switch, and what ends when it is given up.
+//! Maps the stages of a cutover attempt to operations on the moving tables, and cleans up after an abort.
 
-use crate::Trouble;
-use crate::attempt::HeldTables;
-use crate::cutover::{Cutover, undo};
-use crate::differences::Doubt;
-use crate::job::Context;
+use crate::ReshardError;
+use crate::attempt::BufferedTables;
+use crate::context::JobContext;
+use crate::copy_plan::CopyPlan;
+use crate::cutover::Cutover;
+use crate::differences::Mismatch;
 use crate::machine::Stage;
-use crate::names::Copy;
-use crate::table::Route;
-use crate::verify::Comparison;
+use crate::names::Layout;
+use crate::revert::revert_cutover;
+use crate::verify::Verifier;
 use catalog::record::PlacementRecord;
 use catalog::{Change, Reshard};
 use meta_client::MetaError;
@@ -17,68 +18,70 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// What one attempt works with.
-pub(crate) struct Changing<'w> {
-    pub cx: &'w Context,
+/// The state of one cutover attempt of a job that moves tables.
+pub(crate) struct TableCutover<'w> {
+    pub cx: &'w JobContext,
     pub job: &'w Reshard,
-    pub route: &'w Route,
-    /// Those that copy and follow.
+    pub plan: &'w CopyPlan,
+    /// The tasks of the copy streams and binlog readers.
     pub tasks: &'w mut JoinSet<()>,
-    /// Its connections, until it is given up.
-    pub open: Option<(Cutover<'w>, Comparison)>,
-    /// Rows that differed when they were last compared.
-    pub doubts: &'w BTreeSet<Doubt>,
+    /// `None` once the attempt is aborted.
+    pub connections: Option<(Cutover<'w>, Verifier)>,
+    /// Rows that differed when last verified.
+    pub mismatches: &'w BTreeSet<Mismatch>,
     pub transactions_wait: Duration,
 }
 
-impl HeldTables for Changing<'_> {
-    async fn run(&mut self, stage: Stage, until: Instant) -> Result<(), Trouble> {
-        let Some((cutover, comparison)) = &mut self.open else {
-            return Err(Trouble::new("the attempt is given up"));
+impl BufferedTables for TableCutover<'_> {
+    async fn run(&mut self, stage: Stage, until: Instant) -> Result<(), ReshardError> {
+        let Some((cutover, verifier)) = &mut self.connections else {
+            return Err(ReshardError::new("the cutover attempt was aborted"));
         };
         match stage {
             Stage::Drain(epoch) => cutover.drain(epoch, (until, self.transactions_wait)).await,
             Stage::Fence => cutover.fence().await,
             Stage::RenameAway => cutover.rename_away(until).await,
             Stage::CatchUp => {
-                cutover.last_changes(until, comparison, self.doubts).await?;
-                match cutover.shared.is_suspect.get() {
-                    true => Err(Trouble::new(
-                        "a copy may have changed or dropped a row: all are compared again",
+                cutover.apply_final_changes(until, verifier, self.mismatches).await?;
+                match cutover.shared.needs_verification.get() {
+                    true => Err(ReshardError::new(
+                        "a row may have been altered or dropped while being copied: all rows are verified \
+                         again",
                     )),
                     false => Ok(()),
                 }
             }
             Stage::RenameIn => {
                 cutover.rename_in(until).await?;
-                raise_ids(self.cx, (self.job, self.route), cutover).await
+                raise_ids(self.cx, (self.job, self.plan), cutover).await
             }
         }
     }
 
-    async fn let_go(&mut self, put_back: bool) -> Result<(), Trouble> {
-        self.open = None;
-        // Lanes may be anywhere in a table that moves back under them.
+    async fn abort(&mut self, needs_revert: bool) -> Result<(), ReshardError> {
+        self.connections = None;
+        // Stop the streams first: they may be using a table that is about to be renamed back.
         self.tasks.shutdown().await;
-        // Statements on the other shards must not wait for one that is away.
-        if put_back {
-            undo(&self.cx.servers, self.route).await?;
+        // Skip this if nothing was renamed: an unreachable shard must not delay statements on the others.
+        if needs_revert {
+            revert_cutover(&self.cx.servers, self.plan).await?;
         }
         Ok(())
     }
 }
 
-/// Ids that came from the server of a single table come from the metadata service from now on.
+/// Raises the sequence of each table that stops being unsharded: its ids came from its server, and now come
+/// from the metadata service.
 async fn raise_ids(
-    cx: &Context,
-    (job, route): (&Reshard, &Route),
+    cx: &JobContext,
+    (job, plan): (&Reshard, &CopyPlan),
     cutover: &mut Cutover<'_>,
-) -> Result<(), Trouble> {
+) -> Result<(), ReshardError> {
     let catalog = cx.meta.watch().borrow().clone();
-    for moved in &job.asked.tables {
-        let (from, to, ids) = match route.serving {
-            Copy::Old => (&moved.before, &moved.after, &moved.auto_increment),
-            Copy::New => (&moved.after, &moved.before, &moved.auto_increment_before),
+    for moved in &job.spec.tables {
+        let (from, to, ids) = match plan.serving {
+            Layout::Old => (&moved.before, &moved.after, &moved.auto_increment),
+            Layout::New => (&moved.after, &moved.before, &moved.auto_increment_before),
         };
         let was_single = matches!(from, PlacementRecord::Single(_));
         let is_single = matches!(to, PlacementRecord::Single(_));
@@ -89,8 +92,8 @@ async fn raise_ids(
             let next = cutover.next_id(&moved.name, &auto.column).await?;
             let table = table.id;
             let raise = Change::RaiseSequence { table, next };
-            match cx.meta.submit("redistribution", raise, None).await {
-                // It is behind that id already.
+            match cx.meta.submit("resharding", raise, None).await {
+                // The sequence is already past that id.
                 Ok(_) | Err(MetaError::Rejected(_)) => {}
                 Err(e) => return Err(e.into()),
             }

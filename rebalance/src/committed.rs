@@ -1,55 +1,57 @@
-//! A log shows a change a moment before it is committed. A lock on its row waits for that, but whoever waits
-//! for one row while holding others keeps their writers waiting too, and closes deadlocks. So rows are locked
-//! together only where that needs no wait, and the others one by one. No lock is kept: a plain read that
-//! follows sees all that the log showed before, and later changes are found in the log. It is for MySQL: a
-//! snapshot of MariaDB is as new as its log.
+//! Waits until changes that are already in the binlog are visible to reads. MySQL writes a change to the
+//! binlog shortly before committing it; MariaDB needs no wait, because its snapshots are consistent with its
+//! binlog.
+//!
+//! Locking a row waits for the commit, but waiting for one row while holding others blocks their writers and
+//! causes deadlocks. So rows are locked together only if that needs no wait, and otherwise one by one. No
+//! lock is retained: a subsequent plain read sees everything logged so far, and catch-up finds later changes.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::table::MovingTable;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
 use std::collections::BTreeSet;
 use wire::column::decode_text_row;
 
-/// How often a row is waited for, each time for the connection's innodb_lock_wait_timeout.
+/// Lock attempts per row; each waits up to the connection's `innodb_lock_wait_timeout`.
 const TRIES: u32 = 20;
-/// More than the longest key takes as it is shown.
+/// Upper bound on the size of a key in a result row.
 const KEY_BYTES_MAX: usize = 1 << 16;
 
-/// Conditions that name one row each.
+/// Conditions that each identify one row.
 type Keys = BTreeSet<String>;
 
-struct Rows<'r> {
+struct RowLocker<'r> {
     conn: &'r mut ServerConn,
     table: &'r MovingTable,
     copy: &'r str,
 }
 
-/// Waits until a read without locks has every change of these rows that the log has shown so far. After an
-/// error the connection is of no more use.
+/// Waits until a non-locking read sees every change to the matching rows that is in the binlog so far. The
+/// connection is unusable after an error.
 pub(crate) async fn wait_for(
     conn: &mut ServerConn,
     (table, copy): (&MovingTable, &str),
     condition: &str,
-) -> Result<(), Trouble> {
-    let mut rows = Rows { conn, table, copy };
-    match rows.locked(condition, " NOWAIT").await {
-        Err(e) if e.is_for_lock() => rows.around_locks(condition).await,
+) -> Result<(), ReshardError> {
+    let mut rows = RowLocker { conn, table, copy };
+    match rows.lock_rows(condition, " NOWAIT").await {
+        Err(e) if e.is_lock_conflict() => rows.wait_row_by_row(condition).await,
         all => all.map(drop),
     }
 }
 
-impl Rows<'_> {
-    fn stay_locked(&self) -> Trouble {
+impl RowLocker<'_> {
+    fn lock_timeout(&self) -> ReshardError {
         let (name, shard) = (&self.table.name, &self.conn.shard);
-        Trouble::new(format!("rows of {name} stay locked on {shard}"))
+        ReshardError::new(format!("timed out waiting for row locks of {name} on {shard}"))
     }
 
-    async fn keys(&mut self, condition: &str, lock: &str) -> Result<Keys, Trouble> {
+    async fn keys(&mut self, condition: &str, lock: &str) -> Result<Keys, ReshardError> {
         let (key, copy) = (&self.table.key, self.copy);
-        // A lock on another index would not wait for a change of other columns.
+        // A lock on a secondary index would not wait for changes to other columns.
         let sql = format!(
             "SELECT {} FROM {copy} FORCE INDEX (PRIMARY) WHERE {condition}{lock}",
-            key.shown()
+            key.select_list()
         );
         self.conn.query(sql.as_bytes()).await?;
         self.conn.flush().await?;
@@ -68,33 +70,33 @@ impl Rows<'_> {
         Ok(keys)
     }
 
-    async fn locked(&mut self, condition: &str, how: &str) -> Result<Keys, Trouble> {
+    async fn lock_rows(&mut self, condition: &str, how: &str) -> Result<Keys, ReshardError> {
         self.keys(condition, &format!(" FOR SHARE{how}")).await
     }
 
-    /// Locks each of the rows once, of which somebody has some.
-    async fn around_locks(&mut self, condition: &str) -> Result<(), Trouble> {
+    /// Locks each matching row once, when other transactions hold locks on some of them.
+    async fn wait_row_by_row(&mut self, condition: &str) -> Result<(), ReshardError> {
         let level = |level| format!("SET SESSION TRANSACTION ISOLATION LEVEL READ {level}");
-        // What is being deleted is in the first list, and what is being inserted in the second.
+        // The first read includes rows being deleted, the second rows being inserted.
         let mut all = self.keys(condition, "").await?;
         self.conn.run(&level("UNCOMMITTED")).await?;
         all.extend(self.keys(condition, "").await?);
         self.conn.run(&level("COMMITTED")).await?;
-        let free = self.locked(condition, " SKIP LOCKED").await?;
+        let free = self.lock_rows(condition, " SKIP LOCKED").await?;
         for row in all.difference(&free) {
-            self.one(row).await?;
+            self.wait_for_row(row).await?;
         }
         Ok(())
     }
 
-    /// Waits for one row, and holds no other meanwhile.
-    async fn one(&mut self, row: &str) -> Result<(), Trouble> {
+    /// Waits for the lock on one row without holding any other.
+    async fn wait_for_row(&mut self, row: &str) -> Result<(), ReshardError> {
         for _ in 0..TRIES {
-            match self.locked(row, "").await {
-                Err(e) if e.is_for_lock() => {}
+            match self.lock_rows(row, "").await {
+                Err(e) if e.is_lock_conflict() => {}
                 done => return done.map(drop),
             }
         }
-        Err(self.stay_locked())
+        Err(self.lock_timeout())
     }
 }

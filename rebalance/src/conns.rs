@@ -1,7 +1,7 @@
-//! Connections of a job: each holds a lock of its server under a name. Whoever takes the job over ends those
-//! of its last driver by that name; a proxy that has lost the job finds out with the next one that it opens.
+//! Server connections of a job. Each holds a named lock, by which a new driver finds and kills the previous
+//! driver's connections. A proxy that has lost the job notices when it next opens a connection.
 
-use crate::Trouble;
+use crate::ReshardError;
 use catalog::{JobId, ShardId};
 use meta_client::MetaService;
 use shard::account::lock_name;
@@ -12,17 +12,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Connections that nobody has used for so long are closed: a job may follow for days.
+/// Idle time after which connections are closed: catch-up can last for days.
 const IDLE_MAX: Duration = Duration::from_secs(60);
-/// How long a connection that was ended may take to be gone.
-const GONE_MAX: Duration = Duration::from_secs(10);
-const GONE_LOOK: Duration = Duration::from_millis(20);
-/// Statements prepared on one connection at a time: full batches of a few tables.
+/// How long a killed connection may take to disappear.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+const KILL_POLL: Duration = Duration::from_millis(20);
+/// Prepared statements per connection: enough for full batches of a few tables.
 const PREPARED_MAX: usize = 16;
-/// What is stored is taken as it is, moments mean the same everywhere, and what waits for a lock does not
-/// wait for long.
+/// Session settings: stored values are accepted unchanged, timestamps are in UTC, and lock waits are short.
 const SETTINGS: [&str; 3] = [
-    // MySQL refuses some statements without one, though every name is whole.
+    // MySQL refuses some statements without a default database, even if all names are qualified.
     "USE shardwright_sys",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     "SET NAMES utf8mb4, \
@@ -30,51 +29,51 @@ const SETTINGS: [&str; 3] = [
      innodb_lock_wait_timeout = 5, wait_timeout = 28800",
 ];
 
-/// What a connection of a job does on its shard; one of each there is at a time.
+/// The purpose of a job's connection. A shard has at most one connection per job and role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Makes and drops copies.
+    /// Creates and drops shadow tables.
     Prepare,
-    /// Switches tables.
-    Switch,
+    /// Renames tables during cutover.
+    Cutover,
     /// Compares rows.
-    Compare,
-    /// Asks how much the server has to do.
-    Measure,
-    /// Follows the log of this shard.
-    Follow(ShardId),
-    /// Reads rows for the lane of this shard.
+    Verify,
+    /// Probes the server's load.
+    Monitor,
+    /// Reads the binlog of this shard.
+    Binlog(ShardId),
+    /// Reads rows for the copy stream of this shard.
     Read(ShardId),
-    /// Writes rows for the lane of this shard.
+    /// Writes rows for the copy stream of this shard.
     Write(ShardId),
 }
 
 impl Role {
-    /// All that there may be in a job whose rows are read from these shards.
+    /// Returns every role of a job with these source shards.
     fn all(sources: &[ShardId]) -> Vec<Role> {
-        let of_lane = |s: &ShardId| [Role::Follow(*s), Role::Read(*s), Role::Write(*s)];
-        let mut all = vec![Role::Prepare, Role::Switch, Role::Compare, Role::Measure];
-        all.extend(sources.iter().flat_map(of_lane));
+        let of_stream = |s: &ShardId| [Role::Binlog(*s), Role::Read(*s), Role::Write(*s)];
+        let mut all = vec![Role::Prepare, Role::Cutover, Role::Verify, Role::Monitor];
+        all.extend(sources.iter().flat_map(of_stream));
         all
     }
 
-    /// The lock that says that somebody does it.
+    /// The named lock that the connection with this role holds.
     fn lock(self, job: JobId) -> String {
         lock_name(&self.name(job))
     }
 
-    /// The same as proxies of the version before called it, which may still work on the job.
-    fn lock_of_before(self, job: JobId) -> String {
+    /// The lock name used by proxies of the previous version, which may still be running the job.
+    fn legacy_lock(self, job: JobId) -> String {
         format!("'shardwright_{}'", self.name(job))
     }
 
     fn name(self, job: JobId) -> String {
         let role = match self {
             Role::Prepare => "prepare".to_string(),
-            Role::Switch => "switch".to_string(),
-            Role::Compare => "compare".to_string(),
-            Role::Measure => "measure".to_string(),
-            Role::Follow(s) => format!("follow_{}", s.0),
+            Role::Cutover => "switch".to_string(),
+            Role::Verify => "compare".to_string(),
+            Role::Monitor => "measure".to_string(),
+            Role::Binlog(s) => format!("follow_{}", s.0),
             Role::Read(s) => format!("read_{}", s.0),
             Role::Write(s) => format!("write_{}", s.0),
         };
@@ -82,97 +81,97 @@ impl Role {
     }
 }
 
-/// The servers, for one job.
+/// Opens connections to the servers on behalf of one job.
 #[derive(Clone)]
 pub(crate) struct Servers {
     pub shards: Arc<ShardDirectory>,
     pub meta: Arc<dyn MetaService>,
     pub job: JobId,
-    /// The incarnation that works on it.
+    /// The incarnation that drives the job.
     pub driver: u64,
 }
 
 impl Servers {
-    /// The name of a shard.
+    /// Returns the name of a shard.
     pub(crate) fn name(&self, shard: ShardId) -> String {
         self.meta.watch().borrow().shard_name(shard).to_string()
     }
 
-    pub(crate) fn is_guest(&self, shard: ShardId) -> bool {
-        self.meta.watch().borrow().guests.contains_key(&shard)
+    pub(crate) fn is_external(&self, shard: ShardId) -> bool {
+        self.meta.watch().borrow().external_servers.contains_key(&shard)
     }
 
-    /// How a shard is reached with the most rights that there are.
-    pub(crate) fn login(&self, shard: ShardId) -> Result<Login, Trouble> {
+    /// Returns the most privileged login for a shard.
+    pub(crate) fn login(&self, shard: ShardId) -> Result<Login, ReshardError> {
         let name = self.name(shard);
-        let handle = self.shards.shard_or_guest(&name);
+        let handle = self.shards.shard_or_external(&name);
         let handle =
-            handle.ok_or_else(|| Trouble::new(format!("no account for shard {name} here")))?;
-        Ok(handle.strongest().clone())
+            handle.ok_or_else(|| ReshardError::new(format!("this proxy has no account for shard {name}")))?;
+        Ok(handle.privileged_login().clone())
     }
 
-    /// A connection that nobody can take over.
-    pub(crate) async fn plain(&self, shard: ShardId) -> Result<ServerConn, Trouble> {
+    /// Opens a connection without a role, which a new driver does not kill.
+    pub(crate) async fn connect(&self, shard: ShardId) -> Result<ServerConn, ReshardError> {
         let login = self.login(shard)?;
         let class = ConnClass::default();
         let mut conn = ServerConn::connect(&login, class, Rc::default(), PREPARED_MAX).await?;
-        if let Some(handle) = self.shards.shard_or_guest(&login.shard) {
+        if let Some(handle) = self.shards.shard_or_external(&login.shard) {
             conn.watch(handle.health);
         }
-        conn.is_guest = self.is_guest(shard);
+        conn.is_external = self.is_external(shard);
         for set in SETTINGS {
             conn.run(set).await?;
         }
         if conn.version.contains("MariaDB") {
-            // What a shard has stored is not judged once more.
+            // Rows that a shard has already stored are not validated again.
             conn.run("SET SESSION check_constraint_checks = 0").await?;
         }
         Ok(conn)
     }
 
-    /// Fails if another proxy drives the job by now.
-    pub(crate) async fn check_driver(&self) -> Result<(), Trouble> {
+    /// Fails if another proxy has become the job's driver.
+    pub(crate) async fn check_driver(&self) -> Result<(), ReshardError> {
         let state = self.meta.state().await?;
         let driver = state.catalog.reshards.get(&self.job).map(|r| r.driver);
         match driver == Some(self.driver) {
             true => Ok(()),
-            false => Err(Trouble::new("another proxy has taken the job over")),
+            false => Err(ReshardError::new("another proxy has taken over the job")),
         }
     }
 
-    /// A connection that does this part of the job; whoever did it before is ended first.
-    pub(crate) async fn open(&self, shard: ShardId, role: Role) -> Result<ServerConn, Trouble> {
-        let mut conn = self.plain(shard).await?;
+    /// Opens the connection for a role, first killing any connection that has that role.
+    pub(crate) async fn open(&self, shard: ShardId, role: Role) -> Result<ServerConn, ReshardError> {
+        let mut conn = self.connect(shard).await?;
         let get = format!("SELECT GET_LOCK({}, 0)", role.lock(self.job));
         if conn.run(&get).await?.number() != Some(1) {
-            self.end_others(&mut conn, &[role]).await?;
+            self.kill_others(&mut conn, &[role]).await?;
             if conn.run(&get).await?.number() != Some(1) {
-                return Err(still_there(self.job, &conn));
+                return Err(still_connected(self.job, &conn));
             }
         }
-        if matches!(role, Role::Prepare | Role::Switch) {
-            // Who changes names and structure must not wait for a table for as long as others do.
+        if matches!(role, Role::Prepare | Role::Cutover) {
+            // DDL must not wait for a metadata lock as long as other statements do.
             conn.run("SET SESSION lock_wait_timeout = 5").await?;
         }
-        // Whoever drives from now on has to end this connection first.
+        // Any later driver has to kill this connection first.
         self.check_driver().await?;
         Ok(conn)
     }
 
-    /// Ends all that a former driver, or work that was given up, may still do on a shard: a row that it
-    /// read long ago must not arrive after newer ones.
-    pub(crate) async fn end_all(&self, shard: ShardId, sources: &[ShardId]) -> Result<(), Trouble> {
-        let mut conn = self.plain(shard).await?;
-        self.end_others(&mut conn, &Role::all(sources)).await
+    /// Kills all connections of a previous driver or an aborted attempt on a shard, so that a stale row
+    /// cannot overwrite a newer one.
+    pub(crate) async fn kill_all(&self, shard: ShardId, sources: &[ShardId]) -> Result<(), ReshardError> {
+        let mut conn = self.connect(shard).await?;
+        self.kill_others(&mut conn, &Role::all(sources)).await
     }
 
-    async fn end_others(&self, conn: &mut ServerConn, roles: &[Role]) -> Result<(), Trouble> {
+    async fn kill_others(&self, conn: &mut ServerConn, roles: &[Role]) -> Result<(), ReshardError> {
         let names = roles
             .iter()
-            .flat_map(|r| [r.lock(self.job), r.lock_of_before(self.job)]);
+            .flat_map(|r| [r.lock(self.job), r.legacy_lock(self.job)]);
         let held = names.map(|name| format!("IS_USED_LOCK({name})"));
         let held = format!("SELECT {}", held.collect::<Vec<_>>().join(", "));
-        let until = Instant::now() + GONE_MAX;
+        let until = Instant::now() + KILL_TIMEOUT;
         loop {
             let rows = conn.run(&held).await?.text_rows()?;
             let threads = rows.iter().flatten().filter_map(|t| t.parse::<u64>().ok());
@@ -181,34 +180,34 @@ impl Servers {
                 return Ok(());
             }
             if Instant::now() > until {
-                return Err(still_there(self.job, conn));
+                return Err(still_connected(self.job, conn));
             }
             self.check_driver().await?;
             for thread in threads {
-                // It may have ended in the meantime.
+                // The connection may have ended already.
                 let _ = conn.run(&format!("KILL {thread}")).await;
             }
-            tokio::time::sleep(GONE_LOOK).await;
+            tokio::time::sleep(KILL_POLL).await;
         }
     }
 }
 
-fn still_there(job: JobId, conn: &ServerConn) -> Trouble {
+fn still_connected(job: JobId, conn: &ServerConn) -> ReshardError {
     let (job, shard) = (job.0, &conn.shard);
-    Trouble::new(format!(
-        "another connection still works on redistribution {job} on {shard}"
+    ReshardError::new(format!(
+        "another connection is still working on resharding job {job} on {shard}"
     ))
 }
 
-/// Connections that do the same on several shards, opened when they are needed.
-pub(crate) struct Conns {
+/// Lazily opened connections with the same role, one per shard.
+pub(crate) struct ShardConns {
     servers: Servers,
     role: Role,
     open: BTreeMap<ShardId, ServerConn>,
     used: Instant,
 }
 
-impl Conns {
+impl ShardConns {
     pub(crate) fn new(servers: Servers, role: Role) -> Self {
         Self {
             servers,
@@ -218,7 +217,7 @@ impl Conns {
         }
     }
 
-    pub(crate) async fn on(&mut self, shard: ShardId) -> Result<&mut ServerConn, Trouble> {
+    pub(crate) async fn on(&mut self, shard: ShardId) -> Result<&mut ServerConn, ReshardError> {
         self.used = Instant::now();
         match self.open.entry(shard) {
             Entry::Occupied(known) => Ok(known.into_mut()),
@@ -226,12 +225,12 @@ impl Conns {
         }
     }
 
-    /// Closes them all.
+    /// Closes all connections.
     pub(crate) fn clear(&mut self) {
         self.open.clear();
     }
 
-    /// Closes them if they were not needed for a while.
+    /// Closes all connections if none was used for [`IDLE_MAX`].
     pub(crate) fn clear_idle(&mut self) {
         if self.used.elapsed() > IDLE_MAX {
             self.clear();

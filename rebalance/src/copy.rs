@@ -1,68 +1,69 @@
-//! One shard's rows on their way into the next copies: stretch by stretch of the primary key, and between two
-//! stretches whatever has changed meanwhile.
+//! Copy streams. A stream copies one source shard's rows into the shadow tables: it backfills chunk by chunk
+//! in primary key order, and copies changed rows between chunks.
 //!
-//! Why that is enough: a stretch is read after all changes were copied that it is not newer than, and a row
-//! that changes while a stretch is under way is copied again after it. A log shows a change a moment before
-//! it is committed, so changed rows are read with a lock, which waits for that. To wait for each alone, as
-//! [`crate::committed`] does for a stretch, would not keep up with busy writers.
+//! This is sufficient because a chunk is never older than the changes copied before it, and a row that
+//! changes while its chunk is in flight is copied again afterwards. A change reaches the binlog shortly
+//! before it commits, so changed rows are read with a lock, which waits for the commit. Waiting row by row,
+//! as [`crate::committed`] does for a chunk, would not keep up with busy writers.
 //!
-//! Not every value arrives as it was, so a row that is copied again is compared again.
+//! Some values are altered by copying, so a row that is copied again is also verified again.
 
-use crate::Trouble;
-use crate::conns::{Conns, Role, Servers};
-use crate::differences::{DOUBTS_MAX, Doubt, differences, settle};
-use crate::follow::{Changed, Changes, Keys, Taken};
-use crate::key::Literal;
-use crate::names::{Copy, quoted};
-use crate::place::Places;
-use crate::store::{Copied, Place};
+use crate::ReshardError;
+use crate::conns::{Role, Servers, ShardConns};
+use crate::differences::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
+use crate::follow::{ChangeBatch, ChangeQueue, ChangedKeys};
+use crate::key::{ChangedRows, Literal};
+use crate::names::{Layout, quoted};
+use crate::place::RowPlacer;
+use crate::rate_limit::{StreamLimiter, rest_time};
+use crate::store::{BackfillPosition, Checkpoint};
 use crate::table::MovingTable;
-use crate::{committed, throttle, write};
+use crate::{committed, write};
 use catalog::{ShardId, TableName};
-use shard::{LogPosition, RowStream, ServerConn};
+use shard::{BinlogPosition, RowStream, ServerConn};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use wire::command::execute::ParamList;
 
-/// Rows that are read at once.
-pub(crate) const STRETCH_ROWS: u32 = 5_000;
-/// Changed rows that one statement names.
+/// Rows per chunk.
+pub(crate) const CHUNK_ROWS: u32 = 5_000;
+/// Changed rows per statement.
 const CHANGED_MAX: usize = 250;
-/// How often the place in the log is written down.
-const NOTE_EVERY: Duration = Duration::from_secs(2);
+/// How often the binlog position is checkpointed.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause when there is nothing to do.
 const IDLE: Duration = Duration::from_millis(50);
 const TRIES: u32 = 20;
 
-/// What the lanes of a job share.
-pub(crate) struct Shared {
+/// State shared by the copy streams of a job.
+pub(crate) struct SharedState {
     pub servers: Servers,
-    pub place: Place,
+    pub checkpoint: Checkpoint,
     pub tables: Rc<Vec<MovingTable>>,
-    pub places: Places,
-    /// The serving copies are renamed away: rows are read there.
-    pub is_away: Cell<bool>,
-    /// Rows may have been changed or dropped on their way since the last comparison began, and it is not
-    /// known which: there is no switch before another one.
-    pub is_suspect: Cell<bool>,
-    /// No new stretch is begun.
+    pub placer: RowPlacer,
+    /// True once cutover has renamed the serving tables away; rows are then read under the new names.
+    pub is_renamed_away: Cell<bool>,
+    /// True if unknown rows may have been altered or dropped in copying since the last verification began.
+    /// Cutover then requires another verification.
+    pub needs_verification: Cell<bool>,
+    /// True while no new chunk may start.
     pub is_paused: Cell<bool>,
-    /// Rows that each lane may copy in a second; 0 is no limit.
+    /// Rate limit per stream; 0 means unlimited.
     pub rows_per_second: Cell<u64>,
-    /// Part of the time in which each lane may copy.
+    /// Percentage of the time that each stream may spend on backfill.
     pub work_percent: Cell<u8>,
-    pub streams: throttle::Streams,
-    /// Held for each step where a row may change its shard and keep its primary key: two lanes must not have
-    /// different opinions of it.
-    pub one_at_a_time: tokio::sync::Mutex<()>,
+    pub stream_limiter: StreamLimiter,
+    /// Held for each step on a table whose rows can change shards while keeping their primary key, so that
+    /// two streams cannot write conflicting versions of a row.
+    pub relocation_lock: tokio::sync::Mutex<()>,
 }
 
-impl Shared {
-    /// The serving copy of a table as it is called now.
+impl SharedState {
+    /// Returns the current quoted name of the serving table.
     pub(crate) fn serving(&self, table: &MovingTable) -> String {
-        let name: &TableName = match self.is_away.get() && !table.stays {
+        let name: &TableName = match self.is_renamed_away.get() && !table.keeps_source {
             true => &table.away,
             false => &table.name,
         };
@@ -70,134 +71,142 @@ impl Shared {
     }
 }
 
-/// How far a lane is, for who waits for it.
+/// The progress of a copy stream, as seen by the tasks that wait for it.
 #[derive(Default)]
-pub(crate) struct LaneState {
-    /// Whose log is followed.
+pub(crate) struct StreamState {
+    /// The server whose binlog is being read.
     pub server_id: Cell<u64>,
-    /// Changes before this are copied.
-    pub applied: RefCell<LogPosition>,
-    /// The same, but for changes of transactions that are not decided: there may always be some.
-    pub seen: RefCell<LogPosition>,
-    /// Where the log ended when this began: who goes on after another has much to catch up with.
-    began_at: RefCell<LogPosition>,
-    /// Rows copied, and whether that is all, by table.
+    /// All changes before this position are copied.
+    pub applied: RefCell<BinlogPosition>,
+    /// Like `applied`, but ignoring undecided transactions, of which there may always be some.
+    pub seen: RefCell<BinlogPosition>,
+    /// The end of the binlog when the stream started: a resumed stream can have a large backlog.
+    initial_end: RefCell<BinlogPosition>,
+    /// By table index: the rows copied, and whether the backfill is complete.
     pub tables: RefCell<BTreeMap<usize, (u64, bool)>>,
-    /// Rows that differed behind their copying, most of them because they had changed once more.
-    pub doubts: RefCell<BTreeSet<Doubt>>,
-    /// There may be others: an earlier lane had some, or they were too many.
-    pub has_lost_doubts: Cell<bool>,
-    pub failed: RefCell<Option<Trouble>>,
-    /// Held during each step; who takes it stops the lane between two.
-    pub turn: tokio::sync::Mutex<()>,
+    /// Rows that differed after being copied, mostly because they had changed again.
+    pub mismatches: RefCell<BTreeSet<Mismatch>>,
+    /// True if `mismatches` is incomplete: an earlier stream had some, or there were too many.
+    pub has_lost_mismatches: Cell<bool>,
+    pub failed: RefCell<Option<ReshardError>>,
+    /// Held during each step; taking it pauses the stream between steps.
+    pub step_lock: tokio::sync::Mutex<()>,
 }
 
-impl LaneState {
-    /// Every row was copied once.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.tables.borrow().values().all(|(_, whole)| *whole)
+impl StreamState {
+    /// True if every row was copied at least once.
+    pub(crate) fn is_backfilled(&self) -> bool {
+        self.tables.borrow().values().all(|(_, is_done)| *is_done)
     }
 
-    /// The copies are worth comparing: they lack the changes of the last moment, and no more.
-    pub(crate) fn is_copied(&self) -> bool {
-        self.is_whole() && *self.seen.borrow() >= *self.began_at.borrow()
+    /// True if the shadow tables lack only the most recent changes, so that verification can start.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.is_backfilled() && *self.seen.borrow() >= *self.initial_end.borrow()
     }
 }
 
-/// The rows of one shard.
-pub(crate) struct Lane {
+/// The state of each copy stream, by source shard.
+pub(crate) type StreamStates = BTreeMap<ShardId, Rc<StreamState>>;
+
+/// Returns the rows that differed after a stream had copied them.
+pub(crate) fn mismatches_of(streams: &StreamStates) -> impl Iterator<Item = Mismatch> {
+    streams.values().flat_map(|stream| stream.mismatches.borrow().clone())
+}
+
+/// Copies the rows of one source shard.
+pub(crate) struct CopyStream {
     pub source: ShardId,
-    pub shared: Rc<Shared>,
-    pub state: Rc<LaneState>,
-    pub changes: Rc<Changes>,
-    readers: Conns,
-    writers: Conns,
-    noted: Instant,
-    noted_position: LogPosition,
+    pub shared: Rc<SharedState>,
+    pub state: Rc<StreamState>,
+    pub changes: Rc<ChangeQueue>,
+    readers: ShardConns,
+    writers: ShardConns,
+    checkpointed_at: Instant,
+    checkpointed_position: BinlogPosition,
 }
 
-impl Lane {
-    /// Opens its connection to the source, and reads how far it was.
+impl CopyStream {
+    /// Connects to the source shard and loads the checkpoint.
     pub(crate) async fn open(
         source: ShardId,
-        shared: Rc<Shared>,
-        changes: Rc<Changes>,
-    ) -> Result<Lane, Trouble> {
+        shared: Rc<SharedState>,
+        changes: Rc<ChangeQueue>,
+    ) -> Result<CopyStream, ReshardError> {
         let servers = shared.servers.clone();
-        let mut lane = Lane {
+        let mut stream = CopyStream {
             source,
             state: Rc::default(),
             changes,
-            readers: Conns::new(servers.clone(), Role::Read(source)),
-            writers: Conns::new(servers, Role::Write(source)),
-            noted: Instant::now(),
-            noted_position: LogPosition::default(),
+            readers: ShardConns::new(servers.clone(), Role::Read(source)),
+            writers: ShardConns::new(servers, Role::Write(source)),
+            checkpointed_at: Instant::now(),
+            checkpointed_position: BinlogPosition::default(),
             shared: shared.clone(),
         };
-        let conn = lane.readers.on(source).await?;
-        lane.state.server_id.set(conn.server_id().await?);
-        let end = conn.log_position().await?;
-        lane.state.began_at.replace(end.unwrap_or_default());
-        if shared.place.had_doubts(conn).await? {
-            lane.state.has_lost_doubts.set(true);
-            shared.is_suspect.set(true);
+        let conn = stream.readers.on(source).await?;
+        stream.state.server_id.set(conn.server_id().await?);
+        let end = conn.binlog_position().await?;
+        stream.state.initial_end.replace(end.unwrap_or_default());
+        if shared.checkpoint.had_mismatches(conn).await? {
+            stream.state.has_lost_mismatches.set(true);
+            shared.needs_verification.set(true);
         }
         let mut known = BTreeMap::new();
         for (n, table) in shared.tables.iter().enumerate() {
             if table.sources.contains(&source) {
-                let copied = shared.place.copied(conn, table.id).await?;
+                let copied = shared.checkpoint.backfill_position(conn, table.id).await?;
                 let rows = copied.as_ref().map_or(0, |(_, rows)| *rows);
-                // The way back begins with copies that are complete.
-                let whole =
-                    shared.place.serving == Copy::New || matches!(copied, Some((Copied::Whole, _)));
-                known.insert(n, (rows, whole));
+                // In the rollback window the shadow tables start out complete.
+                let is_done =
+                    shared.checkpoint.serving == Layout::New || matches!(copied, Some((BackfillPosition::Complete, _)));
+                known.insert(n, (rows, is_done));
             }
         }
-        lane.state.tables.replace(known);
-        Ok(lane)
+        stream.state.tables.replace(known);
+        Ok(stream)
     }
 
-    /// Copies until something fails.
+    /// Copies until an error occurs, and stores the error in the stream's state.
     pub(crate) async fn run(mut self) {
         let (state, shared) = (self.state.clone(), self.shared.clone());
-        let (mut last_stretch, mut ended) = ((0, Duration::ZERO), Instant::now());
+        let (mut last_chunk, mut ended) = ((0, Duration::ZERO), Instant::now());
         loop {
-            // By the limits of now: one that is lifted ends the rest.
+            // Use the current limits, so that lifting one ends the rest early.
             let (rate, percent) = (&self.shared.rows_per_second, &self.shared.work_percent);
-            let rests_until = ended + throttle::rest(last_stretch, rate.get(), percent.get());
+            let rests_until = ended + rest_time(last_chunk, rate.get(), percent.get());
             let step = async {
-                let _turn = state.turn.lock().await;
+                let _guard = state.step_lock.lock().await;
                 let changed = self.copy_changes().await?;
                 let began = Instant::now();
                 let rests = shared.is_paused.get() || began < rests_until;
-                let copied = match shared.streams.begin() {
-                    Some(_counted) if !rests => self.copy_stretch().await?,
+                let copied = match shared.stream_limiter.begin() {
+                    Some(_permit) if !rests => self.copy_chunk().await?,
                     _ => None,
                 };
-                Ok::<_, Trouble>((changed, copied, began.elapsed()))
+                Ok::<_, ReshardError>((changed, copied, began.elapsed()))
             };
             match step.await {
-                Ok((_, Some(rows), took)) => (last_stretch, ended) = ((rows, took), Instant::now()),
+                Ok((_, Some(rows), took)) => (last_chunk, ended) = ((rows, took), Instant::now()),
                 Ok((true, None, _)) => {}
                 Ok((false, None, _)) => {
                     self.readers.clear_idle();
                     self.writers.clear_idle();
-                    let news = self.changes.news.notified();
+                    let notified = self.changes.notify.notified();
                     let rest = rests_until.saturating_duration_since(Instant::now());
                     let idle = if rest.is_zero() { IDLE } else { rest.min(IDLE) };
-                    let _ = tokio::time::timeout(idle, news).await;
+                    let _ = tokio::time::timeout(idle, notified).await;
                 }
-                Err(trouble) => {
-                    state.failed.replace(Some(trouble));
+                Err(error) => {
+                    state.failed.replace(Some(error));
                     return;
                 }
             }
         }
     }
 
-    /// Copies what has changed; false if nothing had.
-    async fn copy_changes(&mut self) -> Result<bool, Trouble> {
-        let Taken {
+    /// Copies the pending changes; returns false if there were none.
+    async fn copy_changes(&mut self) -> Result<bool, ReshardError> {
+        let ChangeBatch {
             keys,
             reached,
             seen,
@@ -208,62 +217,62 @@ impl Lane {
         }
         self.state.applied.replace(reached.clone());
         self.state.seen.replace(seen);
-        if self.noted.elapsed() > NOTE_EVERY && self.noted_position != reached {
-            let (place, source) = (self.shared.place, self.source);
-            // Statements wait, and the switch compares them in a moment.
-            if !self.shared.is_away.get() {
-                self.settle_doubts().await?;
+        if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL && self.checkpointed_position != reached {
+            let (checkpoint, source) = (self.shared.checkpoint, self.source);
+            // Skip this while statements are buffered: the cutover is about to recheck the rows.
+            if !self.shared.is_renamed_away.get() {
+                self.recheck_mismatches().await?;
             }
             let state = &self.state;
-            let has_doubts = state.has_lost_doubts.get() || !state.doubts.borrow().is_empty();
+            let has_mismatches = state.has_lost_mismatches.get() || !state.mismatches.borrow().is_empty();
             let conn = self.readers.on(source).await?;
-            place.set_followed(conn, &reached, has_doubts).await?;
-            (self.noted, self.noted_position) = (Instant::now(), reached);
+            checkpoint.set_binlog_position(conn, &reached, has_mismatches).await?;
+            (self.checkpointed_at, self.checkpointed_position) = (Instant::now(), reached);
         }
         Ok(any)
     }
 
-    /// Forgets the doubts about rows that agree by now.
-    async fn settle_doubts(&mut self) -> Result<(), Trouble> {
-        let (shared, doubts) = (&self.shared, self.state.doubts.borrow().clone());
-        let left = settle(
+    /// Drops the mismatches whose rows now agree.
+    async fn recheck_mismatches(&mut self) -> Result<(), ReshardError> {
+        let (shared, mismatches) = (&self.shared, self.state.mismatches.borrow().clone());
+        let left = recheck(
             &mut self.writers,
             &shared.tables,
             |t| shared.serving(t),
-            &doubts,
+            &mismatches,
         )
         .await?;
-        self.state.doubts.replace(left);
+        self.state.mismatches.replace(left);
         Ok(())
     }
 
-    async fn add_doubts(&mut self, more: BTreeSet<Doubt>) -> Result<(), Trouble> {
+    async fn add_mismatches(&mut self, more: BTreeSet<Mismatch>) -> Result<(), ReshardError> {
         let state = self.state.clone();
-        state.doubts.borrow_mut().extend(more);
-        if state.doubts.borrow().len() <= DOUBTS_MAX {
+        state.mismatches.borrow_mut().extend(more);
+        if state.mismatches.borrow().len() <= MISMATCHES_MAX {
             return Ok(());
         }
-        self.settle_doubts().await?;
-        // Half of them, or each further row would have all compared again.
-        if state.doubts.borrow().len() > DOUBTS_MAX / 2 {
-            state.doubts.take();
-            state.has_lost_doubts.set(true);
-            self.shared.is_suspect.set(true);
+        self.recheck_mismatches().await?;
+        // Require half the limit, or each further row would trigger a recheck of all of them.
+        if state.mismatches.borrow().len() > MISMATCHES_MAX / 2 {
+            state.mismatches.take();
+            state.has_lost_mismatches.set(true);
+            self.shared.needs_verification.set(true);
         }
         Ok(())
     }
 
-    async fn copy_keys(&mut self, keys: Keys) -> Result<(), Trouble> {
+    async fn copy_keys(&mut self, keys: ChangedKeys) -> Result<(), ReshardError> {
         for (n, keys) in keys {
-            let (mut rows, mut by_copy) = (Vec::new(), Vec::new());
+            let (mut rows, mut by_shadow) = (Vec::new(), Vec::new());
             for changed in keys {
                 match changed {
-                    Changed::Row(condition) => rows.push(condition),
-                    Changed::ByCopy(condition) => by_copy.push(condition),
+                    ChangedRows::Row(condition) => rows.push(condition),
+                    ChangedRows::ByShadow(condition) => by_shadow.push(condition),
                 }
             }
-            for some in by_copy.chunks(CHANGED_MAX) {
-                self.copy_by_copies(n, some).await?;
+            for some in by_shadow.chunks(CHANGED_MAX) {
+                self.copy_by_shadow_rows(n, some).await?;
             }
             for some in rows.chunks(CHANGED_MAX) {
                 self.copy_rows(n, some).await?;
@@ -272,8 +281,8 @@ impl Lane {
         Ok(())
     }
 
-    /// Copies the rows again whose copies meet a condition.
-    async fn copy_by_copies(&mut self, n: usize, conditions: &[Box<str>]) -> Result<(), Trouble> {
+    /// Copies again the rows whose shadow rows match one of the conditions.
+    async fn copy_by_shadow_rows(&mut self, n: usize, conditions: &[Box<str>]) -> Result<(), ReshardError> {
         let table = &self.shared.tables.clone()[n];
         let (key, met) = (&table.key, conditions.join(" OR "));
         for target in &table.targets {
@@ -281,8 +290,8 @@ impl Lane {
             loop {
                 let sql = format!(
                     "SELECT {} FROM {} WHERE ({met}) AND {} ORDER BY {} LIMIT {CHANGED_MAX}",
-                    key.shown(),
-                    table.next(),
+                    key.select_list(),
+                    table.shadow_sql(),
                     key.between(low.as_deref(), None),
                     key.order()
                 );
@@ -301,23 +310,23 @@ impl Lane {
         Ok(())
     }
 
-    /// Brings the next copy of these rows to what they are now.
-    async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), Trouble> {
+    /// Brings these rows up to date in the shadow table.
+    async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), ReshardError> {
         let (shared, rows) = (self.shared.clone(), keys.join(" OR "));
         let table = &shared.tables[n];
-        let _turn = match table.wanders {
-            true => Some(shared.one_at_a_time.lock().await),
+        let _guard = match table.can_relocate {
+            true => Some(shared.relocation_lock.lock().await),
             false => None,
         };
-        let sources = match table.wanders {
+        let sources = match table.can_relocate {
             true => table.sources.clone(),
             false => vec![self.source],
         };
-        // Which of them are gone, or elsewhere by now, is not looked up: what is there comes back.
+        // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
         for target in &table.targets {
-            let sql = format!("DELETE FROM {} WHERE {rows}", table.next());
+            let sql = format!("DELETE FROM {} WHERE {rows}", table.shadow_sql());
             let conn = self.writers.on(*target).await?;
-            patiently(conn, &sql).await?;
+            run_with_retries(conn, &sql).await?;
         }
         let serving = self.shared.serving(table);
         let sql = format!(
@@ -325,131 +334,132 @@ impl Lane {
             table.selected
         );
         for source in &sources {
-            self.copy_answer(table, *source, &sql).await?;
+            self.copy_result(table, *source, &sql).await?;
         }
-        // Until then the comparison of all rows is still to begin.
-        if self.state.is_whole() {
+        // Before that, the full verification is still to come.
+        if self.state.is_backfilled() {
             let more =
-                differences(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
-            self.add_doubts(more).await?;
+                find_mismatches(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
+            self.add_mismatches(more).await?;
         }
         Ok(())
     }
 
-    /// Copies what a SELECT of a source gives; again, if a server had to be asked where some rows go, or if
-    /// rows were locked for too long.
-    async fn copy_answer(
+    /// Copies the result of a `SELECT` on a source shard. Retries after a lock conflict, or if a server had
+    /// to be asked for the collation weights of some sharding keys.
+    async fn copy_result(
         &mut self,
         table: &MovingTable,
         source: ShardId,
         sql: &str,
-    ) -> Result<u64, Trouble> {
+    ) -> Result<u64, ReshardError> {
         let shared = self.shared.clone();
         for _ in 0..TRIES {
             let conn = self.readers.on(source).await?;
             let none = (&ParamList::default(), &[][..]);
             let rows = RowStream::select(conn, sql.as_bytes(), none).await?;
-            let to = (table, &shared.places, &shared.is_suspect);
+            let to = (table, &shared.placer, &shared.needs_verification);
             match write::copy(&mut self.writers, to, (conn, rows)).await {
                 Ok(Some(count)) => return Ok(count),
                 Ok(None) => {
-                    // A guest may not have the collation that the key has on the shards.
-                    let conn = match table.targets.first().filter(|_| conn.is_guest) {
+                    // An external server may lack the collation that the key has on the shards.
+                    let conn = match table.targets.first().filter(|_| conn.is_external) {
                         Some(target) => self.writers.on(*target).await?,
                         None => conn,
                     };
-                    shared.places.learn(conn).await?;
+                    shared.placer.learn(conn).await?;
                 }
-                Err(e) if e.is_for_lock() => {
+                Err(e) if e.is_lock_conflict() => {
                     if table.may_collide() {
-                        // What the server has said of some rows is not known.
-                        shared.is_suspect.set(true);
+                        // The affected-row counts of some batches are lost.
+                        shared.needs_verification.set(true);
                     }
-                    // Rows and answers are still due on them.
+                    // The connections still have unread rows and responses.
                     self.readers.clear();
                     self.writers.clear();
                 }
                 Err(e) => return Err(e),
             }
         }
-        Err(Trouble::new(format!("rows of {} stay locked", table.name)))
+        Err(ReshardError::new(format!("timed out waiting for row locks of {}", table.name)))
     }
 
-    /// Copies the next stretch of the first table that is not copied yet; `None` if all are.
-    async fn copy_stretch(&mut self) -> Result<Option<u64>, Trouble> {
+    /// Copies the next chunk of the first incomplete table and returns its row count; `None` if the backfill
+    /// is complete.
+    async fn copy_chunk(&mut self) -> Result<Option<u64>, ReshardError> {
         let next = {
             let tables = self.state.tables.borrow();
             tables
                 .iter()
-                .find(|(_, (_, whole))| !whole)
+                .find(|(_, (_, is_done))| !is_done)
                 .map(|(n, (rows, _))| (*n, *rows))
         };
         let Some((n, before)) = next else {
             return Ok(None);
         };
         let shared = self.shared.clone();
-        let (table, place, source) = (&shared.tables[n], shared.place, self.source);
-        let _turn = match table.wanders {
-            true => Some(shared.one_at_a_time.lock().await),
+        let (table, checkpoint, source) = (&shared.tables[n], shared.checkpoint, self.source);
+        let _guard = match table.can_relocate {
+            true => Some(shared.relocation_lock.lock().await),
             false => None,
         };
         let conn = self.readers.on(source).await?;
-        let low = match place.copied(conn, table.id).await? {
-            Some((Copied::UpTo(low), _)) => Some(low),
+        let low = match checkpoint.backfill_position(conn, table.id).await? {
+            Some((BackfillPosition::UpTo(low), _)) => Some(low),
             _ => None,
         };
-        // Who is to work a part of the time does so in shorter turns: statements wait as long as one takes.
-        let rows = STRETCH_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
+        // A lower work percentage uses smaller chunks: statements can be delayed for the duration of one.
+        let rows = CHUNK_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
         let serving = shared.serving(table);
-        let high = bound(conn, table, &serving, (low.as_deref(), rows)).await?;
-        let stretch = table.key.between(low.as_deref(), high.as_deref());
-        // Elsewhere a snapshot is as new as the log; see `prepare`.
+        let high = chunk_end(conn, table, &serving, (low.as_deref(), rows)).await?;
+        let chunk = table.key.between(low.as_deref(), high.as_deref());
+        // MariaDB's snapshots are consistent with its binlog; see `start_position`.
         if !conn.version.contains("MariaDB") {
-            committed::wait_for(conn, (table, &serving), &stretch).await?;
+            committed::wait_for(conn, (table, &serving), &chunk).await?;
         }
-        let sql = format!("SELECT {} FROM {serving} WHERE {stretch}", table.selected);
-        let rows = self.copy_answer(table, source, &sql).await?;
+        let sql = format!("SELECT {} FROM {serving} WHERE {chunk}", table.selected);
+        let rows = self.copy_result(table, source, &sql).await?;
         let copied = match high {
-            Some(high) => Copied::UpTo(high),
-            None => Copied::Whole,
+            Some(high) => BackfillPosition::UpTo(high),
+            None => BackfillPosition::Complete,
         };
         let conn = self.readers.on(source).await?;
         let all = before + rows;
-        place.set_copied(conn, table.id, (&copied, all)).await?;
-        let whole = copied == Copied::Whole;
-        self.state.tables.borrow_mut().insert(n, (all, whole));
+        checkpoint.set_backfill_position(conn, table.id, (&copied, all)).await?;
+        let is_done = copied == BackfillPosition::Complete;
+        self.state.tables.borrow_mut().insert(n, (all, is_done));
         Ok(Some(rows))
     }
 }
 
-/// Runs a statement that may wait for a row.
-async fn patiently(conn: &mut ServerConn, sql: &str) -> Result<(), Trouble> {
+/// Runs a statement, retrying on lock conflicts.
+async fn run_with_retries(conn: &mut ServerConn, sql: &str) -> Result<(), ReshardError> {
     for _ in 0..TRIES {
-        match conn.run(sql).await.map_err(Trouble::from) {
+        match conn.run(sql).await.map_err(ReshardError::from) {
             Ok(_) => return Ok(()),
-            Err(e) if e.is_for_lock() => {}
+            Err(e) if e.is_lock_conflict() => {}
             Err(e) => return Err(e),
         }
     }
-    Err(Trouble::new(format!("rows on {} stay locked", conn.shard)))
+    Err(ReshardError::new(format!("timed out waiting for row locks on {}", conn.shard)))
 }
 
-/// The key of the last row of the next stretch of so many; `None` if it has all the rest.
-pub(crate) async fn bound(
+/// Returns the key of the last row in the chunk of `rows` rows after `low`; `None` if fewer rows remain.
+pub(crate) async fn chunk_end(
     conn: &mut ServerConn,
     table: &MovingTable,
     copy: &str,
     (low, rows): (Option<&[String]>, u32),
-) -> Result<Option<Vec<String>>, Trouble> {
+) -> Result<Option<Vec<String>>, ReshardError> {
     let key = &table.key;
     let sql = format!(
         "SELECT {} FROM {copy} WHERE {} ORDER BY {} LIMIT {}, 1",
-        key.shown(),
+        key.select_list(),
         key.between(low, None),
         key.order(),
         rows - 1
     );
-    let answer = conn.run(&sql).await?;
-    let rows = answer.text_rows()?;
+    let result = conn.run(&sql).await?;
+    let rows = result.text_rows()?;
     Ok(rows.first().map(|row| key.literals(row)))
 }

@@ -1,6 +1,6 @@
-//! AUTO_INCREMENT goes on where it was: ids of rows that are deleted by now are not given a second time.
+//! Carries `AUTO_INCREMENT` counters over at cutover, so that the ids of deleted rows are not reused.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::names::{MOVE_DATABASE, quoted};
 use crate::table::MovingTable;
 use catalog::{ShardId, TableName};
@@ -8,20 +8,20 @@ use shard::ServerConn;
 use sql::ident::quote_string;
 use std::collections::BTreeMap;
 
-/// The id that a server would give next, by copy.
+/// The next `AUTO_INCREMENT` value, by table.
 pub(crate) type Counters = BTreeMap<TableName, u64>;
 
-/// Those of the copies on one shard that were renamed away, and of those that come.
+/// Reads the counters of the renamed-away tables and the shadow tables on one shard.
 pub(crate) async fn read(
     conn: &mut ServerConn,
     tables: &[MovingTable],
-) -> Result<Counters, Trouble> {
+) -> Result<Counters, ReshardError> {
     if !conn.version.contains("MariaDB") {
-        // It reports what was true a day ago.
+        // MySQL otherwise reports statistics that are up to a day old.
         conn.run("SET SESSION information_schema_stats_expiry = 0")
             .await?;
     }
-    let copies = tables.iter().flat_map(|t| [&t.away.table, &t.next.table]);
+    let copies = tables.iter().flat_map(|t| [&t.away.table, &t.shadow.table]);
     let names: Vec<_> = copies.map(|name| quote_string(name, false)).collect();
     let sql = format!(
         "SELECT TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES \
@@ -36,17 +36,17 @@ pub(crate) async fn read(
     Ok(rows.into_iter().filter_map(counter).collect())
 }
 
-/// Raises those of the copies that come to a shard, as far as they are `known` to be lower.
+/// Raises the counter of each shadow table on a shard whose `known` value is below the one in `left`.
 pub(crate) async fn raise(
     (conn, shard): (&mut ServerConn, ShardId),
     (tables, known): (&[MovingTable], &Counters),
     left: &Counters,
-) -> Result<(), Trouble> {
+) -> Result<(), ReshardError> {
     for table in tables.iter().filter(|t| t.targets.contains(&shard)) {
         let next = left.get(&table.away).copied().unwrap_or(0);
-        // Some servers report none for an empty table.
-        if known.get(&table.next).copied().unwrap_or(0) < next {
-            let copy = quoted(&table.next);
+        // Some servers report no counter for an empty table.
+        if known.get(&table.shadow).copied().unwrap_or(0) < next {
+            let copy = quoted(&table.shadow);
             conn.run(&format!("ALTER TABLE {copy} AUTO_INCREMENT = {next}"))
                 .await?;
         }

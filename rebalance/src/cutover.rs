@@ -1,194 +1,122 @@
-//! The switch on the servers: while statements on the tables wait, the serving copies are renamed away, and
-//! the next ones get the last changes and take their place. [`crate::machine`] says in which order.
+//! The cutover operations on the servers. While statements are buffered, the serving tables are renamed away,
+//! and the shadow tables receive the final changes and take their names. [`crate::machine`] decides the
+//! order.
 //!
-//! A table that somebody uses cannot be renamed, so nothing that a transaction holds is lost; and a
-//! statement that comes past the proxies finds no table to write to.
+//! A table that is in use cannot be renamed, so no open transaction loses its writes, and a statement that
+//! bypasses the proxies finds no table to write to.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::{Role, Servers};
-use crate::copy::{LaneState, Shared};
-use crate::counters::{self, Counters};
-use crate::differences::Doubt;
+use crate::copy::{SharedState, StreamState, StreamStates, mismatches_of};
+use crate::copy_plan::CopyPlan;
+use crate::counters::Counters;
+use crate::differences::Mismatch;
+use crate::drain::{wait_for_claims, wait_for_epoch};
 use crate::fence::Fence;
 use crate::locks::{no_wait, try_lock, wait_briefly};
-use crate::machine::{Name, Names, put_back};
 use crate::names::quoted;
-use crate::store::Place;
-use crate::table::{MovingTable, Route};
-use crate::verify::Comparison;
-use crate::{foreign, images, triggers};
-use catalog::reshard::claims_on;
+use crate::store::Checkpoint;
+use crate::table::MovingTable;
+use crate::verify::Verifier;
+use crate::{counters, foreign, images, triggers};
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
-use peers::{NotReached, Patience, Peers, Wanted};
-use router::views::Views;
-use schema::size::of_table;
-use shard::{LogPosition, ServerConn};
+use peers::Peers;
+use shard::{BinlogPosition, ServerConn};
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Pause before a table that is in use is tried again.
+/// Pause before retrying a table that is in use.
 const IN_USE_PAUSE: Duration = Duration::from_millis(3);
-/// How long an attempt to switch may take before statements wait for it.
-const CLOSE_TIME: Duration = Duration::from_secs(10);
-/// Pause before lanes are asked again how far they are.
-const FOLLOW_PAUSE: Duration = Duration::from_millis(1);
+/// How long an attempt may spend reducing the lag before it starts buffering statements.
+const REDUCE_LAG_TIMEOUT: Duration = Duration::from_secs(10);
+/// Polling interval for the progress of the copy streams.
+const CATCH_UP_POLL: Duration = Duration::from_millis(1);
 
-/// The lanes, by the shard that they read.
-pub(crate) type Lanes = BTreeMap<ShardId, Rc<LaneState>>;
-
-/// The rows that differed when a lane had copied them.
-pub(crate) fn doubts_of(lanes: &Lanes) -> impl Iterator<Item = Doubt> {
-    lanes.values().flat_map(|lane| lane.doubts.borrow().clone())
-}
-
-/// One attempt.
+/// The connections and state of one cutover attempt.
 pub(crate) struct Cutover<'r> {
     pub servers: &'r Servers,
     pub peers: &'r Peers,
-    pub route: &'r Route,
-    pub shared: &'r Shared,
-    pub lanes: &'r Lanes,
+    pub plan: &'r CopyPlan,
+    pub shared: &'r SharedState,
+    pub streams: &'r StreamStates,
     conns: BTreeMap<ShardId, ServerConn>,
-    /// To shards that have the tables, and keep them as they are: a transaction there may go on elsewhere.
+    /// Connections to unaffected shards that have the tables: a transaction there may continue on an affected
+    /// shard.
     others: BTreeMap<ShardId, ServerConn>,
     fence: Fence,
-    /// Where AUTO_INCREMENT of the copies was that went.
+    /// The `AUTO_INCREMENT` counters of the renamed-away tables.
     counters: Counters,
 }
 
-/// Asks all of them at once, and waits for every answer.
-async fn on_all<'c, T, A>(
+/// Runs an operation on all connections concurrently and waits for every result.
+async fn run_on_all<'c, T, A>(
     conns: &'c mut BTreeMap<ShardId, ServerConn>,
     ask: impl Fn(ShardId, &'c mut ServerConn) -> A,
-) -> Vec<(ShardId, Result<T, Trouble>)>
+) -> Vec<(ShardId, Result<T, ReshardError>)>
 where
-    A: Future<Output = Result<T, Trouble>>,
+    A: Future<Output = Result<T, ReshardError>>,
 {
     let asked = conns.iter_mut().map(|(shard, conn)| {
-        let (shard, answer) = (*shard, ask(*shard, conn));
-        async move { (shard, answer.await) }
+        let (shard, result) = (*shard, ask(*shard, conn));
+        async move { (shard, result.await) }
     });
     join_all(asked).await
 }
 
-/// The answers, or the first error.
-fn all<T>(answers: Vec<(ShardId, Result<T, Trouble>)>) -> Result<BTreeMap<ShardId, T>, Trouble> {
-    let answers = answers.into_iter();
-    answers.map(|(shard, a)| a.map(|a| (shard, a))).collect()
+/// Returns the results by shard, or the first error.
+fn collect_results<T>(results: Vec<(ShardId, Result<T, ReshardError>)>) -> Result<BTreeMap<ShardId, T>, ReshardError> {
+    let results = results.into_iter();
+    results.map(|(shard, a)| a.map(|a| (shard, a))).collect()
 }
 
-/// Brings every table back to the copy that serves by the catalog: for an attempt that was given up, by
-/// whomever.
-pub(crate) async fn undo(servers: &Servers, route: &Route) -> Result<(), Trouble> {
-    let shards = route.concerned();
-    let each = shards.iter().map(|shard| undo_on(servers, route, *shard));
-    join_all(each).await.into_iter().collect()
-}
-
-async fn undo_on(servers: &Servers, route: &Route, shard: ShardId) -> Result<(), Trouble> {
-    let mut conn = servers.open(shard, Role::Switch).await?;
-    if has_foreign_keys(route) {
-        conn.run(foreign::SETTINGS).await?;
-    }
-    let (mut renames, mut back) = (Vec::new(), Vec::new());
-    for table in &route.tables {
-        let there = Names {
-            own: exists(&mut conn, &table.name).await?,
-            away: exists(&mut conn, &table.away).await?,
-            next: exists(&mut conn, &table.next).await?,
-        };
-        if there.next {
-            foreign::take(&mut conn, table, &table.next).await?;
-        }
-        let gives = !table.stays && table.holders.contains(&shard);
-        let pairs = put_back(there, gives, table.targets.contains(&shard));
-        if there.own && !pairs.is_empty() {
-            triggers::take(&mut conn, table).await?;
-            foreign::take(&mut conn, table, &table.name).await?;
-        }
-        let named = |name: &Name| match name {
-            Name::Own => quoted(&table.name),
-            Name::Away => quoted(&table.away),
-            Name::Next => table.next(),
-        };
-        back.extend(pairs.contains(&(Name::Away, Name::Own)).then_some(table));
-        renames.extend(
-            pairs
-                .iter()
-                .map(|(a, b)| format!("{} TO {}", named(a), named(b))),
-        );
-    }
-    let copies: Vec<_> = back.iter().map(|t| (&t.name, &t.away)).collect();
-    for table in &back {
-        foreign::give_ahead(&mut conn, &table.away, &table.foreign_keys, &copies).await?;
-    }
-    if !renames.is_empty() {
-        // At once: an application that writes past the proxies finds all of them, or none.
-        conn.run(&format!("RENAME TABLE {}", renames.join(", ")))
-            .await?;
-    }
-    // All of them are there by now.
-    let serves = |t: &&MovingTable| !t.stays && t.holders.contains(&shard);
-    for table in route.tables.iter().filter(serves) {
-        if !table.foreign_keys.is_empty() {
-            foreign::give_back(&mut conn, &table.name, &table.foreign_keys).await?;
-        }
-        if !table.triggers.is_empty() {
-            triggers::give_back(&mut conn, &table.name, &table.triggers).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Locks what a shard has of the tables that are held.
-pub(crate) async fn lock(
-    (servers, route): (&Servers, &Route),
+/// Locks the buffered tables that a shard has.
+pub(crate) async fn lock_tables(
+    (servers, plan): (&Servers, &CopyPlan),
     shard: ShardId,
     conn: &mut ServerConn,
-) -> Result<(), Trouble> {
-    match route.locks_on(shard) {
+) -> Result<(), ReshardError> {
+    match plan.locks_on(shard) {
         Some(lock) => try_lock((servers, shard), conn, &lock).await,
         None => Ok(()),
     }
 }
 
-/// What is done with foreign keys and triggers around the two renamings.
+/// The points around the two renames at which foreign keys and triggers are dropped or created.
 #[derive(Debug, Clone, Copy)]
-enum Moment {
+enum RenameHook {
     BeforeAway,
-    BehindAway,
+    AfterAway,
     BeforeIn,
-    BehindIn,
+    AfterIn,
 }
 
-impl Moment {
-    /// Statements wait: a copy that is to have none is not asked.
-    async fn on(self, route: &Route, shard: ShardId, conn: &mut ServerConn) -> Result<(), Trouble> {
+impl RenameHook {
+    /// Statements are buffered, so tables that are to have no foreign keys or triggers are skipped.
+    async fn run(self, plan: &CopyPlan, shard: ShardId, conn: &mut ServerConn) -> Result<(), ReshardError> {
         let tables: Vec<_> = match self {
-            Moment::BeforeAway | Moment::BehindAway => going(route, shard).collect(),
-            Moment::BeforeIn | Moment::BehindIn => coming(route, shard, conn.is_guest).collect(),
+            RenameHook::BeforeAway | RenameHook::AfterAway => outgoing(plan, shard).collect(),
+            RenameHook::BeforeIn | RenameHook::AfterIn => incoming(plan, shard, conn.is_external).collect(),
         };
-        let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.next)).collect();
+        let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.shadow)).collect();
         for table in &tables {
             let (name, keys) = (&table.name, &table.foreign_keys);
             match self {
-                Moment::BeforeAway => {
-                    if foreign::clashes(table, &route.tables) {
-                        foreign::take(conn, table, name).await?;
+                RenameHook::BeforeAway => {
+                    if foreign::has_name_conflict(table, &plan.tables) {
+                        foreign::drop_all(conn, table, name).await?;
                     }
-                    triggers::take_known(conn, table).await?;
+                    triggers::drop_known(conn, table).await?;
                 }
-                Moment::BehindAway => foreign::take(conn, table, &table.away).await?,
-                Moment::BeforeIn => foreign::give_ahead(conn, &table.next, keys, &copies).await?,
-                Moment::BehindIn => {
+                RenameHook::AfterAway => foreign::drop_all(conn, table, &table.away).await?,
+                RenameHook::BeforeIn => foreign::add_before_rename(conn, &table.shadow, keys, &copies).await?,
+                RenameHook::AfterIn => {
                     if !keys.is_empty() {
-                        foreign::bring(conn, name, keys).await?;
+                        foreign::sync(conn, name, keys).await?;
                     }
                     if !table.triggers.is_empty() {
-                        triggers::bring(conn, name, &table.triggers).await?;
+                        triggers::sync(conn, name, &table.triggers).await?;
                     }
                 }
             }
@@ -197,104 +125,51 @@ impl Moment {
     }
 }
 
-/// Tables whose serving copy a shard gives away.
-fn going(route: &Route, shard: ShardId) -> impl Iterator<Item = &MovingTable> {
-    let tables = route.tables.iter();
+/// Returns the tables that a shard renames away.
+fn outgoing(plan: &CopyPlan, shard: ShardId) -> impl Iterator<Item = &MovingTable> {
+    let tables = plan.tables.iter();
     tables.filter(move |t| t.holders.contains(&shard))
 }
 
-/// Tables whose next copy takes the name on a shard during the attempt; for guests see [`crate::arrival`].
-fn coming(route: &Route, shard: ShardId, is_guest: bool) -> impl Iterator<Item = &MovingTable> {
-    let tables = route.tables.iter();
-    tables.filter(move |t| t.targets.contains(&shard) && !is_guest)
+/// Returns the tables that a shard renames in during the attempt. For external servers see
+/// [`crate::arrival`].
+fn incoming(plan: &CopyPlan, shard: ShardId, is_external: bool) -> impl Iterator<Item = &MovingTable> {
+    let tables = plan.tables.iter();
+    tables.filter(move |t| t.targets.contains(&shard) && !is_external)
 }
 
-fn has_foreign_keys(route: &Route) -> bool {
-    route.tables.iter().any(|t| !t.foreign_keys.is_empty())
-}
-
-async fn exists(conn: &mut ServerConn, table: &TableName) -> Result<bool, Trouble> {
-    Ok(of_table(conn, table).await?.is_some())
-}
-
-/// Every proxy works by this epoch, and no statement on the tables that was planned before runs any more.
-pub(crate) async fn wait_for_epoch(
-    (servers, peers): (&Servers, &Peers),
-    mut tables: Vec<TableName>,
-    epoch: u64,
-    until: Instant,
-) -> Result<(), Trouble> {
-    let catalog = servers.meta.watch().borrow().clone();
-    tables.extend(Views::of(&catalog).over(&tables));
-    let left = until.saturating_duration_since(Instant::now());
-    let wanted = Wanted {
-        epoch,
-        tables,
-        except: None,
-    };
-    let patience = Patience {
-        statements: left,
-        // One that is silent now will be for longer, and statements wait.
-        silence: left / 3,
-    };
-    let reached = peers.wait_for_epoch(&wanted, patience).await;
-    reached.map_err(|e| Trouble::new(e.to_string()))
-}
-
-/// No session has a claim on the tables any more, by which its statements go on while they are held. The
-/// locks of the servers do not show these: a statement may name a table and lock none.
-pub(crate) async fn wait_for_claims(
-    (servers, peers): (&Servers, &Peers),
-    epoch: u64,
-    (until, ended_by): (Instant, Instant),
-) -> Result<(), Trouble> {
-    let now = Instant::now();
-    let wanted = Wanted {
-        epoch,
-        tables: vec![claims_on(servers.job)],
-        except: None,
-    };
-    let patience = Patience {
-        statements: ended_by.saturating_duration_since(now),
-        silence: until.saturating_duration_since(now) / 3,
-    };
-    let reached = peers.wait_for_epoch(&wanted, patience).await;
-    reached.map_err(|e| match e {
-        NotReached::InUse { proxy, .. } => {
-            Trouble::in_use(format!("a transaction at {proxy} still uses the tables"))
-        }
-        e => Trouble::new(e.to_string()),
-    })
+pub(crate) fn has_foreign_keys(plan: &CopyPlan) -> bool {
+    plan.tables.iter().any(|t| !t.foreign_keys.is_empty())
 }
 
 impl<'r> Cutover<'r> {
-    /// Opens all connections that are needed while others wait.
-    pub(crate) async fn ready(
+    /// Opens every connection that is needed while statements are buffered.
+    pub(crate) async fn open(
         (servers, peers): (&'r Servers, &'r Peers),
-        (route, shared): (&'r Route, &'r Shared),
-        lanes: &'r Lanes,
-    ) -> Result<Self, Trouble> {
+        (plan, shared): (&'r CopyPlan, &'r SharedState),
+        streams: &'r StreamStates,
+    ) -> Result<Self, ReshardError> {
         let (mut conns, mut others) = (BTreeMap::new(), BTreeMap::new());
-        for shard in route.concerned() {
-            let mut conn = servers.open(shard, Role::Switch).await?;
-            match has_foreign_keys(route) {
+        for shard in plan.affected_shards() {
+            let mut conn = servers.open(shard, Role::Cutover).await?;
+            match has_foreign_keys(plan) {
                 true => drop(conn.run(foreign::SETTINGS).await?),
                 false => wait_briefly(&mut conn).await?,
             }
             conns.insert(shard, conn);
         }
-        for shard in route.held.keys().filter(|s| !conns.contains_key(s)) {
-            let mut conn = servers.open(*shard, Role::Switch).await?;
+        for shard in plan.buffered.keys().filter(|s| !conns.contains_key(s)) {
+            let mut conn = servers.open(*shard, Role::Cutover).await?;
             wait_briefly(&mut conn).await?;
             others.insert(*shard, conn);
         }
-        let fence = Fence::open(servers, &route.concerned()).await?;
+        let fence = Fence::open(servers, &plan.affected_shards()).await?;
         Ok(Self {
             servers,
             peers,
-            route,
+            plan,
             shared,
-            lanes,
+            streams,
             conns,
             others,
             fence,
@@ -302,68 +177,68 @@ impl<'r> Cutover<'r> {
         })
     }
 
-    /// Waits until the tables, which the catalog has as held at `epoch`, are not used any more.
+    /// Waits until the tables, which are buffered as of `epoch`, are no longer in use.
     pub(crate) async fn drain(
         &mut self,
         epoch: u64,
         (until, transactions_wait): (Instant, Duration),
-    ) -> Result<(), Trouble> {
-        let held = self.route.held();
-        wait_for_epoch((self.servers, self.peers), held, epoch, until).await?;
+    ) -> Result<(), ReshardError> {
+        let buffered = self.plan.buffered();
+        wait_for_epoch((self.servers, self.peers), buffered, epoch, until).await?;
         let unused_by = until.min(Instant::now() + transactions_wait);
         wait_for_claims((self.servers, self.peers), epoch, (until, unused_by)).await?;
-        self.prove_unused(unused_by).await?;
-        let route = self.route;
-        let ended = on_all(&mut self.conns, |_, conn| images::end(conn, route, until));
-        all(ended.await).map(drop)
+        self.wait_until_unused(unused_by).await?;
+        let plan = self.plan;
+        let ended = run_on_all(&mut self.conns, |_, conn| images::stop_capture(conn, plan, until));
+        collect_results(ended.await).map(drop)
     }
 
-    pub(crate) async fn fence(&mut self) -> Result<(), Trouble> {
-        self.fence.end_the_gone(self.servers).await
+    pub(crate) async fn fence(&mut self) -> Result<(), ReshardError> {
+        self.fence.fence_deregistered(self.servers).await
     }
 
-    /// Behind the renaming there can be no other change: the next copies get all, and must agree in the rows
-    /// that were in doubt.
-    pub(crate) async fn last_changes(
+    /// Applies the remaining changes, which are final once the tables are renamed away. Fails if a previously
+    /// mismatched row still differs.
+    pub(crate) async fn apply_final_changes(
         &mut self,
         until: Instant,
-        comparison: &mut Comparison,
-        doubts: &BTreeSet<Doubt>,
-    ) -> Result<(), Trouble> {
-        let applied = |lane: &LaneState| lane.applied.borrow().clone();
+        verifier: &mut Verifier,
+        mismatches: &BTreeSet<Mismatch>,
+    ) -> Result<(), ReshardError> {
+        let applied = |stream: &StreamState| stream.applied.borrow().clone();
         self.catch_up(until, applied).await?;
-        let mut doubts = doubts.clone();
-        doubts.extend(doubts_of(self.lanes));
-        match comparison.settle(&doubts).await?.first() {
-            Some((n, row)) => Err(Trouble::new(self.shared.tables[*n].differs_in(row))),
+        let mut mismatches = mismatches.clone();
+        mismatches.extend(mismatches_of(self.streams));
+        match verifier.recheck(&mismatches).await?.first() {
+            Some((n, row)) => Err(ReshardError::new(self.shared.tables[*n].mismatch_message(row))),
             None => Ok(()),
         }
     }
 
-    /// Waits until no transaction has used the tables: for a moment they are all locked at once.
-    async fn prove_unused(&mut self, until: Instant) -> Result<(), Trouble> {
-        let of = (self.servers, self.route);
+    /// Waits until no open transaction has used the tables, by briefly locking all of them at once.
+    async fn wait_until_unused(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let of = (self.servers, self.plan);
         loop {
             let began = Instant::now();
-            let lock = |shard, conn| lock(of, shard, conn);
-            let mut locked = on_all(&mut self.conns, lock).await;
-            locked.extend(on_all(&mut self.others, lock).await);
+            let lock = |shard, conn| lock_tables(of, shard, conn);
+            let mut locked = run_on_all(&mut self.conns, lock).await;
+            locked.extend(run_on_all(&mut self.others, lock).await);
             for conns in [&mut self.conns, &mut self.others] {
-                let unlocked = on_all(conns, |_, conn| async move {
+                let unlocked = run_on_all(conns, |_, conn| async move {
                     Ok(conn.run("UNLOCK TABLES").await?)
                 });
-                all(unlocked.await)?;
+                collect_results(unlocked.await)?;
             }
-            let is_in_use = |r: &Result<(), Trouble>| r.as_ref().is_err_and(Trouble::is_for_lock);
+            let is_in_use = |r: &Result<(), ReshardError>| r.as_ref().is_err_and(ReshardError::is_lock_conflict);
             let in_use = locked.iter().find(|(_, r)| is_in_use(r));
             let in_use = in_use.map(|(shard, _)| *shard);
             let others = locked.into_iter().filter(|(_, r)| !is_in_use(r));
-            all(others.collect())?;
+            collect_results(others.collect())?;
             let Some(shard) = in_use else { return Ok(()) };
-            // Where the server has waited, another round would take as long again.
+            // If the server waited for the lock, another round would take just as long.
             if Instant::now() + began.elapsed() > until {
                 let shard = self.servers.name(shard);
-                return Err(Trouble::in_use(format!(
+                return Err(ReshardError::in_use(format!(
                     "a transaction on {shard} still uses the tables"
                 )));
             }
@@ -371,14 +246,14 @@ impl<'r> Cutover<'r> {
         }
     }
 
-    /// Runs a RENAME with these pairs on each shard that has some, all at once; again where somebody uses a
-    /// table for a moment.
+    /// Runs `RENAME TABLE` with these pairs on all shards concurrently, retrying where a table is briefly in
+    /// use.
     async fn rename(
         &mut self,
         until: Instant,
         pairs: impl Fn(ShardId) -> Vec<(TableName, TableName)>,
-    ) -> Result<(), Trouble> {
-        let renamed = on_all(&mut self.conns, |shard, conn| {
+    ) -> Result<(), ReshardError> {
+        let renamed = run_on_all(&mut self.conns, |shard, conn| {
             let pairs = pairs(shard);
             async move {
                 let now = no_wait(conn);
@@ -390,9 +265,9 @@ impl<'r> Cutover<'r> {
                 }
                 let sql = format!("RENAME TABLE {}", pairs.join(", "));
                 loop {
-                    match conn.run(&sql).await.map_err(Trouble::from) {
+                    match conn.run(&sql).await.map_err(ReshardError::from) {
                         Ok(_) => return Ok(()),
-                        Err(e) if e.is_for_lock() && Instant::now() < until => {
+                        Err(e) if e.is_lock_conflict() && Instant::now() < until => {
                             tokio::time::sleep(IN_USE_PAUSE).await;
                         }
                         Err(e) => return Err(e),
@@ -400,45 +275,45 @@ impl<'r> Cutover<'r> {
                 }
             }
         });
-        all(renamed.await).map(drop)
+        collect_results(renamed.await).map(drop)
     }
 
-    async fn at(&mut self, moment: Moment) -> Result<(), Trouble> {
-        let route = self.route;
-        let done = on_all(&mut self.conns, |shard, conn| moment.on(route, shard, conn));
-        all(done.await).map(drop)
+    async fn run_hook(&mut self, hook: RenameHook) -> Result<(), ReshardError> {
+        let plan = self.plan;
+        let done = run_on_all(&mut self.conns, |shard, conn| hook.run(plan, shard, conn));
+        collect_results(done.await).map(drop)
     }
 
-    async fn log_positions(&mut self) -> Result<BTreeMap<ShardId, Option<LogPosition>>, Trouble> {
-        let asked = on_all(&mut self.conns, |_, conn| async move {
-            Ok(conn.log_position().await?)
+    async fn log_positions(&mut self) -> Result<BTreeMap<ShardId, Option<BinlogPosition>>, ReshardError> {
+        let asked = run_on_all(&mut self.conns, |_, conn| async move {
+            Ok(conn.binlog_position().await?)
         });
-        all(asked.await)
+        collect_results(asked.await)
     }
 
-    pub(crate) async fn rename_away(&mut self, until: Instant) -> Result<(), Trouble> {
-        let (route, shared, lanes) = (self.route, self.shared, self.lanes);
-        let mut turns = Vec::new();
-        for lane in lanes.values() {
-            turns.push(lane.turn.lock().await);
+    pub(crate) async fn rename_away(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let (plan, shared, streams) = (self.plan, self.shared, self.streams);
+        let mut guards = Vec::new();
+        for stream in streams.values() {
+            guards.push(stream.step_lock.lock().await);
         }
         let here = |shard| {
-            let held = going(route, shard);
-            held.map(|t| (t.name.clone(), t.away.clone())).collect()
+            let buffered = outgoing(plan, shard);
+            buffered.map(|t| (t.name.clone(), t.away.clone())).collect()
         };
-        self.at(Moment::BeforeAway).await?;
+        self.run_hook(RenameHook::BeforeAway).await?;
         self.rename(until, here).await?;
-        shared.is_away.set(true);
-        self.at(Moment::BehindAway).await
+        shared.is_renamed_away.set(true);
+        self.run_hook(RenameHook::AfterAway).await
     }
 
-    /// Copies what has changed until little is left of it, so that it takes a small part of the pause. No
-    /// statement waits meanwhile. Changes that are prepared are left: under load, there are always some.
-    pub(crate) async fn come_close(&mut self, pause: Duration) -> Result<(), Trouble> {
-        let until = Instant::now() + CLOSE_TIME;
+    /// Copies changes until the remaining backlog needs only a small part of `pause`. No statements are
+    /// buffered yet. Prepared transactions are ignored, because under load there are always some.
+    pub(crate) async fn reduce_lag(&mut self, pause: Duration) -> Result<(), ReshardError> {
+        let until = Instant::now() + REDUCE_LAG_TIMEOUT;
         loop {
             let began = Instant::now();
-            let seen = |lane: &LaneState| lane.seen.borrow().clone();
+            let seen = |stream: &StreamState| stream.seen.borrow().clone();
             self.catch_up(until + pause / 2, seen).await?;
             let (took, is_late) = (began.elapsed(), Instant::now() > until);
             if took * 10 < pause || is_late && took * 2 < pause {
@@ -446,100 +321,101 @@ impl<'r> Cutover<'r> {
             }
             if is_late {
                 let why =
-                    "rows change faster than they are copied: statements would wait for too long";
-                return Err(Trouble::new(why));
+                    "rows change faster than they are copied: statements would be buffered for too long";
+                return Err(ReshardError::new(why));
             }
         }
     }
 
-    /// An error if another server has taken a shard over: its log is not the one that is followed.
-    pub(crate) async fn check_servers(&mut self) -> Result<(), Trouble> {
-        let servers = on_all(&mut self.conns, |_, conn| async move {
+    /// Fails if a shard's primary has changed: the binlog being read belongs to the former one.
+    pub(crate) async fn check_servers(&mut self) -> Result<(), ReshardError> {
+        let servers = run_on_all(&mut self.conns, |_, conn| async move {
             Ok(conn.server_id().await?)
         });
-        let servers = all(servers.await)?;
-        for (shard, lane) in self.lanes {
-            if servers.get(shard) != Some(&lane.server_id.get()) {
+        let servers = collect_results(servers.await)?;
+        for (shard, stream) in self.streams {
+            if servers.get(shard) != Some(&stream.server_id.get()) {
                 let shard = self.servers.name(*shard);
-                return Err(Trouble::new(format!(
-                    "another server has taken {shard} over: its changes are followed anew"
+                return Err(ReshardError::new(format!(
+                    "another server has taken over {shard}: catch-up restarts on it"
                 )));
             }
         }
         Ok(())
     }
 
-    /// Waits until the next copies have every change that was made before, by what `reached` says of a lane.
+    /// Waits until the shadow tables have every change made so far; `reached` gives a stream's position.
     async fn catch_up(
         &mut self,
         until: Instant,
-        reached: impl Fn(&LaneState) -> LogPosition,
-    ) -> Result<(), Trouble> {
+        reached: impl Fn(&StreamState) -> BinlogPosition,
+    ) -> Result<(), ReshardError> {
         let mut last = self.log_positions().await?;
         self.check_servers().await?;
-        for (shard, lane) in self.lanes {
+        for (shard, stream) in self.streams {
             let last = last.remove(shard).flatten();
-            let last = last.ok_or_else(|| Trouble::new("the binary log is off"))?;
-            while reached(lane) < last {
-                if let Some(trouble) = lane.failed.borrow().clone() {
-                    return Err(trouble);
+            let last = last.ok_or_else(|| ReshardError::new("the binary log is disabled"))?;
+            while reached(stream) < last {
+                if let Some(error) = stream.failed.borrow().clone() {
+                    return Err(error);
                 }
                 if Instant::now() > until {
-                    return Err(Trouble::new("the last changes are not copied yet"));
+                    return Err(ReshardError::new("the final changes were not copied in time"));
                 }
-                tokio::time::sleep(FOLLOW_PAUSE).await;
+                tokio::time::sleep(CATCH_UP_POLL).await;
             }
         }
         Ok(())
     }
 
-    async fn bring_counters(&mut self) -> Result<(), Trouble> {
-        let tables = &self.route.tables;
-        let known = on_all(&mut self.conns, |_, conn| counters::read(conn, tables));
-        let known = all(known.await)?;
+    async fn raise_counters(&mut self) -> Result<(), ReshardError> {
+        let tables = &self.plan.tables;
+        let known = run_on_all(&mut self.conns, |_, conn| counters::read(conn, tables));
+        let known = collect_results(known.await)?;
         for (copy, next) in known.values().flatten() {
             let largest = self.counters.entry(copy.clone()).or_default();
             *largest = (*next).max(*largest);
         }
         let (left, none) = (&self.counters, Counters::new());
-        let raised = on_all(&mut self.conns, |shard, conn| {
+        let raised = run_on_all(&mut self.conns, |shard, conn| {
             let known = known.get(&shard).unwrap_or(&none);
             counters::raise((conn, shard), (tables, known), left)
         });
-        all(raised.await).map(drop)
+        collect_results(raised.await).map(drop)
     }
 
-    /// The next copies take the tables' names. Where the others then follow them, they begin here.
-    pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), Trouble> {
-        let (servers, route, lanes) = (self.servers, self.route, self.lanes);
-        let mut turns = Vec::new();
-        for lane in lanes.values() {
-            turns.push(lane.turn.lock().await);
+    /// Renames the shadow tables into place and checkpoints the binlog positions at which the reverse
+    /// catch-up starts.
+    pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let (servers, plan, streams) = (self.servers, self.plan, self.streams);
+        let mut guards = Vec::new();
+        for stream in streams.values() {
+            guards.push(stream.step_lock.lock().await);
         }
         let here = |shard| {
-            let got = coming(route, shard, servers.is_guest(shard));
-            got.map(|t| (t.next.clone(), t.name.clone())).collect()
+            let got = incoming(plan, shard, servers.is_external(shard));
+            got.map(|t| (t.shadow.clone(), t.name.clone())).collect()
         };
-        self.bring_counters().await?;
-        self.at(Moment::BeforeIn).await?;
+        self.raise_counters().await?;
+        self.run_hook(RenameHook::BeforeIn).await?;
         self.rename(until, here).await?;
-        self.at(Moment::BehindIn).await?;
-        let back = Place {
-            serving: route.serving.other(),
-            ..self.shared.place
+        self.run_hook(RenameHook::AfterIn).await?;
+        let back = Checkpoint {
+            serving: plan.serving.other(),
+            ..self.shared.checkpoint
         };
-        let begun = on_all(&mut self.conns, |_, conn| async move {
-            if let Some(position) = conn.log_position().await? {
-                back.set_followed(conn, &position, false).await?;
+        let begun = run_on_all(&mut self.conns, |_, conn| async move {
+            if let Some(position) = conn.binlog_position().await? {
+                back.set_binlog_position(conn, &position, false).await?;
             }
             Ok(())
         });
-        all(begun.await).map(drop)
+        collect_results(begun.await).map(drop)
     }
 
-    /// The id behind the largest of each table whose ids come from the metadata service from now on.
-    pub(crate) async fn next_id(&mut self, name: &TableName, column: &str) -> Result<u64, Trouble> {
-        let Some(table) = self.route.tables.iter().find(|t| t.name == *name) else {
+    /// Returns the next unused id of a table whose ids come from the metadata service after the cutover.
+    pub(crate) async fn next_id(&mut self, name: &TableName, column: &str) -> Result<u64, ReshardError> {
+        let Some(table) = self.plan.tables.iter().find(|t| t.name == *name) else {
             return Ok(1);
         };
         let column = sql::ident::quote_name(column);

@@ -1,51 +1,51 @@
-//! In which of some rows the serving copy of a table and the next one differ: by sums, and row by row where
-//! these do.
+//! Finds the rows that differ between a serving table and its shadow table: by checksum first, and row by row
+//! where checksums differ.
 
-use crate::Trouble;
-use crate::conns::Conns;
+use crate::ReshardError;
+use crate::conns::ShardConns;
 use crate::table::MovingTable;
 use catalog::{Placement, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Rows in doubt that are remembered; with more the copies are not like each other at all.
-pub(crate) const DOUBTS_MAX: usize = 10_000;
-/// Rows that one statement names.
+/// Limit on tracked mismatches; beyond it the tables count as entirely different.
+pub(crate) const MISMATCHES_MAX: usize = 10_000;
+/// Rows per statement.
 const NAMED_MAX: usize = 250;
 
-/// A row in doubt: the number of its table, and the condition that names it.
-pub(crate) type Doubt = (usize, String);
+/// A row that differed: its table's index in the job, and the condition that identifies it.
+pub(crate) type Mismatch = (usize, String);
 
-/// Shards, and the name of a copy on them.
+/// One side of a comparison: the shards, and the table's quoted name on them.
 type Side<'s> = (&'s [ShardId], &'s str);
 
-/// Number of rows, and their fingerprints as one.
-async fn sum(
-    conns: &mut Conns,
+/// Returns the row count and the XOR of the row fingerprints.
+async fn checksum(
+    conns: &mut ShardConns,
     table: &MovingTable,
     (shards, copy): Side<'_>,
     rows: &str,
-) -> Result<(u64, u64), Trouble> {
+) -> Result<(u64, u64), ReshardError> {
     let print = &table.fingerprint;
     let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {copy} WHERE {rows}");
     let mut sum = (0, 0);
     for shard in shards {
         let conn = conns.on(*shard).await?;
-        let answer = conn.run(&sql).await?.text_rows()?;
-        let number = |n: usize| answer.first()?.get(n)?.parse::<u64>().ok();
-        let (count, prints) = number(0).zip(number(1)).ok_or(wire::Malformed("a sum"))?;
+        let result = conn.run(&sql).await?.text_rows()?;
+        let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
+        let (count, prints) = number(0).zip(number(1)).ok_or(wire::Malformed("a checksum"))?;
         sum = (sum.0 + count, sum.1 ^ prints);
     }
     Ok(sum)
 }
 
-/// Fingerprints, by the conditions that name their rows.
-async fn prints(
-    conns: &mut Conns,
+/// Returns the fingerprint of each row, by the condition that identifies it.
+async fn fingerprints(
+    conns: &mut ShardConns,
     table: &MovingTable,
     (shards, copy): Side<'_>,
     rows: &str,
-) -> Result<BTreeMap<String, u64>, Trouble> {
-    let (print, key) = (&table.fingerprint, table.key.shown());
+) -> Result<BTreeMap<String, u64>, ReshardError> {
+    let (print, key) = (&table.fingerprint, table.key.select_list());
     let sql = format!("SELECT {print}, {key} FROM {copy} WHERE {rows}");
     let mut out = BTreeMap::<String, u64>::new();
     for shard in shards {
@@ -55,7 +55,7 @@ async fn prints(
                 continue;
             };
             let condition = table.key.condition_of(&table.key.literals(key));
-            // A row that is there twice differs from one that is there once.
+            // A duplicated row must differ from a single one.
             let print: u64 = print.parse().unwrap_or_default();
             let entry = out.entry(condition).or_default();
             *entry = entry.wrapping_mul(31).wrapping_add(print);
@@ -64,27 +64,27 @@ async fn prints(
     Ok(out)
 }
 
-/// Those of the rows that meet a condition in which the next copy of a table, with its number, differs from
-/// the serving one.
-pub(crate) async fn differences(
-    conns: &mut Conns,
+/// Returns the rows matching the condition `rows` that differ between the serving and the shadow table. `n`
+/// is the table's index in the job.
+pub(crate) async fn find_mismatches(
+    conns: &mut ShardConns,
     (n, table): (usize, &MovingTable),
     serving: Side<'_>,
     rows: &str,
-) -> Result<BTreeSet<Doubt>, Trouble> {
-    let (next, mut out) = (table.next(), BTreeSet::new());
+) -> Result<BTreeSet<Mismatch>, ReshardError> {
+    let (next, mut out) = (table.shadow_sql(), BTreeSet::new());
     // Each shard has all rows of a reference table.
     let together = match table.to {
         Placement::Reference => 1,
         _ => table.targets.len().max(1),
     };
     for targets in table.targets.chunks(together) {
-        let old = sum(conns, table, serving, rows).await?;
-        if old == sum(conns, table, (targets, &next), rows).await? {
+        let old = checksum(conns, table, serving, rows).await?;
+        if old == checksum(conns, table, (targets, &next), rows).await? {
             continue;
         }
-        let old = prints(conns, table, serving, rows).await?;
-        let new = prints(conns, table, (targets, &next), rows).await?;
+        let old = fingerprints(conns, table, serving, rows).await?;
+        let new = fingerprints(conns, table, (targets, &next), rows).await?;
         let keys = old.keys().chain(new.keys());
         let differing = keys.filter(|key| old.get(*key) != new.get(*key));
         out.extend(differing.map(|key| (n, key.clone())));
@@ -92,19 +92,19 @@ pub(crate) async fn differences(
     Ok(out)
 }
 
-/// Those of the rows in doubt that differ still; `serving` gives the name of a table's serving copy.
-pub(crate) async fn settle(
-    conns: &mut Conns,
+/// Returns the mismatches that still differ. `serving` gives the current name of a serving table.
+pub(crate) async fn recheck(
+    conns: &mut ShardConns,
     tables: &[MovingTable],
     serving: impl Fn(&MovingTable) -> String,
-    doubts: &BTreeSet<Doubt>,
-) -> Result<BTreeSet<Doubt>, Trouble> {
+    mismatches: &BTreeSet<Mismatch>,
+) -> Result<BTreeSet<Mismatch>, ReshardError> {
     let mut out = BTreeSet::new();
     for (n, table) in tables.iter().enumerate() {
-        let rows: Vec<&str> = doubts.iter().filter(|d| d.0 == n).map(|d| &*d.1).collect();
+        let rows: Vec<&str> = mismatches.iter().filter(|d| d.0 == n).map(|d| &*d.1).collect();
         for some in rows.chunks(NAMED_MAX) {
             let (copy, rows) = (serving(table), some.join(" OR "));
-            out.extend(differences(conns, (n, table), (&table.sources, &copy), &rows).await?);
+            out.extend(find_mismatches(conns, (n, table), (&table.sources, &copy), &rows).await?);
         }
     }
     Ok(out)

@@ -1,8 +1,9 @@
-//! Every proxy looks for redistributions that nobody drives, and takes them over.
+//! The resharding scheduler: every proxy looks for jobs without a driver and takes them over.
 
 use crate::conns::Servers;
-use crate::job::{Context, run};
-use crate::progress::Reporter;
+use crate::context::JobContext;
+use crate::job::run;
+use crate::progress::ProgressReporter;
 use catalog::{Command, JobId, ReshardStep};
 use meta_client::MetaService;
 use peers::Peers;
@@ -14,29 +15,29 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-/// How often jobs without a driver are looked for.
-const LOOK: Duration = Duration::from_millis(500);
-/// Pause before a job that ran into trouble goes on.
+/// How often to look for jobs without a driver.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause before a failed job is retried.
 const RETRY: Duration = Duration::from_secs(1);
-/// Jobs that one proxy copies rows for at a time; each has several connections to each shard. Those that only
-/// follow need few, and are not counted.
+/// Limit on the jobs that one proxy backfills at a time; each has several connections per shard. Jobs that
+/// only catch up need few, and are not counted.
 const COPYING_MAX: usize = 4;
 
-/// What the work needs.
-pub struct Rebalancer {
+/// Takes over and runs resharding jobs in this process.
+pub struct ReshardScheduler {
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
     /// The shards.
     pub shards: Arc<ShardDirectory>,
-    /// All proxies.
+    /// RPC client for all proxies.
     pub peers: Peers,
-    /// The incarnation of this process; 0 while it has none.
+    /// Returns the incarnation of this process; 0 while it has none.
     pub incarnation: Box<dyn Fn() -> u64>,
-    /// This process is there for it, and takes no clients.
-    pub is_mover: bool,
+    /// True if this process is a resharding worker, which serves no clients.
+    pub is_reshard_worker: bool,
 }
 
-impl Rebalancer {
+impl ReshardScheduler {
     /// Starts the background task that takes over and runs resharding jobs.
     pub fn start(self) {
         // These survive a restart of the task, so that no job runs twice.
@@ -50,16 +51,16 @@ impl Rebalancer {
         running: &mut BTreeMap<JobId, (u64, JoinHandle<()>)>,
         copying: &Arc<Semaphore>,
     ) {
-        let mut news = self.meta.watch();
+        let mut updates = self.meta.watch();
         loop {
             let me = (self.incarnation)();
-            let catalog = news.borrow_and_update().clone();
+            let catalog = updates.borrow_and_update().clone();
             running.retain(|_, (driver, task)| {
-                let goes_on = *driver == me && !task.is_finished();
-                if !goes_on {
+                let is_running = *driver == me && !task.is_finished();
+                if !is_running {
                     task.abort();
                 }
-                goes_on
+                is_running
             });
             for (id, reshard) in &catalog.reshards {
                 if me == 0 || running.contains_key(id) {
@@ -73,24 +74,24 @@ impl Rebalancer {
                 running.insert(*id, (me, task));
             }
             supervisor::succeeded();
-            let _ = tokio::time::timeout(LOOK, news.changed()).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, updates.changed()).await;
         }
     }
 
-    /// True if the job is this proxy's from now on.
+    /// Tries to become the job's driver; returns true on success.
     async fn take_over(&self, job: JobId, last: u64, me: u64) -> bool {
         let Ok(state) = self.meta.state().await else {
             return false;
         };
-        // Only one that can do nothing more is followed.
+        // Take over only from a driver that is no longer registered.
         if state.incarnations.contains_key(&last) {
             return false;
         }
-        // Those that serve clients leave it to one that does not, for as long as that lives.
-        if !self.is_mover && state.incarnations.values().any(|i| i.mover) {
+        // Proxies leave the jobs to a resharding worker while one is registered.
+        if !self.is_reshard_worker && state.incarnations.values().any(|i| i.resharding_worker) {
             return false;
         }
-        let step = ReshardStep::Drive {
+        let step = ReshardStep::TakeOver {
             by: me,
             instead_of: last,
         };
@@ -103,8 +104,8 @@ impl Rebalancer {
     }
 
     fn job(&self, job: JobId, driver: u64, copying: Arc<Semaphore>) -> impl AsyncFnMut() + use<> {
-        let report = Rc::new(Reporter::new(self.meta.clone(), job));
-        let cx = Context {
+        let report = Rc::new(ProgressReporter::new(self.meta.clone(), job));
+        let cx = JobContext {
             servers: Servers {
                 shards: self.shards.clone(),
                 meta: self.meta.clone(),
@@ -118,9 +119,9 @@ impl Rebalancer {
         };
         async move || {
             report.restore().await;
-            while let Err(trouble) = run(cx.clone()).await {
-                tracing::warn!(job = job.0, %trouble, "a redistribution goes on in a moment");
-                report.trouble(&trouble).await;
+            while let Err(error) = run(cx.clone()).await {
+                tracing::warn!(job = job.0, %error, "resharding job failed; retrying");
+                report.publish_error(&error).await;
                 tokio::time::sleep(RETRY).await;
             }
             supervisor::succeeded();

@@ -1,77 +1,80 @@
-//! What a redistribution would do, and what stands in its way: all of it at once, before anything happens.
+//! Preflight checks: estimates the size of a resharding job and reports all obstacles at once, before
+//! anything changes.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
-use crate::fence::beyond_reach;
-use crate::foreign::from_outside;
-use crate::leave::only_there;
-use crate::moves::concerned;
-use crate::prepare::{beyond_copies, definition};
-use crate::table::{MovingTable, Route};
+use crate::copy_plan::CopyPlan;
+use crate::fence::find_unfenceable;
+use crate::foreign::inbound_foreign_keys;
+use crate::local_objects::find_local_objects;
+use crate::moves::affected_shards;
+use crate::table::MovingTable;
+use crate::table_definition::{shadow_definition, unsupported_feature};
 use crate::{across, checks, privileges, settings, triggers};
-use catalog::reshard::{Moved, NewReshard, Reshard, ReshardPhase};
+use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
-use schema::foreign_key::{crossing, stays_on_one_shard};
+use schema::foreign_key::{cross_shard_message, stays_on_one_shard};
 use schema::server_changes;
 use schema::shadow::LOSSY_CHARSETS;
-use schema::size::of_table;
-use schema::users::{SearchScope, Spread, in_the_way};
+use schema::size::table_size;
+use schema::users::{SearchScope, TableDistribution, blocking_dependents};
 use shard::ShardDirectory;
 use sql::Flavor;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What it takes to take a table's foreign keys from one copy and give them to the other, about.
-const KEYS_MS: u32 = 100;
+/// Approximate time, in milliseconds, to move one table's foreign keys to its shadow table.
+const FOREIGN_KEYS_MS: u32 = 100;
 
-/// What would be copied of one table.
+/// The estimated amount of data to copy for one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Estimate {
-    /// The table.
+pub struct TableEstimate {
+    /// The qualified table name.
     pub table: String,
-    /// Names of the shards that get new copies.
+    /// Names of the shards that get shadow tables.
     pub shards: Vec<String>,
-    /// About how many rows.
+    /// Estimated row count.
     pub rows: u64,
-    /// About how many bytes they take.
+    /// Estimated size in bytes.
     pub bytes: u64,
-    /// How many of these each shard gets that gets rows, if they are spread evenly.
+    /// Bytes per receiving shard, assuming an even distribution.
     pub shares: Vec<(String, u64)>,
 }
 
-/// What was found.
+/// The findings of the preflight checks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Examined {
-    /// By table.
-    pub estimates: Vec<Estimate>,
-    /// What stands in the way, with what to do about it.
+pub struct PreflightReport {
+    /// One estimate per table.
+    pub estimates: Vec<TableEstimate>,
+    /// Obstacles to the job, each with its remedy.
     pub obstacles: Vec<String>,
-    /// Room on the disks of shards by their names, where their servers show it.
+    /// Free disk space by shard name, for servers that report it.
     pub free_bytes: BTreeMap<String, u64>,
-    /// After how long shards purge their binary log, where they do.
+    /// Binlog retention in seconds by shard name, for servers that purge their binlog.
     pub log_retention_s: BTreeMap<String, u64>,
 }
 
-/// Looks at the tables, as the catalog has them, and at the servers.
-pub async fn examine(
+/// Checks a requested job against the catalog and the servers. Obstacles are part of the report; an error
+/// means that the checks could not run.
+pub async fn run_preflight(
     meta: Arc<dyn MetaService>,
     shards: Arc<ShardDirectory>,
     asked: &NewReshard,
-) -> Result<Examined, Trouble> {
+) -> Result<PreflightReport, ReshardError> {
     let catalog = meta.watch().borrow().clone();
-    let mut out = Examined::default();
-    let later = catalog.rearranged(&asked.tables);
+    let mut out = PreflightReport::default();
+    let later = catalog.after_moves(&asked.tables);
     let later = later.as_ref().unwrap_or(&catalog);
     for moved in &asked.tables {
         if let Some(table) = catalog.tables.get(&moved.name) {
-            let found = of_definition((&catalog, later), table, moved);
+            let found = check_definition((&catalog, later), table, moved);
             out.obstacles.extend(found);
         }
     }
     let job = JobId(0);
     let reshard = Reshard {
-        asked: asked.clone(),
+        spec: asked.clone(),
         phase: ReshardPhase::Copying,
         driver: 0,
         since: 0,
@@ -82,32 +85,32 @@ pub async fn examine(
         job,
         driver: 0,
     };
-    let route = match Route::of(&catalog, job, &reshard) {
-        Ok(route) => route,
+    let plan = match CopyPlan::of(&catalog, job, &reshard) {
+        Ok(plan) => plan,
         Err(why) => {
             out.obstacles.push(why);
-            // What the servers lack is to be known at once, too.
+            // Report the servers' problems in the same run.
             for shard in catalog.shard_ids() {
-                of_server((&servers, shard), &asked.tables, &mut out).await?;
+                check_server((&servers, shard), &asked.tables, &mut out).await?;
             }
             return Ok(out);
         }
     };
     if !asked.leaves.is_empty() {
-        let beyond = beyond_reach(&servers, &asked.leaves, None).await?;
-        out.obstacles.extend(beyond.map(|b| b.why));
+        let unfenceable = find_unfenceable(&servers, &asked.leaves, None).await?;
+        out.obstacles.extend(unfenceable.map(|b| b.why));
         for shard in &asked.leaves {
-            let alone = only_there(&servers, &catalog, *shard).await?;
+            let alone = find_local_objects(&servers, &catalog, *shard).await?;
             out.obstacles.extend(alone);
         }
         return Ok(out);
     }
-    out.obstacles.extend(too_many_keys(&route, asked));
-    for shard in route.concerned() {
-        of_server((&servers, shard), &asked.tables, &mut out).await?;
+    out.obstacles.extend(too_many_foreign_keys(&plan, asked));
+    for shard in plan.affected_shards() {
+        check_server((&servers, shard), &asked.tables, &mut out).await?;
     }
-    match of_tables(&servers, (&catalog, &route), &reshard, &mut out).await {
-        // A privilege that is missing must not hide the list that names it.
+    match check_tables(&servers, (&catalog, &plan), &reshard, &mut out).await {
+        // An error caused by a missing privilege must not hide the report that names the privilege.
         Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
         done => done?,
     }
@@ -116,73 +119,73 @@ pub async fn examine(
     Ok(out)
 }
 
-/// Foreign keys change one table after the other while statements wait.
-fn too_many_keys(route: &Route, asked: &NewReshard) -> Option<String> {
-    let with_keys = route.tables.iter().filter(|t| !t.foreign_keys.is_empty());
-    let needed_ms = KEYS_MS * with_keys.count() as u32;
+/// Checks that the pause suffices: foreign keys are moved table by table while statements are buffered.
+fn too_many_foreign_keys(plan: &CopyPlan, asked: &NewReshard) -> Option<String> {
+    let with_keys = plan.tables.iter().filter(|t| !t.foreign_keys.is_empty());
+    let needed_ms = FOREIGN_KEYS_MS * with_keys.count() as u32;
     (needed_ms > asked.limits.pause_ms_max / 2).then(|| {
         let enough_ms = 2 * needed_ms;
         format!(
-            "the foreign keys of so many tables take about {needed_ms} ms of the switch, in which statements \
-             wait: allow it by --pause-ms-max {enough_ms}"
+            "moving the foreign keys of these tables takes about {needed_ms} ms of the cutover, during \
+             which statements are buffered: allow it with --pause-ms-max {enough_ms}"
         )
     })
 }
 
-/// What the servers have, or get at this moment, that would not find the tables after a switch.
-pub(crate) async fn in_the_servers(
+/// Finds objects on the servers, existing or being created, that a cutover would break.
+pub(crate) async fn server_obstacles(
     servers: &Servers,
-    (catalog, route): (&Catalog, &Route),
+    (catalog, plan): (&Catalog, &CopyPlan),
     reshard: &Reshard,
-) -> Result<Vec<String>, Trouble> {
-    let mut found = from_outside(servers, route).await?;
-    found.extend(across::in_the_way(servers, catalog, route).await?);
+) -> Result<Vec<String>, ReshardError> {
+    let mut found = inbound_foreign_keys(servers, plan).await?;
+    found.extend(across::find_obstacles(servers, catalog, plan).await?);
     let older = catalog.jobs.keys().find(|id| **id < servers.job);
     found.extend(older.map(|JobId(id)| {
         format!(
-            "a change of structure that began before is not done yet: job {id} of SHOW DDL JOBS"
+            "an earlier schema change is not finished: see job {id} in SHOW DDL JOBS"
         )
     }));
-    for moved in &reshard.asked.tables {
-        found.extend(used_inside(servers, catalog, moved).await?);
+    for moved in &reshard.spec.tables {
+        found.extend(dependent_routine(servers, catalog, moved).await?);
         found.extend(unknown_view(servers, catalog, moved).await?);
     }
     Ok(found)
 }
 
-/// What runs inside of the server of a single table and names it: it would find no table there any more, or
-/// a part of its rows. Views are another matter.
-async fn used_inside(
+/// Finds stored code on an unsharded table's server that uses the table: after the move it would find no
+/// table, or only some of the rows. Views are checked separately.
+async fn dependent_routine(
     servers: &Servers,
     catalog: &Catalog,
-    moved: &Moved,
-) -> Result<Option<String>, Trouble> {
+    moved: &TableMove,
+) -> Result<Option<String>, ReshardError> {
     let table = catalog.tables.get(&moved.name);
     let Some(Placement::Single(shard)) = table.map(|t| &t.placement) else {
         return Ok(None);
     };
-    let mut conn = servers.plain(*shard).await?;
-    let found = in_the_way(&mut conn, &moved.name, Spread::Copies, &SearchScope::Server).await?;
+    let mut conn = servers.connect(*shard).await?;
+    let found = blocking_dependents(&mut conn, &moved.name, TableDistribution::Replicated, &SearchScope::Server).await?;
     Ok(found.first().map(|first| {
         let (name, shard) = (&moved.name, &conn.shard);
-        format!("the {first} uses {name} inside of {shard}: drop it first")
+        format!("the {first} uses {name} on {shard}: drop it first")
     }))
 }
 
-/// A view that came into the cluster with its server, and that the catalog does not know: it would go on
-/// reading the copy that is left behind.
+/// Finds a view that predates its server's joining the cluster and is not in the catalog: it would keep
+/// reading the data that is left behind.
 async fn unknown_view(
     servers: &Servers,
     catalog: &Catalog,
-    moved: &Moved,
-) -> Result<Option<String>, Trouble> {
+    moved: &TableMove,
+) -> Result<Option<String>, ReshardError> {
     let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) else {
         return Ok(None);
     };
     let shards = match &table.placement {
         Placement::Single(shard) | Placement::View(shard) => vec![*shard],
         Placement::Sharded(sharding) => sharding.shards().to_vec(),
-        // They are the same everywhere, and so is what a view shows.
+        // A reference table is the same on every shard, and so is a view of it.
         Placement::Reference => return Ok(None),
     };
     let is_known = |object: &str| {
@@ -190,13 +193,13 @@ async fn unknown_view(
         name.is_none_or(|(database, view)| catalog.table(database, view).is_some())
     };
     for shard in shards {
-        let mut conn = servers.plain(shard).await?;
-        let found = in_the_way(&mut conn, &moved.name, Spread::Parts, &SearchScope::Server).await?;
+        let mut conn = servers.connect(shard).await?;
+        let found = blocking_dependents(&mut conn, &moved.name, TableDistribution::Sharded, &SearchScope::Server).await?;
         if let Some(view) = found.iter().find(|object| !is_known(object)) {
             let (name, shard) = (&moved.name, &conn.shard);
             return Ok(Some(format!(
-                "the {view} on {shard} reads {name}, and the cluster does not know it: drop it, and \
-                 create it again through the proxy"
+                "the {view} on {shard} reads {name} but is not in the catalog: drop it, and create it again \
+                 through the proxy"
             )));
         }
     }
@@ -207,25 +210,25 @@ async fn estimate(
     servers: &Servers,
     table: &MovingTable,
     obstacles: &mut Vec<String>,
-) -> Result<Estimate, Trouble> {
+) -> Result<TableEstimate, ReshardError> {
     let (name, mut rows, mut bytes) = (&table.name, 0, 0);
     for source in &table.sources {
-        let mut conn = servers.plain(*source).await?;
-        if let Some(size) = of_table(&mut conn, name).await? {
+        let mut conn = servers.connect(*source).await?;
+        if let Some(size) = table_size(&mut conn, name).await? {
             (rows, bytes) = (rows + size.rows, bytes + size.bytes);
             let engine = size.engine;
             if !engine.eq_ignore_ascii_case("innodb") {
-                obstacles.push(format!("{name} has the engine {engine}: use InnoDB"));
+                obstacles.push(format!("{name} uses the storage engine {engine}: use InnoDB"));
             }
         }
     }
     if let Some(model) = table.sources.first().or(table.holders.first()) {
-        let mut conn = servers.plain(*model).await?;
-        let create = definition(&mut conn, table).await?;
+        let mut conn = servers.connect(*model).await?;
+        let create = shadow_definition(&mut conn, table).await?;
         let flavor = Flavor::from_version(&conn.version);
-        obstacles.extend(beyond_copies(&create, flavor).map(|why| format!("{name} {why}")));
+        obstacles.extend(unsupported_feature(&create, flavor).map(|why| format!("{name} {why}")));
     }
-    // A shard that is drained gets an empty copy, for which a full disk has room.
+    // A shard that is being drained gets an empty shadow table, which fits even on a full disk.
     let gets_rows = |shard: &&ShardId| match &table.to {
         Placement::Sharded(to) => to.shards().contains(shard),
         Placement::Single(to) | Placement::View(to) => to == *shard,
@@ -237,7 +240,7 @@ async fn estimate(
         _ => bytes / receivers.len().max(1) as u64,
     };
     let shards = table.targets.iter().map(|s| servers.name(*s));
-    Ok(Estimate {
+    Ok(TableEstimate {
         table: name.to_string(),
         shards: shards.collect(),
         rows,
@@ -249,20 +252,21 @@ async fn estimate(
     })
 }
 
-/// Notes the settings of a shard's server, and what its account lacks for these tables.
-async fn of_server(
+/// Checks a server's settings and the account's privileges on the tables, and records its binlog retention
+/// and free disk space.
+async fn check_server(
     (servers, shard): (&Servers, ShardId),
-    tables: &[Moved],
-    out: &mut Examined,
-) -> Result<(), Trouble> {
-    let mut conn = servers.plain(shard).await?;
-    out.obstacles.extend(settings::wrong(&mut conn).await?);
+    tables: &[TableMove],
+    out: &mut PreflightReport,
+) -> Result<(), ReshardError> {
+    let mut conn = servers.connect(shard).await?;
+    out.obstacles.extend(settings::check_variables(&mut conn).await?);
     let user = servers.login(shard)?.user;
     let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
-    let lacking = privileges::lacking(&mut conn, &user, &names).await?;
+    let lacking = privileges::missing_privileges(&mut conn, &user, &names).await?;
     out.obstacles.extend(lacking);
-    match settings::filtered(&mut conn, &names).await {
-        // The list has the privilege that is missing.
+    match settings::check_binlog_filters(&mut conn, &names).await {
+        // The report already names the missing privilege.
         Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
         found => out.obstacles.extend(found?),
     }
@@ -275,19 +279,19 @@ async fn of_server(
     Ok(())
 }
 
-async fn of_tables(
+async fn check_tables(
     servers: &Servers,
-    (catalog, route): (&Catalog, &Route),
+    (catalog, plan): (&Catalog, &CopyPlan),
     reshard: &Reshard,
-    out: &mut Examined,
-) -> Result<(), Trouble> {
-    let beyond = beyond_reach(servers, &route.concerned(), None).await?;
-    out.obstacles.extend(beyond.map(|b| b.why));
-    let found = in_the_servers(servers, (catalog, route), reshard).await?;
+    out: &mut PreflightReport,
+) -> Result<(), ReshardError> {
+    let unfenceable = find_unfenceable(servers, &plan.affected_shards(), None).await?;
+    out.obstacles.extend(unfenceable.map(|b| b.why));
+    let found = server_obstacles(servers, (catalog, plan), reshard).await?;
     out.obstacles.extend(found);
     out.obstacles
-        .extend(checks::in_the_way(servers, route).await?);
-    for table in &route.tables {
+        .extend(checks::find_name_conflicts(servers, plan).await?);
+    for table in &plan.tables {
         let estimate = estimate(servers, table, &mut out.obstacles).await?;
         out.estimates.push(estimate);
     }
@@ -299,7 +303,7 @@ fn has_empty_member(data_type: &str) -> bool {
     let list = data_type.strip_prefix("enum(");
     let mut rest = list.or(data_type.strip_prefix("set(")).unwrap_or_default();
     while let Some(text) = rest.strip_prefix('\'') {
-        // Two quotes inside of a text are one.
+        // A doubled quote inside a string is an escaped quote.
         let (mut end, bytes) = (0, text.as_bytes());
         while let Some(b) = bytes.get(end) {
             match (b, bytes.get(end + 1)) {
@@ -317,15 +321,15 @@ fn has_empty_member(data_type: &str) -> bool {
     false
 }
 
-/// `later` is the catalog after the switch.
-fn of_definition(
+/// Checks a table's definition. `later` is the catalog after the cutover.
+fn check_definition(
     (catalog, later): (&Catalog, &Catalog),
     table: &Table,
-    moved: &Moved,
+    moved: &TableMove,
 ) -> Vec<String> {
     let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
-    let placed = catalog.placed(moved, true);
-    let is_left_alone = |p| concerned(&table.placement, p, &catalog.shard_ids()).is_empty();
+    let placed = catalog.placement_of(moved, true);
+    let is_left_alone = |p| affected_shards(&table.placement, p, &catalog.shard_ids()).is_empty();
     if table.is_view() || placed.as_ref().is_ok_and(is_left_alone) {
         return out;
     }
@@ -337,7 +341,7 @@ fn of_definition(
     for k in &d.foreign_keys {
         let stays = |p| stays_on_one_shard(later, name, p, k);
         if placed.as_ref().is_ok_and(|p| !stays(p)) {
-            out.push(crossing(name, &k.table));
+            out.push(cross_shard_message(name, &k.table));
         }
     }
     let lossy = |c: &&catalog::definition::Column| {
@@ -346,14 +350,14 @@ fn of_definition(
     };
     if let Some(c) = d.columns.iter().find(|c| has_empty_member(&c.data_type)) {
         out.push(format!(
-            "{name}.{} has '' among the values of its ENUM or SET, which a copy would take for no \
-             value or a wrong one: take it out of the list",
+            "{name}.{} has '' among the values of its ENUM or SET, which copying cannot tell from an empty \
+             or invalid value: remove it from the list",
             c.name
         ));
     }
     if let Some(c) = d.columns.iter().find(lossy) {
         out.push(format!(
-            "{name}.{} has the collation {}, whose text does not always come back the same: use utf8mb4",
+            "{name}.{} has the collation {}, whose strings do not always survive conversion: use utf8mb4",
             c.name, c.collation
         ));
     }
@@ -365,7 +369,7 @@ mod tests {
     use super::has_empty_member;
 
     #[test]
-    fn a_member_without_letters() {
+    fn an_empty_member_is_detected() {
         for (data_type, has) in [
             ("enum('a','')", true),
             ("enum('')", true),

@@ -1,28 +1,28 @@
-//! Proxies that are registered no more cannot have heard that the tables are held: their accounts are ended
-//! before a table changes its copy, whatever they still do.
+//! Fences deregistered proxies before a cutover. They cannot have learned that the tables are buffered, so
+//! their accounts on the shards are terminated before any table is renamed.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
 use catalog::ShardId;
-use shard::account::Manager;
+use shard::account::ManagementConn;
 
 /// A proxy that cannot be fenced.
 #[derive(Debug, Clone)]
-pub(crate) struct BeyondReach {
-    /// Its incarnation; `None` if it is this proxy that lacks something.
+pub(crate) struct Unfenceable {
+    /// The proxy's incarnation; `None` if the problem is in this proxy.
     incarnation: Option<u64>,
-    /// What it lacks.
+    /// Why the proxy cannot be fenced.
     pub why: String,
 }
 
-/// A proxy that cannot be fenced, if there is one: it has no accounts of its own on one of these shards, so
-/// that nothing could end what it still does there after it has lost its place. Accounts of one that has
-/// just registered may be missing for a moment. One that was found `before` and is gone counts still.
-pub(crate) async fn beyond_reach(
+/// Finds a proxy that cannot be fenced because it has no accounts of its own on one of the shards: nothing
+/// could stop its statements there after it is deregistered. A proxy that has just registered may briefly
+/// lack its accounts. A proxy found `before` still counts after it is gone.
+pub(crate) async fn find_unfenceable(
     servers: &Servers,
-    concerned: &[ShardId],
-    before: Option<&BeyondReach>,
-) -> Result<Option<BeyondReach>, Trouble> {
+    affected: &[ShardId],
+    before: Option<&Unfenceable>,
+) -> Result<Option<Unfenceable>, ReshardError> {
     let state = servers.meta.state().await?;
     if let Some(before) = before
         && let Some(gone) = before.incarnation
@@ -30,25 +30,25 @@ pub(crate) async fn beyond_reach(
     {
         return Ok(Some(before.clone()));
     }
-    // Alone it drives the work itself, and moves no rows while it sleeps.
+    // A sole proxy is the driver itself, and moves no rows while it is stalled.
     if state.incarnations.len() < 2 {
         return Ok(None);
     }
     let lacks = |incarnation, proxy: &str, shard: &str| {
         let why = format!(
-            "proxy {proxy} has no account of its own on {shard}, so that it cannot be fenced: set \
-             manager_user in its configuration"
+            "proxy {proxy} has no account of its own on {shard}, so it cannot be fenced: set manager_user \
+             in its configuration"
         );
-        Some(BeyondReach { incarnation, why })
+        Some(Unfenceable { incarnation, why })
     };
     let handles = servers.shards.all();
-    // No proxy sends statements of clients to a guest.
-    for shard in concerned.iter().filter(|s| !servers.is_guest(**s)) {
+    // No proxy sends client statements to an external server.
+    for shard in affected.iter().filter(|s| !servers.is_external(**s)) {
         let name = &*servers.name(*shard);
         let Some(login) = handles.get(name).and_then(|h| h.manager.as_ref()) else {
             return Ok(lacks(None, "here", name));
         };
-        let there = Manager::connect(login).await?.list().await?;
+        let there = ManagementConn::connect(login).await?.list().await?;
         let has = |i: &u64| there.iter().any(|a| a.incarnation == *i);
         if let Some((i, proxy)) = state.incarnations.iter().find(|(i, _)| !has(i)) {
             return Ok(lacks(Some(*i), &proxy.name, name));
@@ -57,35 +57,36 @@ pub(crate) async fn beyond_reach(
     Ok(None)
 }
 
-/// Connections of the management accounts, ready before anybody waits.
+/// Connections of the management accounts, opened before statements are buffered.
 pub(crate) struct Fence {
-    managers: Vec<Manager>,
+    managers: Vec<ManagementConn>,
 }
 
 impl Fence {
-    pub(crate) async fn open(servers: &Servers, shards: &[ShardId]) -> Result<Fence, Trouble> {
+    pub(crate) async fn open(servers: &Servers, shards: &[ShardId]) -> Result<Fence, ReshardError> {
         let mut managers = Vec::new();
         for shard in shards {
             let name = servers.name(*shard);
             let all = servers.shards.all();
-            // Where all proxies have one account, there is none to end.
+            // Without a management account all proxies share one account, which cannot be terminated.
             if let Some(login) = all.get(&name).and_then(|h| h.manager.as_ref()) {
-                managers.push(Manager::connect(login).await?);
+                managers.push(ManagementConn::connect(login).await?);
             }
         }
         Ok(Fence { managers })
     }
 
-    /// Ends all that proxies do there at this moment; false where they have no accounts of their own.
-    pub(crate) async fn end_sessions(&mut self) -> Result<bool, Trouble> {
+    /// Kills all current proxy sessions on the shards; returns false if proxies have no accounts of their
+    /// own.
+    pub(crate) async fn end_sessions(&mut self) -> Result<bool, ReshardError> {
         for manager in &mut self.managers {
-            manager.end_sessions().await?;
+            manager.kill_proxy_sessions().await?;
         }
         Ok(!self.managers.is_empty())
     }
 
-    /// Ends the accounts of proxies that are gone.
-    pub(crate) async fn end_the_gone(&mut self, servers: &Servers) -> Result<(), Trouble> {
+    /// Terminates the accounts of deregistered proxies.
+    pub(crate) async fn fence_deregistered(&mut self, servers: &Servers) -> Result<(), ReshardError> {
         let mut seen = Vec::new();
         for (n, manager) in self.managers.iter_mut().enumerate() {
             let mut there: Vec<u64> = manager
@@ -97,14 +98,14 @@ impl Fence {
             there.dedup();
             seen.extend(there.into_iter().map(|i| (n, i)));
         }
-        // In this order: who has an account by now was registered before.
+        // Read the state last: a proxy that had an account above was registered before that.
         let state = servers.meta.state().await?;
         for (n, incarnation) in seen {
             let is_gone = incarnation <= state.last_incarnation
                 && !state.incarnations.contains_key(&incarnation);
             if is_gone && !self.managers[n].end(incarnation).await? {
-                let text = format!("connections of incarnation {incarnation} are there still");
-                return Err(Trouble::new(text));
+                let text = format!("connections of incarnation {incarnation} are still open");
+                return Err(ReshardError::new(text));
             }
         }
         Ok(())

@@ -1,229 +1,222 @@
-//! Which rows of a shard have changed, from its binary log. Only their keys are kept: what a row is like, its
-//! shard says when it is copied, however often it changed.
+//! Reads a shard's binlog to find the changed rows. Only their keys are queued: a row's current value is read
+//! from the shard when it is copied, however often it changed.
 
-use crate::Trouble;
+use crate::ReshardError;
+use crate::key::ChangedRows;
 use crate::table::MovingTable;
 use crate::{logged, settings};
 use catalog::ShardId;
-use shard::{LogPosition, LogStream, ServerConn};
+use shard::{BinlogPosition, BinlogStream, ServerConn};
 use sql::Flavor;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
-use wire::binlog::{Content, Event, Rows, TableMap, event};
+use wire::binlog::{EventContent, Event, Rows, TableMap, event};
 
-/// Keys that are kept at most: beyond that the log is read no further until some are copied.
+/// Limit on queued keys; beyond it, reading pauses until some are copied.
 const KEYS_MAX: usize = 1_000_000;
 const FULL_PAUSE: Duration = Duration::from_millis(5);
-/// Keys of one transaction that are kept back until it is committed. Those of a longer one are copied early:
-/// its rows are locked, so that they are read when it is over.
+/// Limit on the keys of one transaction that are withheld until it commits. The keys of a larger transaction
+/// are queued early: its rows are locked, so reading them waits for its end.
 const OPEN_MAX: usize = 100_000;
 
-/// A row that has changed, or several.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Changed {
-    /// The rows that meet a condition, there or in the copy.
-    Row(Box<str>),
-    /// Those whose copies meet it: the server may have changed what it asks for.
-    ByCopy(Box<str>),
-}
+/// Changed rows, by table index in the job.
+pub(crate) type ChangedKeys = BTreeMap<usize, HashSet<ChangedRows>>;
 
-/// What has changed, by the number of its table in the job.
-pub(crate) type Keys = BTreeMap<usize, HashSet<Changed>>;
-
-/// What has changed and is not copied yet.
+/// Changes that are not copied yet.
 #[derive(Default)]
-struct Noted {
-    keys: Keys,
+struct Pending {
+    keys: ChangedKeys,
     count: usize,
-    /// All changes before this are among the keys, or copied.
-    reached: LogPosition,
-    /// The same, but for those of branches that are prepared or open.
-    seen: LogPosition,
-    /// When the last change was written, in seconds since 1970.
+    /// Every change before this position is in `keys` or already copied.
+    reached: BinlogPosition,
+    /// Like `reached`, but ignoring prepared and open transactions.
+    seen: BinlogPosition,
+    /// Timestamp of the latest change, in seconds since the Unix epoch.
     written_s: u32,
-    failed: Option<Trouble>,
+    failed: Option<ReshardError>,
 }
 
-/// Changes that a lane takes over.
-pub(crate) struct Taken {
-    pub keys: Keys,
-    /// The place in the log up to which they go.
-    pub reached: LogPosition,
-    /// The same, but for changes of branches that are prepared or open.
-    pub seen: LogPosition,
+/// Changes that a copy stream has taken from the queue.
+pub(crate) struct ChangeBatch {
+    pub keys: ChangedKeys,
+    /// The binlog position up to which the batch is complete.
+    pub reached: BinlogPosition,
+    /// Like `reached`, but ignoring prepared and open transactions.
+    pub seen: BinlogPosition,
 }
 
-/// The changes of one shard.
+/// The changes of one shard, queued between its binlog reader and its copy stream.
 #[derive(Default)]
-pub(crate) struct Changes {
-    noted: RefCell<Noted>,
-    /// Something was noted.
-    pub news: Notify,
+pub(crate) struct ChangeQueue {
+    pending: RefCell<Pending>,
+    /// Signals new changes, a new position or an error.
+    pub notify: Notify,
 }
 
-impl Changes {
-    /// Takes what was noted so far.
-    pub(crate) fn take(&self) -> Result<Taken, Trouble> {
-        let mut noted = self.noted.borrow_mut();
-        if let Some(trouble) = &noted.failed {
-            return Err(trouble.clone());
+impl ChangeQueue {
+    /// Takes all queued changes, or returns the binlog reader's error.
+    pub(crate) fn take(&self) -> Result<ChangeBatch, ReshardError> {
+        let mut pending = self.pending.borrow_mut();
+        if let Some(error) = &pending.failed {
+            return Err(error.clone());
         }
-        noted.count = 0;
-        Ok(Taken {
-            keys: std::mem::take(&mut noted.keys),
-            reached: noted.reached.clone(),
-            seen: noted.seen.clone().max(noted.reached.clone()),
+        pending.count = 0;
+        Ok(ChangeBatch {
+            keys: std::mem::take(&mut pending.keys),
+            reached: pending.reached.clone(),
+            seen: pending.seen.clone().max(pending.reached.clone()),
         })
     }
 
-    /// For how long the oldest change that is not copied has waited, about.
+    /// Estimates the catch-up lag in milliseconds, from the timestamp of the latest queued change.
     pub(crate) fn lag_ms(&self) -> u64 {
-        let noted = self.noted.borrow();
-        if noted.keys.is_empty() {
+        let pending = self.pending.borrow();
+        if pending.keys.is_empty() {
             return 0;
         }
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
-        let written = Duration::from_secs(noted.written_s.into());
+        let written = Duration::from_secs(pending.written_s.into());
         now.saturating_sub(written).as_millis() as u64
     }
 
-    fn end(&self, trouble: Trouble) {
-        self.noted.borrow_mut().failed = Some(trouble);
-        self.news.notify_one();
+    fn end(&self, error: ReshardError) {
+        self.pending.borrow_mut().failed = Some(error);
+        self.notify.notify_one();
     }
 }
 
-/// Reads the log of a shard from a place on, until it fails. What fails is said to whoever takes changes.
-pub(crate) async fn follow(
+/// Reads a shard's binlog from `from` until an error occurs. The error is delivered through the queue.
+pub(crate) async fn read_binlog(
     (source, mut conn): (ShardId, ServerConn),
     server_id: u32,
-    from: LogPosition,
+    from: BinlogPosition,
     tables: Rc<Vec<MovingTable>>,
-    changes: Rc<Changes>,
+    changes: Rc<ChangeQueue>,
 ) {
-    changes.noted.borrow_mut().reached = from.clone();
+    changes.pending.borrow_mut().reached = from.clone();
     let read = async {
-        // The server may have been started anew since the job was examined.
+        // The server may have restarted with other options since the preflight checks.
         let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
-        if let Some(why) = settings::filtered(&mut conn, &names).await? {
-            return Err(Trouble::of_log(why));
+        if let Some(why) = settings::check_binlog_filters(&mut conn, &names).await? {
+            return Err(ReshardError::binlog_lost(why));
         }
         let flavor = Flavor::from_version(&conn.version);
-        let log = conn.read_log(server_id, &from).await?;
-        let reader = Reader {
+        let log = conn.read_binlog(server_id, &from).await?;
+        let reader = BinlogReader {
             source,
             flavor,
             tables,
             maps: HashMap::new(),
             open: Vec::new(),
-            is_inside: false,
+            in_transaction: false,
             prepared: HashMap::new(),
             position: from,
             changes: changes.clone(),
         };
         reader.run(log).await
     };
-    let Err(trouble) = read.await;
-    changes.end(trouble);
+    let Err(error) = read.await;
+    changes.end(error);
 }
 
-/// What has changed, and the number of its table.
-type Named = (usize, Changed);
+/// A table index and changed rows of that table.
+type TableChange = (usize, ChangedRows);
 
-struct Reader {
-    /// Whose log it is.
+struct BinlogReader {
+    /// The shard whose binlog is read.
     source: ShardId,
     flavor: Flavor,
     tables: Rc<Vec<MovingTable>>,
-    /// Numbers of the tables that are followed, with their number in the job.
+    /// By binlog table id: the table's index in the job and its table map.
     maps: HashMap<u64, (usize, TableMap)>,
-    /// Rows of the transaction that is being read.
-    open: Vec<Named>,
-    /// A transaction has begun and not ended: nobody can go on reading from here.
-    is_inside: bool,
-    /// Rows of branches that are prepared: they change when the branch is committed.
-    prepared: HashMap<Vec<u8>, Vec<Named>>,
-    position: LogPosition,
-    changes: Rc<Changes>,
+    /// Rows of the transaction being read.
+    open: Vec<TableChange>,
+    /// True inside a transaction, where reading cannot be resumed.
+    in_transaction: bool,
+    /// Rows of prepared XA branches by xid; they change when the branch commits.
+    prepared: HashMap<Vec<u8>, Vec<TableChange>>,
+    position: BinlogPosition,
+    changes: Rc<ChangeQueue>,
 }
 
-impl Reader {
-    async fn run(mut self, mut log: LogStream) -> Result<std::convert::Infallible, Trouble> {
+impl BinlogReader {
+    async fn run(mut self, mut log: BinlogStream) -> Result<std::convert::Infallible, ReshardError> {
         loop {
             let bytes = log.next().await?;
             let event = event(&bytes, log.checksummed)?;
-            self.note(&event)?;
-            while self.changes.noted.borrow().count > KEYS_MAX {
+            self.handle_event(&event)?;
+            while self.changes.pending.borrow().count > KEYS_MAX {
                 tokio::time::sleep(FULL_PAUSE).await;
             }
         }
     }
 
-    fn note(&mut self, event: &Event<'_>) -> Result<(), Trouble> {
+    fn handle_event(&mut self, event: &Event<'_>) -> Result<(), ReshardError> {
         match &event.content {
-            Content::Rotate { file, position } => {
+            EventContent::Rotate { file, position } => {
                 let file = String::from_utf8_lossy(file);
-                self.position = LogPosition::new(&file, *position);
+                self.position = BinlogPosition::new(&file, *position);
             }
-            Content::TableMap(map) => self.map(map),
-            Content::Rows(rows) => {
+            EventContent::TableMap(map) => self.map(map),
+            EventContent::Rows(rows) => {
                 self.rows(rows)?;
                 if self.open.len() > OPEN_MAX {
-                    self.pass_on(event.written_s);
+                    self.flush_open(event.written_s);
                 }
             }
-            Content::Committed => self.commit(event.written_s),
-            Content::Prepared(xid) => {
-                self.is_inside = false;
+            EventContent::Committed => self.commit(event.written_s),
+            EventContent::Prepared(xid) => {
+                self.in_transaction = false;
                 let rows = std::mem::take(&mut self.open);
                 if !rows.is_empty() {
                     self.prepared.insert(xid.clone(), rows);
                 }
             }
-            Content::Statement { database, text } => {
+            EventContent::Statement { database, text } => {
                 self.statement((database, text), event.written_s)?;
             }
-            Content::PartialUpdate { table_id } => self.partial_update(*table_id)?,
-            Content::Unreadable(why) => {
+            EventContent::PartialUpdate { table_id } => self.partial_update(*table_id)?,
+            EventContent::Unreadable(why) => {
                 let text =
-                    format!("changes in a binary log cannot be read ({why}): cancel the job");
-                return Err(Trouble::lasting(text));
+                    format!("changes in the binary log cannot be read ({why}): cancel the job");
+                return Err(ReshardError::permanent(text));
             }
-            Content::Other => {}
+            EventContent::Other => {}
         }
-        // What a rotation says of the next event is of the file that ends.
-        let rotates = matches!(event.content, Content::Rotate { .. });
+        // The next position in a rotate event refers to the previous file.
+        let rotates = matches!(event.content, EventContent::Rotate { .. });
         if let Some(next) = event.next_position.filter(|_| !rotates) {
-            // The number goes round after 4 GiB.
+            // The 32-bit position wraps around after 4 GiB.
             let mut offset = self.position.offset & !0xffff_ffff | u64::from(next);
             if offset < self.position.offset {
                 offset += 1 << 32;
             }
             self.position.offset = offset;
         }
-        let mut noted = self.changes.noted.borrow_mut();
-        // What is open or prepared has to be read again after a restart.
-        match self.prepared.is_empty() && !self.is_inside {
-            true => noted.reached = self.position.clone(),
-            false => noted.seen = self.position.clone(),
+        let mut pending = self.changes.pending.borrow_mut();
+        // Open and prepared transactions must be read again after a restart.
+        match self.prepared.is_empty() && !self.in_transaction {
+            true => pending.reached = self.position.clone(),
+            false => pending.seen = self.position.clone(),
         }
-        if !self.is_inside {
-            self.changes.news.notify_one();
+        if !self.in_transaction {
+            self.changes.notify.notify_one();
         }
         Ok(())
     }
 
     fn map(&mut self, map: &TableMap) {
-        self.is_inside = true;
-        // The log has names as the server keeps them, and so has the catalog: `T` is another table than `t`.
+        self.in_transaction = true;
+        // Both the binlog and the catalog have names as the server stores them: `T` and `t` are different
+        // tables.
         let is_it =
             |t: &&MovingTable| *t.name.database == *map.database && *t.name.table == *map.table;
-        // What this shard has of the others stays there.
+        // Ignore tables for which this shard is not a source: their rows here do not move.
         let is_read = |t: &MovingTable| t.sources.contains(&self.source) && is_it(&t);
         match self.tables.iter().position(is_read) {
             Some(n) => drop(self.maps.insert(map.table_id, (n, map.clone()))),
@@ -231,69 +224,70 @@ impl Reader {
         }
     }
 
-    fn rows(&mut self, rows: &Rows<'_>) -> Result<(), Trouble> {
+    fn rows(&mut self, rows: &Rows<'_>) -> Result<(), ReshardError> {
         let Some((n, map)) = self.maps.get(&rows.table_id) else {
             return Ok(());
         };
         let table = &self.tables[*n];
         let (wanted, open, mut unread) = (table.key.logged_columns(), &mut self.open, false);
-        if !rows.shows(&wanted) || !table.cascades.iter().all(|c| c.is_shown(rows)) {
-            return Err(Trouble::of_log(format!(
+        if !rows.covers_columns(&wanted) || !table.cascades.iter().all(|c| c.is_logged(rows)) {
+            return Err(ReshardError::binlog_lost(format!(
                 "a change of {} is in the binary log without its key: set binlog_row_image = FULL",
                 table.name
             )));
         }
         rows.each(map, &wanted, |key| {
             match table.key.condition(key) {
-                Some(condition) => open.push((*n, Changed::Row(condition.into()))),
+                Some(condition) => open.push((*n, ChangedRows::Row(condition.into()))),
                 None => unread = true,
             }
             Ok(())
         })?;
         for cascade in &table.cascades {
             let of = cascade.table;
-            match cascade.changed(map, rows)? {
+            match cascade.affected_rows(map, rows)? {
                 Some(all) => open.extend(all.into_iter().map(|c| (of, c))),
                 None => unread = true,
             }
         }
         match unread {
-            true => Err(Trouble::new(format!(
-                "{}: a key in the binary log is not that of the table; was it changed on the shard?",
+            true => Err(ReshardError::new(format!(
+                "{}: a key in the binary log does not match the table's primary key; was the table altered \
+                 on the shard?",
                 table.name
             ))),
             false => Ok(()),
         }
     }
 
-    fn partial_update(&self, table_id: u64) -> Result<(), Trouble> {
+    fn partial_update(&self, table_id: u64) -> Result<(), ReshardError> {
         let Some((n, _)) = self.maps.get(&table_id) else {
             return Ok(());
         };
-        Err(Trouble::of_log(format!(
-            "a change of {} is in the binary log in parts: set binlog_row_value_options = ''",
+        Err(ReshardError::binlog_lost(format!(
+            "a change of {} is in the binary log as a partial update: set binlog_row_value_options = ''",
             self.tables[*n].name
         )))
     }
 
     fn commit(&mut self, written_s: u32) {
-        self.is_inside = false;
-        self.pass_on(written_s);
+        self.in_transaction = false;
+        self.flush_open(written_s);
     }
 
-    fn pass_on(&mut self, written_s: u32) {
+    fn flush_open(&mut self, written_s: u32) {
         let rows = std::mem::take(&mut self.open);
-        self.changed(rows, written_s);
+        self.enqueue(rows, written_s);
     }
 
-    fn changed(&mut self, rows: Vec<Named>, written_s: u32) {
-        let mut noted = self.changes.noted.borrow_mut();
+    fn enqueue(&mut self, rows: Vec<TableChange>, written_s: u32) {
+        let mut pending = self.changes.pending.borrow_mut();
         if !rows.is_empty() {
-            noted.written_s = written_s;
+            pending.written_s = written_s;
         }
         for (table, key) in rows {
-            if noted.keys.entry(table).or_default().insert(key) {
-                noted.count += 1;
+            if pending.keys.entry(table).or_default().insert(key) {
+                pending.count += 1;
             }
         }
     }
@@ -302,21 +296,21 @@ impl Reader {
         &mut self,
         (database, text): (&[u8], &[u8]),
         written_s: u32,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ReshardError> {
         let text = String::from_utf8_lossy(text);
         let begins = |with: &str| {
             let start = text.get(..with.len());
             start.is_some_and(|s| s.eq_ignore_ascii_case(with))
         };
-        // What stands inside a transaction or a branch.
+        // Statements that occur inside a transaction or XA branch.
         let inside = ["BEGIN", "XA START", "XA END", "SAVEPOINT", "ROLLBACK TO"];
         if inside.iter().any(|w| begins(w)) {
-            self.is_inside = true;
+            self.in_transaction = true;
             return Ok(());
         }
         if let Some(xid) = text.strip_prefix("XA COMMIT ") {
             let rows = self.prepared.remove(xid.trim().as_bytes());
-            self.changed(rows.unwrap_or_default(), written_s);
+            self.enqueue(rows.unwrap_or_default(), written_s);
         } else if let Some(xid) = text.strip_prefix("XA ROLLBACK ") {
             self.prepared.remove(xid.trim().as_bytes());
         } else {

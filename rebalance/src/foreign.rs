@@ -1,29 +1,32 @@
-//! Foreign keys of tables that move. Only the copy that serves has them: the other one lacks the changes of
-//! the last moment, and would keep clients from changing rows that are referred to. A copy gets them before
-//! it takes the table's name and loses them behind that, for applications that write past the proxies.
+//! Moves foreign keys at cutover. Only the serving table has them: the shadow table lacks the latest changes,
+//! and would prevent clients from changing referenced rows. For the sake of direct writers, a table gets its
+//! keys before it is renamed in and loses them after it is renamed away.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
+use crate::copy_plan::CopyPlan;
 use crate::names::{MOVE_DATABASE, quoted};
-use crate::table::{MovingTable, Route};
+use crate::table::MovingTable;
 use catalog::definition::{Action, ForeignKey};
-use catalog::{Catalog, Placement, SameName, TableName};
-use schema::read::{Reference, own_foreign_keys, references};
+use catalog::{SameName, TableName};
+use schema::read::{ForeignKeyReference, own_foreign_keys, references};
 use shard::ServerConn;
 use sql::ident::quote_name;
 
-/// What a connection needs that changes them: the rows were compared before, and tables that do not move are
+/// Session settings for changing foreign keys: the rows are already verified, and tables outside the job are
 /// in use.
 pub(crate) const SETTINGS: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 1";
 
-/// Brings those of a table to the wanted ones. Takes no longer with more rows.
-pub(crate) async fn bring(
+/// Drops and adds foreign keys until the table has exactly `wanted`. The duration does not depend on the row
+/// count.
+pub(crate) async fn sync(
     conn: &mut ServerConn,
     name: &TableName,
     wanted: &[ForeignKey],
-) -> Result<(), Trouble> {
-    if conn.is_guest && wanted.is_empty() {
-        // All tables that these connect leave a guest together, so its copies can stay as they were.
+) -> Result<(), ReshardError> {
+    if conn.is_external && wanted.is_empty() {
+        // All tables connected by foreign keys leave an external server together, so the old tables there can
+        // keep theirs.
         return Ok(());
     }
     let there = own_foreign_keys(conn, name).await?;
@@ -31,9 +34,9 @@ pub(crate) async fn bring(
     let gone = there.iter().filter(is_gone);
     let gone = gone.map(|name| format!("DROP FOREIGN KEY {}", quote_name(name)));
     let new = wanted.iter().filter(|k| !there.contains(&k.name));
-    let changes: Vec<_> = gone.chain(new.map(added)).collect();
+    let changes: Vec<_> = gone.chain(new.map(add_clause)).collect();
     if !changes.is_empty() {
-        // Whoever follows the log knows it by the database's name.
+        // The binlog reader recognizes the job's own statements by this database name.
         let (table, changes) = (quoted(name), changes.join(", "));
         let sql = format!("ALTER TABLE {table} {changes} /* {MOVE_DATABASE} */");
         conn.run(&sql).await?;
@@ -41,27 +44,27 @@ pub(crate) async fn bring(
     Ok(())
 }
 
-/// Takes them from a copy of a table that has some.
-pub(crate) async fn take(
+/// Drops all foreign keys from `copy`, if the moving table has any.
+pub(crate) async fn drop_all(
     conn: &mut ServerConn,
     table: &MovingTable,
     copy: &TableName,
-) -> Result<(), Trouble> {
+) -> Result<(), ReshardError> {
     match table.foreign_keys.is_empty() {
         true => Ok(()),
-        false => bring(conn, copy, &[]).await,
+        false => sync(conn, copy, &[]).await,
     }
 }
 
-/// Gives them to a copy that is about to get the table's name. `copies` are renamed with it: the name of each
-/// table, and the one that its copy has now. What the server refuses here is added behind the renaming.
-pub(crate) async fn give_ahead(
+/// Adds foreign keys to a table that is about to be renamed in. `copies` lists the tables renamed with it, as
+/// (final name, current name). Keys that the server refuses now are added after the rename.
+pub(crate) async fn add_before_rename(
     conn: &mut ServerConn,
     copy: &TableName,
     keys: &[ForeignKey],
     copies: &[(&TableName, &TableName)],
-) -> Result<(), Trouble> {
-    // Those that were renamed with it may have other names meanwhile.
+) -> Result<(), ReshardError> {
+    // Existing keys may have been renamed together with the table.
     if keys.is_empty() || !own_foreign_keys(conn, copy).await?.is_empty() {
         return Ok(());
     }
@@ -71,14 +74,15 @@ pub(crate) async fn give_ahead(
             key.table = TableName::clone(parent);
         }
     }
-    match bring(conn, copy, &keys).await {
-        Err(e) if e.is_refusal() && !e.is_for_lock() => Ok(()),
+    match sync(conn, copy, &keys).await {
+        Err(e) if e.is_refusal() && !e.is_lock_conflict() => Ok(()),
         done => done,
     }
 }
 
-/// True if a key of a table has the name of another's: the database of the copies takes each name once.
-pub(crate) fn clashes(table: &MovingTable, all: &[MovingTable]) -> bool {
+/// True if a foreign key of `table` has the same name as one of another table: names must be unique in the
+/// shadow database.
+pub(crate) fn has_name_conflict(table: &MovingTable, all: &[MovingTable]) -> bool {
     let others = all.iter().filter(|t| t.id != table.id);
     let mut theirs = others.flat_map(|t| &t.foreign_keys);
     theirs.any(|k| {
@@ -89,64 +93,40 @@ pub(crate) fn clashes(table: &MovingTable, all: &[MovingTable]) -> bool {
     })
 }
 
-/// Gives a table its foreign keys again after an attempt that was given up. One that the server does not take
-/// any more must not keep the table from its clients: the log and `shardctl inspect` name it.
-pub(crate) async fn give_back(
+/// Restores a table's foreign keys after an aborted attempt. A key that the server now refuses must not make
+/// the table unavailable: it is logged, and `shardctl inspect` reports it.
+pub(crate) async fn restore(
     conn: &mut ServerConn,
     name: &TableName,
     keys: &[ForeignKey],
-) -> Result<(), Trouble> {
-    match bring(conn, name, keys).await {
-        Err(e) if e.is_refusal() && !e.is_for_lock() => {
+) -> Result<(), ReshardError> {
+    match sync(conn, name, keys).await {
+        Err(e) if e.is_refusal() && !e.is_lock_conflict() => {
             let shard = &conn.shard;
-            tracing::error!(table = %name, %shard, error = %e, "it has lost a foreign key: add it again");
+            tracing::error!(table = %name, %shard, error = %e, "lost a foreign key: add it again");
             Ok(())
         }
         done => done,
     }
 }
 
-/// Whether all tables that refer to one that is renamed change their copy on the same shards: a foreign key
-/// that stays would go on to refer to the copy that does not serve.
-pub(crate) fn check(catalog: &Catalog, tables: &[MovingTable]) -> Result<(), String> {
-    for child in tables.iter().filter(|t| !t.stays) {
-        let now = catalog.tables.get(&child.name).map(|t| &t.placement);
-        // There is no other shard with one of these.
-        if matches!(now, Some(Placement::Single(_))) {
-            continue;
-        }
-        for key in &child.foreign_keys {
-            let parent = tables.iter().find(|t| t.name == key.table && !t.stays);
-            let holders = parent.map_or(&[][..], |p| &p.holders);
-            if !holders.iter().all(|s| child.holders.contains(s)) {
-                return Err(format!(
-                    "{} refers to {}, and does not move on every shard where that does: drop the foreign key \
-                     {} first",
-                    child.name, key.table, key.name
-                ));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Foreign keys of tables that do not move to some that do: they would go on to refer to the copy that does
-/// not serve.
-pub(crate) async fn from_outside(servers: &Servers, route: &Route) -> Result<Vec<String>, Trouble> {
-    let moves = |name: &TableName| route.tables.iter().any(|t| !t.stays && t.name == *name);
+/// Describes foreign keys from tables outside the job to moving tables: they would keep referencing the
+/// renamed-away table.
+pub(crate) async fn inbound_foreign_keys(servers: &Servers, plan: &CopyPlan) -> Result<Vec<String>, ReshardError> {
+    let moves = |name: &TableName| plan.tables.iter().any(|t| !t.keeps_source && t.name == *name);
     let mut found = Vec::new();
-    for shard in route.concerned() {
-        let all = references(&mut servers.plain(shard).await?).await?;
-        for Reference { key, of, to } in all.iter().filter(|r| moves(&r.to) && !moves(&r.of)) {
+    for shard in plan.affected_shards() {
+        let all = references(&mut servers.connect(shard).await?).await?;
+        for ForeignKeyReference { key, child, parent } in all.iter().filter(|r| moves(&r.parent) && !moves(&r.child)) {
             found.push(format!(
-                "the foreign key {key} of {of} refers to {to}, and {of} does not move with it: drop it first"
+                "the foreign key {key} of {child} refers to {parent}, and {child} does not move with it: drop it first"
             ));
         }
     }
     Ok(found)
 }
 
-fn added(key: &ForeignKey) -> String {
+fn add_clause(key: &ForeignKey) -> String {
     let columns = |all: &[String]| {
         let all: Vec<_> = all.iter().map(|c| quote_name(c)).collect();
         all.join(", ")

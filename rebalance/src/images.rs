@@ -1,37 +1,37 @@
-//! Before rows serve from elsewhere: what a transaction without XA has committed provisionally on the old
-//! shards must not have to be undone there any more, and the triggers must not follow the old copies.
+//! Stops undo capture before a cutover: no provisional commit on the old shards may still need compensation,
+//! and the undo triggers must not stay on the renamed-away tables.
 
-use crate::Trouble;
-use crate::table::Route;
+use crate::ReshardError;
+use crate::copy_plan::CopyPlan;
 use shard::ServerConn;
 use std::time::Duration;
 use tokio::time::Instant;
-use txn::undo::setup::{Kept, has_undo_tables, keep_no_images};
+use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 
-/// Pause before a table is tried again of which images are needed.
+/// Pause before retrying a table whose before images are still needed.
 const NEEDED_PAUSE: Duration = Duration::from_millis(5);
 
-/// Ends the keeping of images of the tables on a shard. Nobody changes them meanwhile; the next transaction
-/// that needs images begins it again.
-pub(crate) async fn end(
+/// Stops undo capture for the job's tables on one shard. The tables are not being written; the next
+/// transaction that needs before images starts capture again.
+pub(crate) async fn stop_capture(
     conn: &mut ServerConn,
-    route: &Route,
+    plan: &CopyPlan,
     until: Instant,
-) -> Result<(), Trouble> {
+) -> Result<(), ReshardError> {
     if !has_undo_tables(conn).await? {
         return Ok(());
     }
-    for table in &route.tables {
+    for table in &plan.tables {
         loop {
-            let why = match keep_no_images(conn, &table.name).await? {
-                Kept::Busy(why) if Instant::now() < until => why,
-                Kept::Busy(why) | Kept::Refused(why) => {
+            let why = match disable_undo_log(conn, &table.name).await? {
+                UndoSetup::Busy(why) if Instant::now() < until => why,
+                UndoSetup::Busy(why) | UndoSetup::Refused(why) => {
                     let name = &table.name;
-                    return Err(Trouble::new(format!("images of {name} are needed: {why}")));
+                    return Err(ReshardError::new(format!("before images of {name} are still needed: {why}")));
                 }
                 _ => break,
             };
-            tracing::debug!(table = %table.name, why, "images are still needed");
+            tracing::debug!(table = %table.name, why, "before images are still needed");
             tokio::time::sleep(NEEDED_PAUSE).await;
         }
     }

@@ -1,34 +1,34 @@
-//! Transactions that have used the tables of a job keep it from switching: who they are, and the end of those
-//! that do so for too long.
+//! Finds the open transactions that block a cutover because they have used the job's tables, and kills those
+//! that exceed the time limit.
 
-use crate::Trouble;
+use crate::ReshardError;
 use catalog::JobId;
 use peers::Peers;
-use peers::call::{KillAsked, Killed, SessionsAsked, Whose};
+use peers::call::{KillRequest, KillOutcome, SessionsRequest, SessionScope};
 use std::time::Duration;
 
-/// A transaction that is younger than this ends by itself in a moment.
-const WORTH_NAMING: Duration = Duration::from_secs(1);
+/// Younger transactions are not reported: they are likely to end soon.
+const REPORT_AGE_MIN: Duration = Duration::from_secs(1);
 
-/// A session in such a transaction.
-struct Keeper {
+/// A session whose transaction blocks the cutover.
+struct Blocker {
     proxy: String,
     id: u32,
     user: String,
     since: Duration,
 }
 
-/// The sessions whose transactions have used tables of the job for at least so long, the longest first.
-async fn keepers(peers: &Peers, job: JobId, at_least: Duration) -> Vec<Keeper> {
-    let visible_to = Whose::Anybodys;
-    let asked = peers.ask_all(SessionsAsked { visible_to }).await;
+/// Lists the sessions whose transactions have used the job's tables for `at_least`, oldest first.
+async fn find_blockers(peers: &Peers, job: JobId, at_least: Duration) -> Vec<Blocker> {
+    let visible_to = SessionScope::All;
+    let asked = peers.call_all(SessionsRequest { visible_to }).await;
     let mut found = Vec::new();
-    for heard in asked.heard {
-        for session in heard.answer.into_iter().flatten() {
-            let kept = session.keeps.filter(|k| k.job == job.0);
+    for heard in asked.per_proxy {
+        for session in heard.result.into_iter().flatten() {
+            let kept = session.blocks.filter(|k| k.job == job.0);
             let since = kept.map(|k| Duration::from_millis(k.for_ms));
             if let Some(since) = since.filter(|s| *s >= at_least) {
-                found.push(Keeper {
+                found.push(Blocker {
                     proxy: heard.proxy.name.clone(),
                     id: session.id,
                     user: session.user,
@@ -41,39 +41,39 @@ async fn keepers(peers: &Peers, job: JobId, at_least: Duration) -> Vec<Keeper> {
     found
 }
 
-/// Ends the connections of those that have kept the job for longer than `limit`: their clients have to repeat
-/// the transaction. Gives how many there were.
-pub(crate) async fn end_old(peers: &Peers, job: JobId, limit: Duration) -> u32 {
-    let mut ended = 0;
-    for k in keepers(peers, job, limit).await {
-        let kill = KillAsked {
+/// Kills the connections that have blocked the job for longer than `limit`, and returns their number. Their
+/// clients must retry the transaction.
+pub(crate) async fn kill_old(peers: &Peers, job: JobId, limit: Duration) -> u32 {
+    let mut killed = 0;
+    for k in find_blockers(peers, job, limit).await {
+        let kill = KillRequest {
             id: k.id,
             query: false,
-            by: Whose::Anybodys,
+            by: SessionScope::All,
         };
-        // A proxy that is alone is on no list.
-        let heard = peers.ask_all(kill).await.heard;
-        if !heard.iter().any(|h| h.answer == Ok(Killed::Done)) {
+        // Ask all proxies: a sole proxy is not on any list.
+        let heard = peers.call_all(kill).await.per_proxy;
+        if !heard.iter().any(|h| h.result == Ok(KillOutcome::Done)) {
             continue;
         }
         let (proxy, session, user, s) = (k.proxy, k.id, k.user, k.since.as_secs());
-        tracing::warn!(%proxy, session, user, s, "ended: its transaction kept tables from switching");
-        ended += 1;
+        tracing::warn!(%proxy, session, user, s, "killed a session that blocked a cutover");
+        killed += 1;
     }
-    ended
+    killed
 }
 
-/// True if a transaction has used the tables for at least so long.
+/// True if a transaction has used the tables for `at_least`.
 pub(crate) async fn any(peers: &Peers, job: JobId, at_least: Duration) -> bool {
-    !keepers(peers, job, at_least).await.is_empty()
+    !find_blockers(peers, job, at_least).await.is_empty()
 }
 
-/// The trouble, and who may be to blame.
-pub(crate) async fn named(peers: &Peers, job: JobId, trouble: Trouble) -> Trouble {
-    let all = keepers(peers, job, WORTH_NAMING).await;
-    let Some(k) = all.first() else { return trouble };
+/// Appends the oldest blocking session, if any, to the error.
+pub(crate) async fn with_blocker(peers: &Peers, job: JobId, error: ReshardError) -> ReshardError {
+    let all = find_blockers(peers, job, REPORT_AGE_MIN).await;
+    let Some(k) = all.first() else { return error };
     let (id, user, proxy, s) = (k.id, &k.user, &k.proxy, k.since.as_secs());
-    Trouble::new(format!(
-        "{trouble}; session {id} of {user} at {proxy} has used them in a transaction for {s} s"
+    ReshardError::new(format!(
+        "{error}; session {id} of {user} at {proxy} has used the tables in a transaction for {s} s"
     ))
 }

@@ -1,4 +1,4 @@
-//! Primary keys as conditions: of a row that the binary log names, and of a stretch of rows.
+//! Builds SQL conditions on primary keys, for a row in a binlog event and for a chunk.
 
 use catalog::SameName;
 use catalog::definition::{Column, ForeignKey, TableDefinition};
@@ -8,32 +8,41 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use wire::binlog::FieldValue;
 
-/// A value of a key as an SQL expression without columns.
+/// A key value as a constant SQL expression.
 pub(crate) type Literal = String;
 
-/// The columns of a primary key, in its order.
+/// A condition that identifies one or more changed rows.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum ChangedRows {
+    /// The rows that match the condition, in the serving or the shadow table.
+    Row(Box<str>),
+    /// The rows whose shadow rows match the condition: the source may have changed the columns that it tests.
+    ByShadow(Box<str>),
+}
+
+/// The columns of a primary key, in key order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PrimaryKey(Vec<KeyPart>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KeyPart {
-    /// Quoted.
+    /// The quoted column name.
     name: String,
-    /// Its place in the table.
+    /// The column's position in the table.
     index: usize,
     kind: PartKind,
 }
 
 impl KeyPart {
-    /// A column of a table, whose values another name has.
+    /// Takes the position and type of `column`, for use in conditions on the column `name`.
     fn of(table: &TableDefinition, column: &str, name: &str) -> Result<KeyPart, String> {
         let columns = table.columns.iter().enumerate();
         let mut columns = columns.filter(|(_, c)| c.name.is_name(column));
         let found = columns.next();
-        let (index, found) = found.ok_or_else(|| format!("{column} could not be read"))?;
+        let (index, found) = found.ok_or_else(|| format!("column {column} could not be read"))?;
         let kind = PartKind::of(found).ok_or_else(|| {
             let kind = &found.data_type;
-            format!("its key has {column} of type {kind}, by which rows are not found yet")
+            format!("its key has the column {column} of type {kind}, which resharding does not support yet")
         })?;
         let name = quote_name(name);
         Ok(KeyPart { name, index, kind })
@@ -44,21 +53,21 @@ impl KeyPart {
 enum PartKind {
     Signed,
     Unsigned,
-    /// Text of a character set under a collation.
+    /// A string with its character set and collation.
     Text(String, String),
-    /// Bytes; the log leaves the zeros out with which the column fills them up to this length.
+    /// Binary data, zero-padded to this length; the binlog omits the padding.
     Bytes(usize),
-    Moment,
+    Temporal,
     Decimal,
     Year,
-    /// The number of a value, by which a server compares and sorts, and at least how many there are.
+    /// Compared and sorted by index; holds an upper bound on the number of values.
     Enum(usize),
     Uuid,
     Inet6,
     Inet4,
 }
 
-/// An ENUM of more values is compared by a range.
+/// An ENUM with more values is compared by range instead of with an IN list.
 const ENUM_VALUES_MAX: usize = 1000;
 
 impl PartKind {
@@ -81,11 +90,11 @@ impl PartKind {
                 PartKind::Bytes(len.unwrap_or(1))
             }
             "varbinary" => PartKind::Bytes(0),
-            "date" | "datetime" | "timestamp" => PartKind::Moment,
+            "date" | "datetime" | "timestamp" => PartKind::Temporal,
             "decimal" => PartKind::Decimal,
-            // One of two digits is sorted by its year, but compared by its digits: 99 > 00.
+            // YEAR(2) is sorted by year but compared by its digits: 99 > 00.
             "year" if !kind.contains("(2)") => PartKind::Year,
-            // Commas in values make it more than there are, which only asks for values that no row has.
+            // Commas inside values inflate the count, which only adds indexes that no row has.
             "enum" => PartKind::Enum(1 + kind.matches(',').count()),
             "uuid" => PartKind::Uuid,
             "inet6" => PartKind::Inet6,
@@ -94,21 +103,21 @@ impl PartKind {
         })
     }
 
-    /// What a server is asked for to make a literal of it.
-    fn shown(&self, name: &str) -> String {
+    /// Returns the select expression whose result converts to a literal.
+    fn select_list(&self, name: &str) -> String {
         match self {
             PartKind::Signed | PartKind::Unsigned | PartKind::Decimal | PartKind::Year => {
                 name.to_string()
             }
             PartKind::Enum(_) => format!("{name} + 0"),
             PartKind::Text(..) | PartKind::Bytes(_) => format!("HEX({name})"),
-            PartKind::Moment | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
+            PartKind::Temporal | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
                 format!("CAST({name} AS CHAR)")
             }
         }
     }
 
-    fn literal_of_shown(&self, shown: &str) -> Literal {
+    fn literal_from_result(&self, shown: &str) -> Literal {
         match self {
             PartKind::Signed
             | PartKind::Unsigned
@@ -119,13 +128,13 @@ impl PartKind {
                 format!("_{charset} x'{shown}' COLLATE {collation}")
             }
             PartKind::Bytes(_) => format!("x'{shown}'"),
-            PartKind::Moment | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
+            PartKind::Temporal | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
                 format!("'{shown}'")
             }
         }
     }
 
-    fn literal_of_logged(&self, value: FieldValue<'_>) -> Option<Literal> {
+    fn literal_from_binlog(&self, value: FieldValue<'_>) -> Option<Literal> {
         Some(match (self, value) {
             (PartKind::Unsigned | PartKind::Enum(_), FieldValue::Integer { raw, .. }) => {
                 raw.to_string()
@@ -134,35 +143,35 @@ impl PartKind {
             (PartKind::Year, FieldValue::Integer { raw, .. }) => (1900 + raw).to_string(),
             (PartKind::Decimal, FieldValue::Decimal(d)) => d.text(),
             (PartKind::Inet6, FieldValue::Bytes(b)) => {
-                format!("'{}'", Ipv6Addr::from(filled::<16>(b)?))
+                format!("'{}'", Ipv6Addr::from(zero_padded::<16>(b)?))
             }
             (PartKind::Inet4, FieldValue::Bytes(b)) => {
-                format!("'{}'", Ipv4Addr::from(filled::<4>(b)?))
+                format!("'{}'", Ipv4Addr::from(zero_padded::<4>(b)?))
             }
-            // The log has it as it is shown, not in the order by which some versions are stored.
-            (PartKind::Uuid, FieldValue::Bytes(b)) => format!("'{}'", hex(&filled::<16>(b)?, 0)),
+            // The binlog has display order, not the byte order in which some UUID versions are stored.
+            (PartKind::Uuid, FieldValue::Bytes(b)) => format!("'{}'", hex(&zero_padded::<16>(b)?, 0)),
             (PartKind::Signed, FieldValue::Integer { raw, bytes }) => {
                 let unused = 64 - 8 * u32::from(bytes);
                 ((raw << unused) as i64 >> unused).to_string()
             }
-            (PartKind::Text(..), FieldValue::Bytes(b)) => self.literal_of_shown(&hex(b, 0)),
-            (PartKind::Bytes(len), FieldValue::Bytes(b)) => self.literal_of_shown(&hex(b, *len)),
-            (PartKind::Moment, FieldValue::Date(y, m, d)) => format!("'{y:04}-{m:02}-{d:02}'"),
-            (PartKind::Moment, FieldValue::DateTime((y, m, d), (h, i, s), micros)) => {
+            (PartKind::Text(..), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, 0)),
+            (PartKind::Bytes(len), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, *len)),
+            (PartKind::Temporal, FieldValue::Date(y, m, d)) => format!("'{y:04}-{m:02}-{d:02}'"),
+            (PartKind::Temporal, FieldValue::DateTime((y, m, d), (h, i, s), micros)) => {
                 format!("'{y:04}-{m:02}-{d:02} {h:02}:{i:02}:{s:02}.{micros:06}'")
             }
-            // The connection's time zone is UTC, as for those that a server shows.
-            (PartKind::Moment, FieldValue::Timestamp(0, 0)) => "'0000-00-00'".to_string(),
-            (PartKind::Moment, FieldValue::Timestamp(s, micros)) => {
+            // The connection's time zone is UTC, as for values read from a server.
+            (PartKind::Temporal, FieldValue::Timestamp(0, 0)) => "'0000-00-00'".to_string(),
+            (PartKind::Temporal, FieldValue::Timestamp(s, micros)) => {
                 format!("FROM_UNIXTIME({s}.{micros:06})")
             }
             _ => return None,
         })
     }
 
-    /// The condition that a column is more than a value, or less: `than` is `>`, `<` or `<=`.
+    /// Builds a comparison of the column with a literal; `than` is `>`, `<` or `<=`.
     fn compared(&self, name: &str, than: &str, literal: &str) -> String {
-        // Servers use an index for numbers of values, but not for a range of them.
+        // Servers use an index for a list of ENUM indexes, but not for a range.
         if let (PartKind::Enum(values @ ..=ENUM_VALUES_MAX), Ok(n)) = (self, literal.parse()) {
             let these = match than {
                 ">" => n + 1..*values + 1,
@@ -179,8 +188,8 @@ impl PartKind {
     }
 }
 
-/// Bytes with the zeros at their end that the log leaves out.
-fn filled<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
+/// Restores the trailing zeros that the binlog omits.
+fn zero_padded<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     let mut all = [0; N];
     all.get_mut(..bytes.len())?.copy_from_slice(bytes);
     Some(all)
@@ -197,19 +206,20 @@ fn hex(bytes: &[u8], len: usize) -> String {
 }
 
 impl PrimaryKey {
-    /// That of a table, or why rows cannot be found by it.
+    /// Returns the table's primary key, or why it cannot identify rows.
     pub(crate) fn of(table: &TableDefinition) -> Result<PrimaryKey, String> {
         let primary = table.unique_keys.iter().find(|k| k.name == "PRIMARY");
         let primary = primary.ok_or("it has no primary key: add one")?;
         if !primary.partial.is_empty() {
-            return Err("a part of its primary key is no whole column".to_string());
+            return Err("its primary key includes a column prefix or an expression".to_string());
         }
         let parts = primary.columns.iter().map(|c| KeyPart::of(table, c, c));
         let parts: Result<Vec<_>, _> = parts.collect();
         parts.map(PrimaryKey)
     }
 
-    /// The columns of a foreign key of another table, by those of this one that they refer to.
+    /// Returns the columns of a child table's foreign key, with the positions and types of the columns of
+    /// `table` that they reference.
     pub(crate) fn of_references(
         table: &TableDefinition,
         key: &ForeignKey,
@@ -220,51 +230,51 @@ impl PrimaryKey {
         parts.map(PrimaryKey)
     }
 
-    /// Places of its columns in the table, ascending: as the log has them.
+    /// Returns the positions of the key columns in ascending order, as in binlog events.
     pub(crate) fn logged_columns(&self) -> Vec<usize> {
         let mut all: Vec<_> = self.0.iter().map(|p| p.index).collect();
         all.sort_unstable();
         all
     }
 
-    /// The condition that names one row, by values in the order of [`Self::logged_columns`].
+    /// Builds the condition for one row from values in the order of [`Self::logged_columns`].
     pub(crate) fn condition(&self, logged: &[FieldValue<'_>]) -> Option<String> {
         let order = self.logged_columns();
         let parts = self.0.iter().map(|p| {
             let at = order.iter().position(|i| *i == p.index)?;
-            let literal = p.kind.literal_of_logged(*logged.get(at)?)?;
+            let literal = p.kind.literal_from_binlog(*logged.get(at)?)?;
             Some(format!("{} = {literal}", p.name))
         });
         let parts: Option<Vec<String>> = parts.collect();
         Some(format!("({})", parts?.join(" AND ")))
     }
 
-    /// The condition that names one row, by literals in the key's order.
+    /// Builds the condition for one row from literals in key order.
     pub(crate) fn condition_of(&self, literals: &[Literal]) -> String {
         let parts = self.0.iter().zip(literals);
         let parts: Vec<_> = parts.map(|(p, l)| format!("{} = {l}", p.name)).collect();
         format!("({})", parts.join(" AND "))
     }
 
-    /// What to select to have the key of a row.
-    pub(crate) fn shown(&self) -> String {
-        let shown: Vec<_> = self.0.iter().map(|p| p.kind.shown(&p.name)).collect();
+    /// Returns the select list that reads a row's key.
+    pub(crate) fn select_list(&self) -> String {
+        let shown: Vec<_> = self.0.iter().map(|p| p.kind.select_list(&p.name)).collect();
         shown.join(", ")
     }
 
-    /// Literals of a key that a server has shown.
+    /// Converts the values read with [`Self::select_list`] to literals.
     pub(crate) fn literals(&self, shown: &[String]) -> Vec<Literal> {
         let parts = self.0.iter().zip(shown);
-        parts.map(|(p, s)| p.kind.literal_of_shown(s)).collect()
+        parts.map(|(p, s)| p.kind.literal_from_result(s)).collect()
     }
 
-    /// ORDER BY.
+    /// Returns the column list for `ORDER BY`.
     pub(crate) fn order(&self) -> String {
         let names: Vec<_> = self.0.iter().map(|p| p.name.as_str()).collect();
         names.join(", ")
     }
 
-    /// Rows behind `low`, up to and with `high`.
+    /// Builds the condition for keys above `low`, up to and including `high`.
     pub(crate) fn between(&self, low: Option<&[Literal]>, high: Option<&[Literal]>) -> String {
         let low = low.map(|l| self.compared(l, ">", ""));
         let high = high.map(|h| self.compared(h, "<", "="));
@@ -275,7 +285,7 @@ impl PrimaryKey {
         }
     }
 
-    /// Written out: servers do not look up comparisons of whole rows in an index.
+    /// Expands the comparison column by column: servers do not use an index for row comparisons.
     fn compared(&self, bound: &[Literal], than: &str, or_last: &str) -> String {
         let mut cases = Vec::new();
         for n in 0..self.0.len().min(bound.len()) {
@@ -317,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_the_log_are_named_as_their_columns_compare() {
+    fn binlog_keys_become_typed_conditions() {
         let columns = [
             ("t", "timestamp(3)", ""),
             ("a", "mediumint(9)", ""),
@@ -347,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn stretches_are_written_out() {
+    fn chunk_bounds_are_expanded() {
         let key = table(&[("a", "int", ""), ("b", "int unsigned", "")], &["a", "b"]);
         let key = PrimaryKey::of(&key).unwrap();
         let (low, high) = (["1".to_string(), "2".into()], ["3".to_string(), "4".into()]);

@@ -1,14 +1,14 @@
-//! Online redistribution: rows move to other shards while applications read and write them.
+//! Online resharding: moves rows between shards while applications read and write them.
 //!
-//! Layer 2. Every shard whose rows change gets new copies of the tables beside the old ones. They are
-//! filled in order of the primary key, and follow the changes that the binary log names: a row that has
-//! changed is read again, so that nothing depends on how a log writes a value, and to do something twice
-//! does no harm. When old and new agree, statements on the tables are held up for a moment, the old tables
-//! are renamed away, the new ones take their place, and the catalog says where rows are from then on. The
-//! old tables go on following, so that the way back stays open, and are dropped when it ends.
+//! Layer 2. Every affected shard gets shadow tables next to the serving ones. Backfill fills them in primary
+//! key order, and catch-up applies the changes found in the binlog. A changed row is read again from its
+//! source, so nothing depends on how the binlog encodes values, and every step is idempotent. After
+//! verification, cutover briefly buffers statements on the tables, renames the old tables away and the shadow
+//! tables in, and commits the new placement to the catalog. During the rollback window the roles are
+//! reversed: the old tables are the shadow tables, and are dropped when the window ends.
 //!
-//! [`advice`] and [`moves`] are pure: what to move, and which shards that concerns. So is [`machine`]: what a
-//! job does next. [`driver`] runs the jobs.
+//! [`advice`] and [`moves`] are pure functions: what to move, and which shards that affects. [`machine`],
+//! also pure, decides a job's next step. [`driver`] runs the jobs.
 
 pub mod across;
 pub mod advice;
@@ -17,23 +17,30 @@ mod attempt;
 mod cascade;
 mod changing;
 mod checks;
+mod cleanup;
+mod clock;
 mod committed;
 mod conns;
+mod context;
 mod copy;
+mod copy_plan;
 mod counters;
 mod cutover;
 mod differences;
+mod drain;
 pub mod driver;
 pub mod examine;
 mod fence;
 mod fingerprint;
 mod follow;
 mod foreign;
+mod foreign_key_rules;
 mod images;
 mod job;
 mod keepers;
 mod key;
 mod leave;
+mod local_objects;
 mod locks;
 mod logged;
 pub mod machine;
@@ -45,43 +52,46 @@ mod place;
 mod prepare;
 mod privileges;
 mod progress;
+mod rate_limit;
 pub mod rehearse;
 mod replicas;
+mod revert;
 mod settings;
 pub mod sizes;
 mod store;
 mod table;
+mod table_definition;
 mod throttle;
 mod triggers;
 mod verify;
 mod work;
 mod write;
 
-pub use job::NO_WAY_BACK;
+pub use job::STAGE_NO_ROLLBACK;
 pub use names::MOVE_DATABASE;
 
 use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;
 use shard::ShardError;
-use txn::undo::is_killed_by_guard;
+use txn::undo::is_killed_by_lock_check;
 
 /// ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT.
-const WAITED_IN_VAIN: [u16; 3] = [1205, 1213, 3572];
-/// ER_MASTER_FATAL_ERROR_READING_BINLOG: the place in the log is gone.
-const LOG_IS_GONE: u16 = 1236;
+const LOCK_CONFLICTS: [u16; 3] = [1205, 1213, 3572];
+/// ER_MASTER_FATAL_ERROR_READING_BINLOG: the binlog position is no longer available.
+const BINLOG_LOST: u16 = 1236;
 
-/// Why a job does not go on for now; it is tried again.
+/// An error that interrupts a resharding job; the job is retried.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
-pub struct Trouble {
+pub struct ReshardError {
     text: String,
-    /// A server's code, if it refused a statement.
+    /// The server's error code, if a server refused a statement.
     code: Option<u16>,
-    /// It stands in a log, where it would be met again: no further change can be followed.
-    is_lasting: bool,
+    /// The cause is in the binlog and would recur on every retry, so catch-up cannot continue.
+    is_permanent: bool,
 }
 
-impl Trouble {
+impl ReshardError {
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self::with_code(text.into(), None)
     }
@@ -90,54 +100,54 @@ impl Trouble {
         Self {
             text,
             code,
-            is_lasting: false,
+            is_permanent: false,
         }
     }
 
-    /// The log has something that the copies cannot get past.
-    pub(crate) fn lasting(text: String) -> Self {
+    /// Creates an error for a binlog event that catch-up cannot get past.
+    pub(crate) fn permanent(text: String) -> Self {
         Self {
-            is_lasting: true,
+            is_permanent: true,
             ..Self::new(text)
         }
     }
 
-    /// The log does not have what is needed: rows have to be copied anew.
-    pub(crate) fn of_log(text: String) -> Self {
-        Self::with_code(text, Some(LOG_IS_GONE))
+    /// Creates an error for a binlog that lacks required changes: the backfill must restart.
+    pub(crate) fn binlog_lost(text: String) -> Self {
+        Self::with_code(text, Some(BINLOG_LOST))
     }
 
-    /// True if the log has lost what is needed.
-    pub(crate) fn is_of_log(&self) -> bool {
-        self.code == Some(LOG_IS_GONE)
+    /// True if the binlog lacks required changes.
+    pub(crate) fn is_binlog_lost(&self) -> bool {
+        self.code == Some(BINLOG_LOST)
     }
 
-    /// Somebody uses what is needed.
+    /// Creates a lock conflict error.
     pub(crate) fn in_use(text: String) -> Self {
-        Self::with_code(text, Some(WAITED_IN_VAIN[0]))
+        Self::with_code(text, Some(LOCK_CONFLICTS[0]))
     }
 
-    /// The same, with what it was about in front.
-    pub(crate) fn about(mut self, what: &str) -> Self {
+    /// Prefixes the message with its context.
+    pub(crate) fn with_context(mut self, what: &str) -> Self {
         self.text = format!("{what}: {}", self.text);
         self
     }
 
-    /// A server has refused a statement.
+    /// True if a server refused a statement.
     pub(crate) fn is_refusal(&self) -> bool {
-        self.code.is_some_and(|c| c != LOG_IS_GONE)
+        self.code.is_some_and(|c| c != BINLOG_LOST)
     }
 
-    /// Somebody else had a lock for too long: it may go better at once.
-    pub(crate) fn is_for_lock(&self) -> bool {
-        self.code.is_some_and(|c| WAITED_IN_VAIN.contains(&c))
+    /// True for a lock wait timeout or deadlock; an immediate retry may succeed.
+    pub(crate) fn is_lock_conflict(&self) -> bool {
+        self.code.is_some_and(|c| LOCK_CONFLICTS.contains(&c))
     }
 }
 
-impl From<ShardError> for Trouble {
+impl From<ShardError> for ReshardError {
     fn from(e: ShardError) -> Self {
         let code = match &e {
-            ShardError::Server { err, .. } if is_killed_by_guard(err.code, &err.message) => {
+            ShardError::Server { err, .. } if is_killed_by_lock_check(err.code, &err.message) => {
                 let why = ClientError::from(TransactionError::RowInDoubt);
                 return Self::in_use(why.to_string());
             }
@@ -148,20 +158,20 @@ impl From<ShardError> for Trouble {
     }
 }
 
-impl From<AvailabilityError> for Trouble {
+impl From<AvailabilityError> for ReshardError {
     fn from(e: AvailabilityError) -> Self {
-        Trouble::new(e.to_string())
+        ReshardError::new(e.to_string())
     }
 }
 
-impl From<MetaError> for Trouble {
+impl From<MetaError> for ReshardError {
     fn from(e: MetaError) -> Self {
-        Trouble::new(e.to_string())
+        ReshardError::new(e.to_string())
     }
 }
 
-impl From<wire::Malformed> for Trouble {
+impl From<wire::Malformed> for ReshardError {
     fn from(e: wire::Malformed) -> Self {
-        Trouble::new(format!("a server's answer or log could not be read: {e}"))
+        ReshardError::new(format!("could not decode a server response or binlog event: {e}"))
     }
 }

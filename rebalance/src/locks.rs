@@ -1,40 +1,42 @@
-//! Table locks that do not queue for long: whoever wants the tables later waits behind a lock that waits.
+//! Table locks with a short wait: a queued lock request blocks every later statement on the tables.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
 use catalog::ShardId;
 use shard::{ServerConn, ShardError, kill_query};
 use std::pin::pin;
 use std::time::Duration;
 
-/// MySQL has no NOWAIT here, and no lock_wait_timeout below a second: the statement is killed after this.
+/// MySQL has no NOWAIT for `LOCK TABLES` and no `lock_wait_timeout` below one second, so the statement is
+/// killed after this time.
 const QUEUED_MAX: Duration = Duration::from_millis(80);
 /// ER_QUERY_INTERRUPTED.
 const INTERRUPTED: u16 = 1317;
 
-/// Where a server can refuse at once what it would have to wait for. The tables of a guest may be in use at
-/// every moment: only a lock that queues gets them.
+/// Returns the NOWAIT clause if the server supports it. An external server's tables may be in constant use,
+/// so there only a queued request gets the lock.
 pub(crate) fn no_wait(conn: &ServerConn) -> &'static str {
-    match conn.version.contains("MariaDB") && !conn.is_guest {
+    match conn.version.contains("MariaDB") && !conn.is_external {
         true => " NOWAIT",
         false => "",
     }
 }
 
-/// For servers that know no NOWAIT, in case a KILL does not reach them.
-pub(crate) async fn wait_briefly(conn: &mut ServerConn) -> Result<(), Trouble> {
+/// Sets a short lock timeout where NOWAIT is not used, in case the KILL does not arrive.
+pub(crate) async fn wait_briefly(conn: &mut ServerConn) -> Result<(), ReshardError> {
     if no_wait(conn).is_empty() {
         conn.run("SET SESSION lock_wait_timeout = 1").await?;
     }
     Ok(())
 }
 
-/// Runs a LOCK TABLES statement; the error [`Trouble::is_for_lock`] if the tables are in use.
+/// Runs a `LOCK TABLES` statement. If the tables are in use, the error satisfies
+/// [`ReshardError::is_lock_conflict`].
 pub(crate) async fn try_lock(
     (servers, shard): (&Servers, ShardId),
     conn: &mut ServerConn,
     lock: &str,
-) -> Result<(), Trouble> {
+) -> Result<(), ReshardError> {
     let no_wait = no_wait(conn);
     if !no_wait.is_empty() {
         conn.run(&format!("{lock}{no_wait}")).await?;
@@ -46,15 +48,15 @@ pub(crate) async fn try_lock(
         if let Ok(locked) = tokio::time::timeout(QUEUED_MAX, &mut locking).await {
             return Ok(locked.map(drop)?);
         }
-        // Without an answer it is not known which statement it will end: the connection is of no more use.
+        // If this fails, the KILL may still hit any later statement, so the connection is unusable.
         kill_query(&login, thread).await?;
         locking.await.map(drop)
     };
-    conn.take_late_kill().await?;
+    conn.absorb_late_kill().await?;
     match locked {
         Err(ShardError::Server { err, .. }) if err.code == INTERRUPTED => {
             let text = format!("a transaction on {} uses the tables", conn.shard);
-            Err(Trouble::in_use(text))
+            Err(ReshardError::in_use(text))
         }
         locked => Ok(locked?),
     }

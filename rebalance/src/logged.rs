@@ -1,17 +1,17 @@
-//! Statements in the binary log. Proxies refuse to change the structure of a table that moves, and their
-//! sessions log rows; a direct writer may do otherwise, and then the log names none of the rows.
+//! Checks statement events in the binlog. Proxies refuse DDL on a moving table and their sessions log rows,
+//! but a direct writer may do otherwise, and then the binlog does not identify the changed rows.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::names::MOVE_DATABASE;
 use crate::table::MovingTable;
 use catalog::{SameName, TableName};
-use router::Mentions;
+use router::IdentifierSet;
 use router::traits::is_word;
 use sql::ddl::{AlterAction, Ddl};
 use sql::set::Set;
 use sql::{Flavor, LexMode, Lexed, ObjectName, Statement, classify};
 
-/// The values of sql_mode that decide what is a name and where a string ends.
+/// The `sql_mode` values that affect how identifiers and strings are tokenized.
 const MODES: [&str; 4] = [
     "",
     "ANSI_QUOTES",
@@ -21,56 +21,56 @@ const MODES: [&str; 4] = [
 
 /// What a statement may have done to a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Harm {
-    /// Changed its rows.
+enum Effect {
+    /// The statement changed rows.
     Rows,
-    /// Changed its structure, or replaced it.
-    Structure,
-    /// It names the table, and is not understood.
+    /// The statement altered or replaced the table.
+    Schema,
+    /// The statement mentions the table but could not be classified.
     Unknown,
 }
 
-/// An error if the copies cannot follow a statement that ran while this database was current.
+/// Fails if catch-up cannot reproduce a statement that ran with this default database.
 pub(crate) fn check(
     tables: &[MovingTable],
     (database, text): (&str, &str),
     flavor: Flavor,
-) -> Result<(), Trouble> {
-    let logged = Logged::read(database, text, flavor);
-    let harmed = |t: &MovingTable| {
+) -> Result<(), ReshardError> {
+    let logged = LoggedStatement::read(database, text, flavor);
+    let error_for = |t: &MovingTable| {
         let name = &t.name;
-        Some(match logged.harm(name, &t.views)? {
-            Harm::Rows => Trouble::of_log(format!(
+        Some(match logged.effect(name, &t.views)? {
+            Effect::Rows => ReshardError::binlog_lost(format!(
                 "a change of {name} is in the binary log as a statement: set binlog_format = ROW"
             )),
-            Harm::Structure => Trouble::lasting(format!(
-                "{name} was changed on its shard past the proxies: cancel the job"
+            Effect::Schema => ReshardError::permanent(format!(
+                "{name} was changed on its shard, bypassing the proxies: cancel the job"
             )),
-            Harm::Unknown => Trouble::lasting(format!(
-                "{name} may have been changed on its shard past the proxies, by a statement that is not \
-                 understood: cancel the job"
+            Effect::Unknown => ReshardError::permanent(format!(
+                "{name} may have been changed on its shard by an unrecognized statement that bypassed the \
+                 proxies: cancel the job"
             )),
         })
     };
-    tables.iter().find_map(harmed).map_or(Ok(()), Err)
+    tables.iter().find_map(error_for).map_or(Ok(()), Err)
 }
 
-struct Logged<'t> {
+struct LoggedStatement<'t> {
     database: &'t str,
     text: &'t str,
-    /// What it is in each mode in which it is understood; `None` where it changes no table.
+    /// The classification in each mode that recognizes the statement; `None` if it changes no table.
     statements: Vec<Option<Statement>>,
-    /// Its names, in each mode in which it can be read.
-    mentions: Vec<Mentions>,
+    /// The statement's identifiers, in each mode in which it can be tokenized.
+    mentions: Vec<IdentifierSet>,
 }
 
-impl<'t> Logged<'t> {
+impl<'t> LoggedStatement<'t> {
     fn read(database: &'t str, text: &'t str, flavor: Flavor) -> Self {
         let bytes = text.as_bytes();
         let read = |mode| Some((Lexed::new(bytes, mode, flavor).ok()?, mode));
         let modes = MODES.into_iter().map(LexMode::from_sql_mode);
         let readings: Vec<_> = modes.filter_map(read).collect();
-        let names = |(lexed, _): &(Lexed, _)| Mentions::of(Some(database), bytes, &lexed.tokens);
+        let names = |(lexed, _): &(Lexed, _)| IdentifierSet::of(Some(database), bytes, &lexed.tokens);
         let mentions = readings.iter().map(names).collect();
         let statements = readings
             .into_iter()
@@ -95,33 +95,33 @@ impl<'t> Logged<'t> {
                 .text
                 .to_lowercase()
                 .contains(&table.table.to_lowercase()),
-            false => self.mentions.iter().any(|m| m.may_mean(table)),
+            false => self.mentions.iter().any(|m| m.may_reference(table)),
         }
     }
 
-    fn harm(&self, table: &TableName, views: &[TableName]) -> Option<Harm> {
+    fn effect(&self, table: &TableName, views: &[TableName]) -> Option<Effect> {
         let statements = self.statements.iter().flatten();
         statements
-            .filter_map(|s| self.harm_of(s, table, views))
+            .filter_map(|s| self.effect_of(s, table, views))
             .max()
     }
 
-    fn harm_of(
+    fn effect_of(
         &self,
         statement: &Statement,
         table: &TableName,
         views: &[TableName],
-    ) -> Option<Harm> {
+    ) -> Option<Effect> {
         let is_named = || self.names(table) || views.iter().any(|v| self.names(v));
         match statement {
             Statement::Insert(_) | Statement::Update | Statement::Delete | Statement::Load(_) => {
-                is_named().then_some(Harm::Rows)
+                is_named().then_some(Effect::Rows)
             }
-            // The job's own.
+            // The job's own statement.
             _ if self.text.contains(MOVE_DATABASE) => None,
-            Statement::Ddl(ddl) => self.changes(ddl, table).then_some(Harm::Structure),
+            Statement::Ddl(ddl) => self.changes(ddl, table).then_some(Effect::Schema),
             Statement::Account(_) | Statement::Transaction(_) => None,
-            _ => is_named().then_some(Harm::Unknown),
+            _ => is_named().then_some(Effect::Unknown),
         }
     }
 
@@ -147,7 +147,7 @@ impl<'t> Logged<'t> {
             Ddl::CreateIndex { table, .. } | Ddl::Truncate(table) | Ddl::DropIndex(table) => {
                 is_it(table)
             }
-            // Of a database that is there, only CREATE OR REPLACE succeeds.
+            // If the database exists, only CREATE OR REPLACE succeeds.
             Ddl::CreateDatabase {
                 name,
                 if_not_exists: false,
@@ -164,7 +164,8 @@ impl<'t> Logged<'t> {
     }
 }
 
-/// The statement without SET STATEMENT ... FOR; `None` if its first word shows that it changes no table.
+/// Classifies a statement after stripping `SET STATEMENT ... FOR`; `None` if its first keyword shows that it
+/// changes no table.
 fn innermost(text: &[u8], mut lexed: Lexed, mode: LexMode) -> Option<Statement> {
     loop {
         let first = *lexed.tokens.first()?;
@@ -185,49 +186,49 @@ fn innermost(text: &[u8], mut lexed: Lexed, mode: LexMode) -> Option<Statement> 
 mod tests {
     use super::*;
 
-    fn harm(text: &str) -> Option<Harm> {
-        let logged = Logged::read("d", text, Flavor::from_version("10.11.0-MariaDB"));
-        logged.harm(&TableName::new("d", "t"), &[TableName::new("d", "seen")])
+    fn effect(text: &str) -> Option<Effect> {
+        let logged = LoggedStatement::read("d", text, Flavor::from_version("10.11.0-MariaDB"));
+        logged.effect(&TableName::new("d", "t"), &[TableName::new("d", "seen")])
     }
 
     #[test]
-    fn what_may_change_the_table_is_found() {
+    fn statements_that_may_change_the_table_are_detected() {
         for (text, wanted) in [
             (
                 "SET STATEMENT max_statement_time=5 FOR UPDATE t SET v=9",
-                Harm::Rows,
+                Effect::Rows,
             ),
-            ("UPDATE \"t\" SET v = 1", Harm::Rows),
-            ("UPDATE t SET v = 'a\\'", Harm::Rows),
-            ("UPDATE t SET v = 'shardwright_move'", Harm::Rows),
-            ("DELETE FROM seen", Harm::Rows),
-            ("LOAD DATA INFILE 'x' INTO TABLE `t` (`id`)", Harm::Rows),
-            ("CREATE OR REPLACE TABLE t (id INT)", Harm::Structure),
+            ("UPDATE \"t\" SET v = 1", Effect::Rows),
+            ("UPDATE t SET v = 'a\\'", Effect::Rows),
+            ("UPDATE t SET v = 'shardwright_move'", Effect::Rows),
+            ("DELETE FROM seen", Effect::Rows),
+            ("LOAD DATA INFILE 'x' INTO TABLE `t` (`id`)", Effect::Rows),
+            ("CREATE OR REPLACE TABLE t (id INT)", Effect::Schema),
             (
                 "SET STATEMENT lock_wait_timeout=3 FOR TRUNCATE t",
-                Harm::Structure,
+                Effect::Schema,
             ),
-            ("/*M!100100 TRUNCATE t */", Harm::Structure),
+            ("/*M!100100 TRUNCATE t */", Effect::Schema),
             (
                 "ALTER TABLE p EXCHANGE PARTITION p0 WITH TABLE d.t",
-                Harm::Structure,
+                Effect::Schema,
             ),
             (
                 "ALTER TABLE p CONVERT TABLE t TO PARTITION p1 VALUES IN (1)",
-                Harm::Structure,
+                Effect::Schema,
             ),
-            ("DROP DATABASE d", Harm::Structure),
-            ("CREATE OR REPLACE DATABASE d", Harm::Structure),
-            ("TRUNCATE \"t\"", Harm::Structure),
-            ("ALTER TABLE \"d\".\"t\" DROP v", Harm::Structure),
-            ("IMPORT t", Harm::Unknown),
+            ("DROP DATABASE d", Effect::Schema),
+            ("CREATE OR REPLACE DATABASE d", Effect::Schema),
+            ("TRUNCATE \"t\"", Effect::Schema),
+            ("ALTER TABLE \"d\".\"t\" DROP v", Effect::Schema),
+            ("IMPORT t", Effect::Unknown),
         ] {
-            assert_eq!(harm(text), Some(wanted), "{text}");
+            assert_eq!(effect(text), Some(wanted), "{text}");
         }
     }
 
     #[test]
-    fn what_only_names_it_does_no_harm() {
+    fn statements_that_only_mention_the_table_are_ignored() {
         for text in [
             "COMMIT",
             "UPDATE o SET v = 't'",
@@ -245,7 +246,7 @@ mod tests {
             "CREATE ALGORITHM=UNDEFINED DEFINER=`x`@`y` SQL SECURITY DEFINER VIEW `seen` AS SELECT * FROM t",
             "RENAME TABLE d.t TO shardwright_move.old_1_1",
         ] {
-            assert_eq!(harm(text), None, "{text}");
+            assert_eq!(effect(text), None, "{text}");
         }
     }
 }

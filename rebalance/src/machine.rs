@@ -1,14 +1,14 @@
-//! What the driver of a redistribution does next: decisions without I/O or a clock.
+//! The state machines of a resharding job: decisions without I/O or a clock.
 //!
-//! The catalog has the phase of a job. [`Duty`] says what is to be done in it, [`Switch`] leads through one
-//! attempt to switch, and [`put_back`] says which names the copies get when that is given up.
-//! `rebalance/tests/simulation/` runs them over models of the shards, the proxies and the network.
+//! The catalog stores the job's phase. [`JobAction`] says what to do in that phase, [`CutoverMachine`] steps
+//! through one cutover attempt, and [`revert_renames`] says how to restore the table names after an abort.
+//! `rebalance/tests/simulation/` runs them against models of the shards, the proxies and the network.
 
 mod duty;
 mod put_back;
 mod switch;
 
-pub(crate) use duty::is_to_end;
-pub use duty::{Duty, aims_at_switch};
-pub use put_back::{Name, Names, put_back};
-pub use switch::{Reply, Stage, Switch, SwitchVerdict, Task};
+pub(crate) use duty::should_end;
+pub use duty::{JobAction, wants_cutover};
+pub use put_back::{CutoverName, ExistingNames, revert_renames};
+pub use switch::{Reply, Stage, CutoverMachine, CutoverVerdict, Task};

@@ -1,12 +1,12 @@
-//! Which shards a new placement concerns: their tables are copied, and the others stay as they are.
+//! Finds the shards that a new placement affects. Only their tables are copied.
 
 use catalog::group::Bounds;
 use catalog::slot::SLOTS;
-use catalog::{FunctionKind, Placement, ShardId, Sharding, Upper};
+use catalog::{FunctionKind, Placement, ShardId, Sharding, BoundLiteral};
 use std::collections::BTreeSet;
 
-/// Shards whose rows differ between two placements of a table; `all` are those that there are.
-pub fn concerned(before: &Placement, after: &Placement, all: &[ShardId]) -> BTreeSet<ShardId> {
+/// Returns the shards whose rows differ between two placements of a table; `all` lists the cluster's shards.
+pub fn affected_shards(before: &Placement, after: &Placement, all: &[ShardId]) -> BTreeSet<ShardId> {
     if before == after {
         return BTreeSet::new();
     }
@@ -25,7 +25,7 @@ pub fn concerned(before: &Placement, after: &Placement, all: &[ShardId]) -> BTre
     on.into_iter().collect()
 }
 
-/// The shards of these that have a table, if only without rows.
+/// Returns the shards on which a table exists, even if empty; `all` lists the cluster's shards.
 pub fn shards_with(placement: &Placement, all: &[ShardId]) -> Vec<ShardId> {
     match placement {
         Placement::Single(s) | Placement::View(s) => vec![*s],
@@ -33,7 +33,7 @@ pub fn shards_with(placement: &Placement, all: &[ShardId]) -> Vec<ShardId> {
     }
 }
 
-/// The shard of each slot.
+/// Returns the shard of each hash slot.
 fn owners(sharding: &Sharding) -> Vec<Option<ShardId>> {
     let mut out = vec![None; usize::from(SLOTS)];
     for p in sharding.group.partitions() {
@@ -52,7 +52,7 @@ fn of_slots(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
     moved.flat_map(|(b, a)| [*b, *a]).flatten().collect()
 }
 
-/// Ranges by their bounds, those of one shard that lie side by side as one.
+/// Returns (low, high, shard) for each range, merging adjacent ranges of one shard.
 fn ranges(sharding: &Sharding) -> BTreeSet<(String, String, ShardId)> {
     let mut out: Vec<(String, String, ShardId)> = Vec::new();
     let mut low = String::new();
@@ -77,7 +77,7 @@ fn of_ranges(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
 }
 
 fn of_lists(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
-    type Values = Vec<(Vec<Upper>, ShardId)>;
+    type Values = Vec<(Vec<BoundLiteral>, ShardId)>;
     let read = |s: &Sharding| -> (Values, Option<ShardId>) {
         let (mut values, mut default) = (Vec::new(), None);
         for p in s.group.partitions() {
@@ -89,7 +89,7 @@ fn of_lists(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
         (values, default)
     };
     let ((old, old_default), (new, new_default)) = (read(before), read(after));
-    let owner = |values: &Values, default: Option<ShardId>, v: &Vec<Upper>| {
+    let owner = |values: &Values, default: Option<ShardId>, v: &Vec<BoundLiteral>| {
         let found = values.iter().find(|(known, _)| known == v);
         found.map(|(_, shard)| *shard).or(default)
     };
@@ -121,7 +121,7 @@ mod tests {
     fn range(parts: &[(&str, u32)]) -> Placement {
         let part = |(upper, shard): &(&str, u32)| RangePartition {
             name: format!("p{upper}"),
-            upper: vec![Upper::Number(upper.to_string())],
+            upper: vec![BoundLiteral::Number(upper.to_string())],
             shard: ShardId(*shard),
         };
         placed(Function::Range(parts.iter().map(part).collect()))
@@ -130,7 +130,7 @@ mod tests {
     fn list(parts: &[(&str, u32)]) -> Placement {
         let part = |(value, shard): &(&str, u32)| ListPartition {
             name: format!("p{value}"),
-            values: (*value != "rest").then(|| vec![vec![Upper::Number(value.to_string())]]),
+            values: (*value != "rest").then(|| vec![vec![BoundLiteral::Number(value.to_string())]]),
             shard: ShardId(*shard),
         };
         placed(Function::List(parts.iter().map(part).collect()))
@@ -138,7 +138,7 @@ mod tests {
 
     fn of(before: &Placement, after: &Placement) -> Vec<u32> {
         let all = [1, 2, 3, 4].map(ShardId);
-        concerned(before, after, &all).iter().map(|s| s.0).collect()
+        affected_shards(before, after, &all).iter().map(|s| s.0).collect()
     }
 
     #[test]

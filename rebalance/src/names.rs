@@ -1,39 +1,39 @@
-//! What the copies of a table are called on the shards.
+//! Names of the shadow tables on the shards.
 
 use catalog::{JobId, TableId, TableName};
 use sql::ident::quote_qualified;
 
-/// The database of the copies that do not serve. No client's account may use it.
+/// The database that holds the shadow tables. No client account may use it.
 pub const MOVE_DATABASE: &str = "shardwright_move";
 
-/// A copy of a table while it does not serve under the table's own name.
+/// Which of a job's two placements a physical table belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Copy {
-    /// With the rows where they are to be.
+pub(crate) enum Layout {
+    /// The placement that the job moves rows to.
     New,
-    /// With the rows where they were.
+    /// The placement before the job.
     Old,
 }
 
-impl Copy {
-    pub(crate) fn other(self) -> Copy {
+impl Layout {
+    pub(crate) fn other(self) -> Layout {
         match self {
-            Copy::New => Copy::Old,
-            Copy::Old => Copy::New,
+            Layout::New => Layout::Old,
+            Layout::Old => Layout::New,
         }
     }
 
-    /// The name of the copy in its database.
+    /// Returns the name of this layout's table while it is not serving.
     pub(crate) fn name(self, job: JobId, table: TableId) -> TableName {
         let which = match self {
-            Copy::New => "new",
-            Copy::Old => "old",
+            Layout::New => "new",
+            Layout::Old => "old",
         };
         TableName::new(MOVE_DATABASE, format!("{which}_{}_{}", job.0, table.0))
     }
 }
 
-/// The name as statements write it.
+/// Returns the qualified, quoted name for use in SQL.
 pub(crate) fn quoted(name: &TableName) -> String {
     quote_qualified(&name.database, &name.table)
 }

@@ -1,15 +1,16 @@
-//! One key goes to a shard of its own choice: a customer, say, that is too large for its neighbours.
+//! Reassigns a single sharding key or a range of hash slots to a chosen shard, for example to isolate a large
+//! tenant.
 
 use catalog::function::{HashPartition, ListPartition, RangePartition};
 use catalog::slot::SLOTS;
-use catalog::{Function, KeyType, KeyValue, ShardId, Sharding, Upper};
+use catalog::{Function, KeyType, KeyValue, ShardId, Sharding, BoundLiteral};
 use std::ops::{Range, RangeInclusive};
 
-/// The function with the rows of one key on another shard, and what else goes with them, in words that can
-/// follow. An error says why a partition cannot be parted there.
+/// Returns the partition function with one key moved to shard `to`, and a message suffix that says which
+/// other keys move with it. Fails if the key is invalid or its partition cannot be split there.
 pub fn with_key_on(
     sharding: &Sharding,
-    values: &[Upper],
+    values: &[BoundLiteral],
     to: ShardId,
 ) -> Result<(Function, String), String> {
     let compiled = sharding.group.compiled();
@@ -18,26 +19,26 @@ pub fn with_key_on(
         if let (KeyValue::Number(n), KeyType::Integer { min, max }) = (value, &column.kind)
             && !(min..=max).contains(&n)
         {
-            return Err(format!("{} holds no {n}", column.name));
+            return Err(format!("column {} cannot hold the value {n}", column.name));
         }
     }
     let at = compiled.partition(&key).map_err(|e| e.to_string())?;
     match sharding.group.function() {
         Function::Hash(parts) => {
             let slot = compiled.slot(&key);
-            let note = format!(", with all others of hash slot {slot} of {SLOTS}");
+            let note = format!(", with all other keys of hash slot {slot} of {SLOTS}");
             Ok((Function::Hash(with_slot_on(&parts, slot, to)), note))
         }
         Function::List(parts) => {
-            let is_it = |v: &Vec<Upper>| compiled.key(v).is_ok_and(|k| k == key);
+            let is_it = |v: &Vec<BoundLiteral>| compiled.key(v).is_ok_and(|k| k == key);
             let parts = with_value_on(parts, (at, values, &is_it), to);
             Ok((Function::List(parts), String::new()))
         }
         Function::Range(parts) => {
             let is_whole = matches!(compiled.key_type(0), Some(KeyType::Integer { .. }));
             let ([KeyValue::Number(n)], true) = (&key[..], is_whole) else {
-                let why = "only a range of whole numbers can be parted around a key: give the \
-                           table another rule with the bounds that you want (--rule)";
+                let why = "only an integer range can be split around a key: give the table a new rule with \
+                    the bounds that you want (--rule)";
                 return Err(why.to_string());
             };
             let parts = with_number_on(parts, (at, *n), to);
@@ -46,7 +47,8 @@ pub fn with_key_on(
     }
 }
 
-/// The function with some hash slots on another shard. An error says why there are no such slots.
+/// Returns the partition function with these hash slots moved to shard `to`. Fails if the function is not
+/// HASH or the slots are out of range.
 pub fn with_slots_on(
     function: &Function,
     slots: RangeInclusive<u16>,
@@ -73,7 +75,7 @@ fn reassigned(parts: &[HashPartition], slots: Range<u16>, to: ShardId) -> Vec<Ha
     let mut out: Vec<HashPartition> = Vec::new();
     let mut from = 0;
     for p in parts {
-        // What is before the slots, among them and behind them; each may be nothing.
+        // The parts before, within and after the slots; each may be empty.
         for (end, shard) in [(slots.start, p.shard), (slots.end, to), (SLOTS, p.shard)] {
             let upper_slot = end.min(p.upper_slot);
             if upper_slot <= from {
@@ -89,7 +91,7 @@ fn reassigned(parts: &[HashPartition], slots: Range<u16>, to: ShardId) -> Vec<Ha
     out
 }
 
-/// A name that no partition has.
+/// Returns an unused partition name derived from `of`.
 fn new_name<'p>(of: &str, known: impl Iterator<Item = &'p str> + Clone) -> String {
     let is_free = |name: &String| known.clone().all(|k| !k.eq_ignore_ascii_case(name));
     let mut all = (1u32..).map(|n| format!("{of}_{n}"));
@@ -98,7 +100,7 @@ fn new_name<'p>(of: &str, known: impl Iterator<Item = &'p str> + Clone) -> Strin
 
 fn with_value_on(
     mut parts: Vec<ListPartition>,
-    (at, values, is_it): (usize, &[Upper], &dyn Fn(&Vec<Upper>) -> bool),
+    (at, values, is_it): (usize, &[BoundLiteral], &dyn Fn(&Vec<BoundLiteral>) -> bool),
     to: ShardId,
 ) -> Vec<ListPartition> {
     let name = new_name(&parts[at].name, parts.iter().map(|p| p.name.as_str()));
@@ -120,7 +122,7 @@ fn with_value_on(
     parts
 }
 
-/// The partition at `at` in up to three parts; the one of the number alone goes.
+/// Splits the partition at `at` into up to three, and moves the one that holds only `number`.
 fn with_number_on(
     mut parts: Vec<RangePartition>,
     (at, number): (usize, i128),
@@ -130,11 +132,11 @@ fn with_number_on(
     if part.shard == to {
         return parts;
     }
-    let bound = |n: i128| vec![Upper::Number(n.to_string())];
+    let bound = |n: i128| vec![BoundLiteral::Number(n.to_string())];
     let is_bound = |p: &RangePartition, n: i128| p.upper == bound(n);
     let starts_there = at > 0 && is_bound(&parts[at - 1], number);
     let ends_there = is_bound(&part, number + 1);
-    let mut add = |upper: Vec<Upper>, shard: ShardId, at: usize| {
+    let mut add = |upper: Vec<BoundLiteral>, shard: ShardId, at: usize| {
         let name = new_name(&part.name, parts.iter().map(|p| p.name.as_str()));
         parts.insert(at, RangePartition { name, upper, shard });
         at + 1
@@ -163,11 +165,11 @@ mod tests {
         Sharding::new(key, function, GroupId(1)).unwrap()
     }
 
-    fn number(n: i128) -> Vec<Upper> {
-        vec![Upper::Number(n.to_string())]
+    fn number(n: i128) -> Vec<BoundLiteral> {
+        vec![BoundLiteral::Number(n.to_string())]
     }
 
-    /// Where keys are after one of them went to shard 9.
+    /// Returns the shard of each of `keys` after `key` has moved to shard 9.
     fn places(before: &Sharding, key: i128, keys: impl Iterator<Item = i128>) -> Vec<(i128, u32)> {
         let (after, _) = with_key_on(before, &number(key), ShardId(9)).unwrap();
         let after = sharding(after);
@@ -196,12 +198,12 @@ mod tests {
         };
         assert_eq!(parts(0, 9), [(1, 9), (16_384, 1)]);
         assert_eq!(parts(16_383, 9), [(16_383, 1), (16_384, 9)]);
-        assert_eq!(parts(7, 1), [(16_384, 1)], "it is there already");
+        assert_eq!(parts(7, 1), [(16_384, 1)], "the slot is already on that shard");
     }
 
     #[test]
     fn a_number_leaves_its_range() {
-        let part = |name: &str, upper: Vec<Upper>, shard| RangePartition {
+        let part = |name: &str, upper: Vec<BoundLiteral>, shard| RangePartition {
             name: name.to_string(),
             upper,
             shard: ShardId(shard),
@@ -209,7 +211,7 @@ mod tests {
         let before = sharding(Function::Range(vec![
             part("p", number(10), 1),
             part("p_1", number(11), 2),
-            part("rest", vec![Upper::MaxValue], 3),
+            part("rest", vec![BoundLiteral::MaxValue], 3),
         ]));
         let keys = || [0, 4, 5, 6, 9, 10, 11, 12].into_iter();
         let shards = |key| {
@@ -247,8 +249,8 @@ mod tests {
         assert_eq!(shards(3), [1, 1, 9, 3, 3]);
         assert_eq!(shards(5), [1, 1, 2, 3, 9]);
         for wrong in [
-            Upper::Text("x".to_string()),
-            Upper::Number("10000".to_string()),
+            BoundLiteral::Text("x".to_string()),
+            BoundLiteral::Number("10000".to_string()),
         ] {
             assert!(with_key_on(&before, &[wrong], ShardId(9)).is_err());
         }

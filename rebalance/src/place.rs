@@ -1,12 +1,13 @@
-//! Which shards a row goes to. Where that depends on how a collation weighs a text, a server is asked, once.
+//! Determines the target shards of a row. If that depends on a string's collation weight, a server is asked
+//! once and the result is cached.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::table::MovingTable;
 use catalog::{Placement, ShardId, Sharding};
 use router::args::ParamRef;
-use router::args::text_keys::TextKeys;
+use router::args::text_keys::TextKeyCache;
 use router::place::key_of;
-use schema::weights::{ASKED_MAX, canonical};
+use schema::weights::{WEIGHT_BATCH_MAX, canonical};
 use shard::{RowStream, ServerConn};
 use smallvec::SmallVec;
 use std::collections::HashMap;
@@ -14,23 +15,23 @@ use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
 
-/// What is known of texts as keys.
+/// Places rows, with a cache of collation weights for string keys.
 #[derive(Default)]
-pub(crate) struct Places(TextKeys);
+pub(crate) struct RowPlacer(TextKeyCache);
 
-/// Where a row goes.
-pub(crate) enum Placed {
+/// The target shards of a row.
+pub(crate) enum Destination {
     To(SmallVec<[ShardId; 4]>),
-    /// A server must be asked first, and the row read again.
+    /// The key's collation weight must be fetched first, and the row read again.
     Unknown,
 }
 
-impl Places {
-    /// Of the row that the stream stands at.
-    pub(crate) fn of(&self, table: &MovingTable, rows: &RowStream) -> Result<Placed, Trouble> {
+impl RowPlacer {
+    /// Returns the destination of the stream's current row.
+    pub(crate) fn of(&self, table: &MovingTable, rows: &RowStream) -> Result<Destination, ReshardError> {
         let sharding = match &table.to {
             Placement::Sharded(sharding) => sharding,
-            _ => return Ok(Placed::To(table.targets.iter().copied().collect())),
+            _ => return Ok(Destination::To(table.targets.iter().copied().collect())),
         };
         let shape = RowShape {
             columns: rows.columns(),
@@ -48,30 +49,30 @@ impl Places {
         };
         let key = match key_of(sharding, &self.0, value) {
             Ok(key) => key,
-            Err(_) if self.0.is_missing_any() => return Ok(Placed::Unknown),
+            Err(_) if self.0.has_misses() => return Ok(Destination::Unknown),
             Err(e) => {
                 let (name, value, why) = (&table.name, e.value, e.why);
-                return Err(Trouble::new(format!(
-                    "{name}: the row with the key {value}: {why}"
+                return Err(ReshardError::new(format!(
+                    "{name}: cannot place the row with the key {value}: {why}"
                 )));
             }
         };
         let shard = sharding.shard(&key).map_err(|_| {
             let name = &table.name;
-            Trouble::new(format!(
-                "{name}: no partition takes a row with the key {key:?}"
+            ReshardError::new(format!(
+                "{name}: no partition accepts the row with the key {key:?}"
             ))
         })?;
-        Ok(Placed::To(SmallVec::from_slice(&[shard])))
+        Ok(Destination::To(SmallVec::from_slice(&[shard])))
     }
 
-    /// The partition of a row that has the columns of the sharding key and no others; `None` if that is not
-    /// known (yet).
+    /// Returns the partition of a row that consists of exactly the sharding key columns; `None` if it is not
+    /// known, or not yet.
     pub(crate) fn partition(
         &self,
         sharding: &Sharding,
         (columns, row): (&[ResultColumn], &[u8]),
-    ) -> Result<Option<usize>, Trouble> {
+    ) -> Result<Option<usize>, ReshardError> {
         let format = RowFormat::Binary;
         let mut cells = SmallVec::<[Option<&[u8]>; 4]>::new();
         RowShape { columns, format }.each(row, |_, value| cells.push(value))?;
@@ -83,15 +84,15 @@ impl Places {
         Ok(key.and_then(|key| sharding.group.compiled().partition(&key).ok()))
     }
 
-    /// Asks a server about the texts that were looked for in vain; true if there were any.
-    pub(crate) async fn learn(&self, conn: &mut ServerConn) -> Result<bool, Trouble> {
+    /// Fetches the collation weights that were missing from the cache; returns true if there were any.
+    pub(crate) async fn learn(&self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
         let missing = self.0.take_missing();
         let mut by_collation: HashMap<Box<str>, Vec<Box<[u8]>>> = HashMap::new();
         for (collation, text) in missing {
             by_collation.entry(collation).or_default().push(text);
         }
         for (collation, texts) in &by_collation {
-            for some in texts.chunks(ASKED_MAX) {
+            for some in texts.chunks(WEIGHT_BATCH_MAX) {
                 let known = canonical(conn, collation, some).await?;
                 for (text, canonical) in some.iter().zip(known) {
                     self.0.learn((collation.clone(), text.clone()), canonical);

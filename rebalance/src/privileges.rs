@@ -1,18 +1,18 @@
-//! The privileges that the account needs which moves rows, against what SHOW GRANTS has of it. Unlike
-//! information_schema, that includes what its roles give.
+//! Checks the resharding account's privileges against `SHOW GRANTS`, which unlike `information_schema`
+//! includes those granted through roles.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::names::MOVE_DATABASE;
 use catalog::TableName;
 use shard::ServerConn;
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
-/// On the tables: they are read, locked, renamed away and replaced.
+/// Needed on the moving tables, which are read, locked, renamed and replaced.
 const ON_TABLES: [&str; 6] = ["SELECT", "INSERT", "CREATE", "DROP", "ALTER", "LOCK TABLES"];
-/// On the database of the copies.
-const ON_COPIES: [&str; 6] = ["SELECT", "INSERT", "DELETE", "CREATE", "DROP", "ALTER"];
-/// To read the binary log, and to ask where it ends: any name of each list. All servers take the first.
+/// Needed on the database of the shadow tables.
+const ON_SHADOW_DATABASE: [&str; 6] = ["SELECT", "INSERT", "DELETE", "CREATE", "DROP", "ALTER"];
+/// Needed to read the binlog and its end position: any one name of each list. Every server accepts the first.
 const ON_SERVER: [&[&str]; 2] = [
     &["REPLICATION SLAVE", "REPLICATION REPLICA"],
     &["REPLICATION CLIENT", "BINLOG MONITOR", "SUPER"],
@@ -25,7 +25,7 @@ struct Grant<'l> {
     table: Option<String>,
 }
 
-/// The name or `*` at the beginning, and the rest.
+/// Parses a leading quoted name or `*`, and returns it with the rest of the text.
 fn name(text: &str) -> Option<(Option<String>, &str)> {
     if let Some(rest) = text.strip_prefix('*') {
         return Some((None, rest));
@@ -42,7 +42,7 @@ fn name(text: &str) -> Option<(Option<String>, &str)> {
     }
 }
 
-/// As LIKE does it, for the databases of grants.
+/// Matches a database name against the LIKE pattern of a grant.
 fn is_like(pattern: &[char], name: &[char]) -> bool {
     match (pattern, name) {
         ([], _) => name.is_empty(),
@@ -54,7 +54,7 @@ fn is_like(pattern: &[char], name: &[char]) -> bool {
 }
 
 impl<'l> Grant<'l> {
-    /// `None` for those of roles and routines.
+    /// Parses a line; `None` for grants of roles and on routines.
     fn read(line: &'l str) -> Option<Self> {
         let (privileges, object) = line.strip_prefix("GRANT ")?.split_once(" ON ")?;
         let (database, rest) = name(object)?;
@@ -70,7 +70,7 @@ impl<'l> Grant<'l> {
         self.privileges.contains(&privilege) || self.privileges.contains(&"ALL PRIVILEGES")
     }
 
-    /// Without a table: all of the database.
+    /// True if the grant covers the table, or the whole database if `table` is `None`.
     fn covers(&self, database: &str, table: Option<&str>) -> bool {
         let chars = |text: &str| text.chars().collect::<Vec<_>>();
         match (&self.database, &self.table) {
@@ -81,7 +81,7 @@ impl<'l> Grant<'l> {
     }
 }
 
-/// What is to be granted, each as `SELECT, DROP ON shop.*`.
+/// Returns the missing grants, each in the form `SELECT, DROP ON shop.*`.
 fn to_grant(lines: &[String], tables: &[&TableName]) -> BTreeSet<String> {
     let grants: Vec<_> = lines.iter().filter_map(|l| Grant::read(l)).collect();
     let mut out = BTreeSet::new();
@@ -95,7 +95,7 @@ fn to_grant(lines: &[String], tables: &[&TableName]) -> BTreeSet<String> {
     note(missing.map(|any| any[0]).collect(), "*".to_string());
     let objects = tables.iter();
     let objects = objects.map(|t| (ON_TABLES, t.database.as_str(), Some(t.table.as_str())));
-    for (needed, database, table) in objects.chain([(ON_COPIES, MOVE_DATABASE, None)]) {
+    for (needed, database, table) in objects.chain([(ON_SHADOW_DATABASE, MOVE_DATABASE, None)]) {
         let has = |p: &str| {
             grants
                 .iter()
@@ -107,12 +107,12 @@ fn to_grant(lines: &[String], tables: &[&TableName]) -> BTreeSet<String> {
     out
 }
 
-/// What the account of the connection lacks to move these tables, in words.
-pub(crate) async fn lacking(
+/// Describes the privileges that the connection's account lacks for moving these tables.
+pub(crate) async fn missing_privileges(
     conn: &mut ServerConn,
     user: &str,
     tables: &[&TableName],
-) -> Result<Vec<String>, Trouble> {
+) -> Result<Vec<String>, ReshardError> {
     let lines = conn.run("SHOW GRANTS").await?.text_rows()?.concat();
     let shard = &conn.shard;
     let text = |what| format!("the account {user} on {shard} lacks privileges: GRANT {what} to it");

@@ -1,53 +1,55 @@
-//! How far a job is, for people: noted with the metadata service now and then, so that every proxy can say
-//! it.
+//! Reports a job's progress. It is published periodically to the metadata service, so that every proxy can
+//! show it.
 
-use crate::Trouble;
-use crate::copy::Shared;
-use crate::cutover::Lanes;
-use crate::follow::Changes;
-use crate::job::now_ms;
-use crate::names::Copy;
+use crate::ReshardError;
+use crate::clock::now_ms;
+use crate::copy::{SharedState, StreamStates};
+use crate::follow::ChangeQueue;
+use crate::names::Layout;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};
 use meta_client::MetaService;
-use schema::size::of_table;
+use schema::size::table_size;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often it is noted.
-const EVERY: Duration = Duration::from_millis(500);
-/// How often it is noted while nothing changes.
-const SAME_EVERY: Duration = Duration::from_secs(30);
+/// How often progress is published.
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(500);
+/// How often unchanged progress is published.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Collects it.
-pub(crate) struct Reporter {
+/// The stage of a job that is ready for cutover.
+pub(crate) const STAGE_READY: &str = "ready for cutover";
+
+/// Collects and publishes the progress of one job.
+pub(crate) struct ProgressReporter {
     meta: Arc<dyn MetaService>,
     job: JobId,
     now: RefCell<ReshardProgress>,
-    /// When it was last noted, and the rows that were copied then.
-    noted: RefCell<(Instant, u64)>,
+    /// When the streams were last sampled, and the rows copied by then.
+    sampled: RefCell<(Instant, u64)>,
     totals: RefCell<BTreeMap<usize, u64>>,
-    /// As it was last noted, and when.
+    /// The progress that was last published.
     last: RefCell<ReshardProgress>,
-    said: Cell<Instant>,
-    /// Since when transactions that use the tables keep them from switching.
-    kept_since: Cell<Option<Instant>>,
+    published_at: Cell<Instant>,
+    /// Since when open transactions have been blocking the cutover.
+    blocked_since: Cell<Option<Instant>>,
 }
 
-impl Reporter {
+impl ProgressReporter {
     pub(crate) fn new(meta: Arc<dyn MetaService>, job: JobId) -> Self {
         Self {
             meta,
             job,
             now: RefCell::default(),
-            noted: RefCell::new((Instant::now(), 0)),
+            sampled: RefCell::new((Instant::now(), 0)),
             totals: RefCell::default(),
             last: RefCell::default(),
-            said: Cell::new(Instant::now()),
-            kept_since: Cell::default(),
+            published_at: Cell::new(Instant::now()),
+            blocked_since: Cell::default(),
         }
     }
 
@@ -61,105 +63,105 @@ impl Reporter {
         }
     }
 
-    /// A transaction has kept the tables from switching.
-    pub(crate) fn is_kept_waiting(&self) {
-        let since = self.kept_since.get().unwrap_or_else(Instant::now);
-        self.kept_since.set(Some(since));
+    /// Records that a transaction has blocked the cutover.
+    pub(crate) fn record_blocked(&self) {
+        let since = self.blocked_since.get().unwrap_or_else(Instant::now);
+        self.blocked_since.set(Some(since));
     }
 
-    /// How long ago one did so first.
-    pub(crate) fn kept_waiting_for(&self) -> Option<Duration> {
-        self.kept_since.get().map(|since| since.elapsed())
+    /// Returns the time since a transaction first blocked the cutover.
+    pub(crate) fn blocked_for(&self) -> Option<Duration> {
+        self.blocked_since.get().map(|since| since.elapsed())
     }
 
     pub(crate) fn stage(&self, stage: &str) {
         self.now.borrow_mut().stage = stage.to_string();
     }
 
-    /// Notes at once what it is doing.
-    pub(crate) async fn say(&self, stage: &str) {
+    /// Sets the stage and publishes it immediately.
+    pub(crate) async fn publish_stage(&self, stage: &str) {
         self.stage(stage);
-        self.note().await;
+        self.publish().await;
     }
 
-    /// The work begins, or goes on after trouble or a switch.
-    pub(crate) async fn begin(&self, has_switched: bool) {
-        self.now.borrow_mut().trouble.clear();
-        match has_switched {
-            true => self.say("done; opening the way back").await,
-            false => self.say("preparing").await,
+    /// Clears the error when work starts, or resumes after an error or a cutover.
+    pub(crate) async fn begin(&self, has_cut_over: bool) {
+        self.now.borrow_mut().last_error.clear();
+        match has_cut_over {
+            true => self.publish_stage("done; opening the rollback window").await,
+            false => self.publish_stage("preparing").await,
         }
     }
 
-    pub(crate) fn compared(&self, table: usize, stretches: u64) {
+    pub(crate) fn record_verified(&self, table: usize, chunks: u64) {
         if let Some(t) = self.now.borrow_mut().tables.get_mut(table) {
-            t.compared = (stretches * 5_000).min(t.copied.max(t.total));
+            t.compared = (chunks * 5_000).min(t.copied.max(t.total));
         }
     }
 
-    pub(crate) fn switched(&self, waited: Duration) {
+    pub(crate) fn record_cutover(&self, waited: Duration) {
         let mut now = self.now.borrow_mut();
-        self.kept_since.set(None);
+        self.blocked_since.set(None);
         now.pause_ms = Some(waited.as_millis() as u64);
-        now.trouble.clear();
+        now.last_error.clear();
     }
 
-    pub(crate) fn gave_up(&self, why: &Trouble) {
+    pub(crate) fn record_abort(&self, why: &ReshardError) {
         let mut now = self.now.borrow_mut();
-        now.attempts_given_up += 1;
-        now.trouble = why.to_string();
+        now.aborted_cutovers += 1;
+        now.last_error = why.to_string();
     }
 
-    /// Connections were ended for the switch.
-    pub(crate) fn ended_transactions(&self, how_many: u32) {
-        self.now.borrow_mut().transactions_ended += how_many;
+    /// Counts connections that were killed for the cutover.
+    pub(crate) fn record_kills(&self, how_many: u32) {
+        self.now.borrow_mut().killed_transactions += how_many;
     }
 
-    /// Says what keeps the job from going on.
-    pub(crate) async fn trouble(&self, why: &Trouble) {
-        self.now.borrow_mut().trouble = why.to_string();
-        self.note().await;
+    /// Publishes the error that keeps the job from progressing.
+    pub(crate) async fn publish_error(&self, why: &ReshardError) {
+        self.now.borrow_mut().last_error = why.to_string();
+        self.publish().await;
     }
 
-    /// Notes what has changed; now and then also that nothing has.
-    async fn note(&self) {
+    /// Publishes the progress if it has changed, or after [`HEARTBEAT_INTERVAL`].
+    async fn publish(&self) {
         let mut progress = self.now.borrow().clone();
         let last = self.last.replace(progress.clone());
-        if last == progress && self.said.get().elapsed() < SAME_EVERY {
+        if last == progress && self.published_at.get().elapsed() < HEARTBEAT_INTERVAL {
             return;
         }
-        self.said.set(Instant::now());
+        self.published_at.set(Instant::now());
         progress.at_ms = now_ms();
         let job = self.job;
-        let note = Change::NoteReshard { job, progress };
-        if let Err(error) = self.meta.submit("redistribution", note, None).await {
-            tracing::debug!(%error, "the progress of a redistribution is not noted");
+        let note = Change::ReportReshardProgress { job, progress };
+        if let Err(error) = self.meta.submit("resharding", note, None).await {
+            tracing::debug!(%error, "could not publish resharding progress");
         }
     }
 
-    /// Adds up what the lanes have done, and notes it if it is time.
-    pub(crate) async fn lanes(
+    /// Sums the progress of the copy streams, and publishes it when due.
+    pub(crate) async fn update(
         &self,
-        shared: &Shared,
-        lanes: &Lanes,
-        changes: &BTreeMap<ShardId, Rc<Changes>>,
+        shared: &SharedState,
+        streams: &StreamStates,
+        changes: &BTreeMap<ShardId, Rc<ChangeQueue>>,
     ) {
-        let (last, before) = *self.noted.borrow();
+        let (last, before) = *self.sampled.borrow();
         let mut copied = BTreeMap::<usize, u64>::new();
-        for lane in lanes.values() {
-            for (n, (rows, _)) in &*lane.tables.borrow() {
+        for stream in streams.values() {
+            for (n, (rows, _)) in &*stream.tables.borrow() {
                 *copied.entry(*n).or_default() += rows;
             }
         }
         let all: u64 = copied.values().sum();
         // The final count is never skipped: cutover may follow within the interval.
-        let is_final = all != before && lanes.values().all(|lane| lane.is_copied());
-        if last.elapsed() < EVERY && !is_final {
+        let is_final = all != before && streams.values().all(|stream| stream.is_caught_up());
+        if last.elapsed() < PUBLISH_INTERVAL && !is_final {
             return;
         }
         // The rollback window has no backfill, and keeps the row counts from before cutover.
-        if shared.place.serving == Copy::Old || self.now.borrow().tables.is_empty() {
-            self.count_rows(shared, lanes).await;
+        if shared.checkpoint.serving == Layout::Old || self.now.borrow().tables.is_empty() {
+            self.count_rows(shared, streams).await;
             let (mut now, totals) = (self.now.borrow_mut(), self.totals.borrow());
             let known = std::mem::take(&mut now.tables);
             let tables = shared.tables.iter().enumerate().map(|(n, t)| {
@@ -179,25 +181,25 @@ impl Reporter {
             now.rows_per_second = all.saturating_sub(before) * 1000 / millis;
             now.lag_ms = changes.values().map(|c| c.lag_ms()).max().unwrap_or(0);
         }
-        self.noted.replace((Instant::now(), all));
-        self.note().await;
+        self.sampled.replace((Instant::now(), all));
+        self.publish().await;
     }
 
-    /// About how many rows there are, as the servers guess; asked once.
-    async fn count_rows(&self, shared: &Shared, lanes: &Lanes) {
+    /// Fetches the servers' row count estimates, once.
+    async fn count_rows(&self, shared: &SharedState, streams: &StreamStates) {
         if !self.totals.borrow().is_empty() {
             return;
         }
         let mut totals = BTreeMap::new();
-        for source in lanes.keys() {
-            let Ok(mut conn) = shared.servers.plain(*source).await else {
+        for source in streams.keys() {
+            let Ok(mut conn) = shared.servers.connect(*source).await else {
                 continue;
             };
             for (n, table) in shared.tables.iter().enumerate() {
                 if !table.sources.contains(source) {
                     continue;
                 }
-                let size = of_table(&mut conn, &table.name).await.ok().flatten();
+                let size = table_size(&mut conn, &table.name).await.ok().flatten();
                 let rows = size.map(|s| s.rows);
                 *totals.entry(n).or_default() += rows.unwrap_or(0);
             }

@@ -1,106 +1,106 @@
-//! What a switch would meet now: the precondition of each of its steps is looked at on the live cluster, and
-//! nothing changes.
+//! Cutover dry run: checks the precondition of each cutover step on the live cluster without changing
+//! anything.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
-use crate::cutover::lock;
-use crate::examine::in_the_servers;
-use crate::fence::beyond_reach;
+use crate::copy_plan::CopyPlan;
+use crate::cutover::lock_tables;
+use crate::examine::server_obstacles;
+use crate::fence::find_unfenceable;
 use crate::locks::wait_briefly;
-use crate::table::Route;
+use crate::progress::STAGE_READY;
 use catalog::{Catalog, JobId, ShardId};
 use meta_client::MetaService;
-use peers::{Peers, Wanted};
+use peers::{Peers, BarrierTarget};
 use shard::ShardDirectory;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long statements that run are waited for.
-const STATEMENTS_TIME: Duration = Duration::from_secs(1);
+/// How long to wait for running statements.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What was looked at.
+/// The results of a cutover dry run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Rehearsal {
-    /// What is as it has to be.
-    pub fine: Vec<String>,
-    /// What the switch would wait for, or fail for.
-    pub in_the_way: Vec<String>,
+pub struct DryRunReport {
+    /// The checks that passed.
+    pub passed: Vec<String>,
+    /// Conditions that would delay the cutover or make it fail.
+    pub obstacles: Vec<String>,
 }
 
-impl Rehearsal {
-    fn note(&mut self, fine: &str, trouble: Option<String>) {
-        match trouble {
-            None => self.fine.push(fine.to_string()),
-            Some(why) => self.in_the_way.push(why),
+impl DryRunReport {
+    fn note(&mut self, check: &str, error: Option<String>) {
+        match error {
+            None => self.passed.push(check.to_string()),
+            Some(why) => self.obstacles.push(why),
         }
     }
 }
 
-/// Looks at a redistribution that has not switched yet.
-pub async fn rehearse(
+/// Checks whether a job that has not cut over yet could do so now. Fails if the job does not exist or a check
+/// cannot run.
+pub async fn dry_run_cutover(
     meta: Arc<dyn MetaService>,
     shards: Arc<ShardDirectory>,
     peers: &Peers,
     job: JobId,
-) -> Result<Rehearsal, Trouble> {
+) -> Result<DryRunReport, ReshardError> {
     let state = meta.state().await?;
     let catalog = &state.catalog;
     let known = catalog.reshards.get(&job);
     let known =
-        known.ok_or_else(|| Trouble::new(format!("there is no redistribution {}", job.0)))?;
-    let route = Route::of(catalog, job, known).map_err(Trouble::new)?;
+        known.ok_or_else(|| ReshardError::new(format!("there is no resharding job {}", job.0)))?;
+    let plan = CopyPlan::of(catalog, job, known).map_err(ReshardError::new)?;
     let servers = Servers {
         shards,
         meta: meta.clone(),
         job,
         driver: 0,
     };
-    let mut out = Rehearsal::default();
+    let mut out = DryRunReport::default();
     let progress = state.reshards.get(&job).cloned().unwrap_or_default();
-    let is_ready = progress.stage == READY;
-    let far = || format!("it is not ready: {}", progress.stage);
-    let all = "every row is copied and compared";
+    let is_ready = progress.stage == STAGE_READY;
+    let far = || format!("the job is not ready: {}", progress.stage);
+    let all = "every row is copied and verified";
     out.note(all, (!is_ready).then(far));
-    let wanted = Wanted {
+    let wanted = BarrierTarget {
         epoch: catalog.epoch,
         tables: Vec::new(),
         except: None,
     };
     let reached = peers
-        .wait_for_epoch(&wanted, peers.patience(STATEMENTS_TIME))
+        .wait_for_epoch(&wanted, peers.timeouts(STATEMENT_TIMEOUT))
         .await;
-    out.note("every proxy answers", reached.err().map(|e| e.to_string()));
-    let beyond = beyond_reach(&servers, &route.concerned(), None).await?;
-    out.note("every proxy could be ended", beyond.map(|b| b.why));
-    let found = in_the_servers(&servers, (catalog, &route), known).await?;
-    out.in_the_way.extend(found);
+    out.note("every proxy responds", reached.err().map(|e| e.to_string()));
+    let unfenceable = find_unfenceable(&servers, &plan.affected_shards(), None).await?;
+    out.note("every proxy can be fenced", unfenceable.map(|b| b.why));
+    let found = server_obstacles(&servers, (catalog, &plan), known).await?;
+    out.obstacles.extend(found);
     let mut in_use = None;
-    for shard in route.held.keys().copied() {
-        in_use = in_use.or(in_use_on(&servers, catalog, &route, shard).await?);
+    for shard in plan.buffered.keys().copied() {
+        in_use = in_use.or(in_use_on(&servers, catalog, &plan, shard).await?);
     }
     out.note("no transaction uses the tables", in_use);
     Ok(out)
 }
 
-/// What a job says of itself that could switch.
-pub(crate) const READY: &str = "ready to switch";
-
-/// Whether a transaction has used the tables on a shard: they are locked for no longer than it takes to say.
+/// Checks whether an open transaction has used the tables on a shard, by locking and immediately unlocking
+/// them.
 async fn in_use_on(
     servers: &Servers,
     catalog: &Catalog,
-    route: &Route,
+    plan: &CopyPlan,
     shard: ShardId,
-) -> Result<Option<String>, Trouble> {
-    let mut conn = servers.plain(shard).await?;
+) -> Result<Option<String>, ReshardError> {
+    let mut conn = servers.connect(shard).await?;
     wait_briefly(&mut conn).await?;
-    match lock((servers, route), shard, &mut conn).await {
+    match lock_tables((servers, plan), shard, &mut conn).await {
         Ok(()) => {
             conn.run("UNLOCK TABLES").await?;
             Ok(None)
         }
-        Err(e) if e.is_for_lock() => Ok(Some(format!(
-            "a transaction on {} uses the tables at this moment: the switch would wait for it",
+        Err(e) if e.is_lock_conflict() => Ok(Some(format!(
+            "a transaction on {} uses the tables: the cutover would wait for it",
             catalog.shard_name(shard)
         ))),
         Err(e) => Err(e),

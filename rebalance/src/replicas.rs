@@ -1,6 +1,6 @@
-//! How far the replicas of a server are behind it: whatever is copied reaches them too.
+//! Measures replication lag for throttling: every copied row is also replicated.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::conns::Servers;
 use catalog::ShardId;
 use shard::{ConnClass, Login, ServerConn};
@@ -8,27 +8,27 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// How often a server is asked who follows it.
-const LISTED_EVERY: Duration = Duration::from_secs(30);
+/// How often a primary's replica list is refreshed.
+const LIST_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The replicas that a server lists.
-struct Listed {
+/// The replicas that a primary reports.
+struct ReplicaList {
     at: Instant,
     replicas: Vec<Replica>,
 }
 
 struct Replica {
     login: Login,
-    /// `None` while it cannot be reached.
+    /// `None` while not connected.
     conn: Option<ServerConn>,
-    /// It did not answer; it is asked again when the server has listed it once more.
-    is_silent: bool,
+    /// The replica did not respond; it is skipped until the list is refreshed.
+    is_unreachable: bool,
 }
 
-/// Asks the replicas of several shards.
+/// Monitors the replicas of several shards.
 pub(crate) struct Replicas {
     servers: Servers,
-    known: BTreeMap<ShardId, Listed>,
+    known: BTreeMap<ShardId, ReplicaList>,
 }
 
 impl Replicas {
@@ -42,43 +42,44 @@ impl Replicas {
         self.known.clear();
     }
 
-    /// The replica of a shard that is further behind than `max_s`, and by how many seconds. `conn` is one to
-    /// the server itself. One that cannot be asked, or that does not follow at present, holds nothing up.
-    pub(crate) async fn late(
+    /// Returns the address and lag in seconds of a replica that lags by more than `max_s`. `conn` is a
+    /// connection to the primary. Unreachable and stopped replicas are ignored.
+    pub(crate) async fn find_lagging(
         &mut self,
         (shard, conn): (ShardId, &mut ServerConn),
         max_s: u32,
     ) -> Option<(String, u64)> {
-        let is_old = |l: &Listed| l.at.elapsed() > LISTED_EVERY;
+        let is_old = |l: &ReplicaList| l.at.elapsed() > LIST_INTERVAL;
         if self.known.get(&shard).is_none_or(is_old) {
             let listed = self.list(shard, conn).await;
             let replicas = listed.unwrap_or_else(|error| {
                 let shard = &conn.shard;
-                tracing::debug!(%shard, %error, "it does not say which replicas follow it");
+                tracing::debug!(%shard, %error, "could not list replicas");
                 Vec::new()
             });
             let at = Instant::now();
-            self.known.insert(shard, Listed { at, replicas });
+            self.known.insert(shard, ReplicaList { at, replicas });
         }
         for replica in &mut self.known.get_mut(&shard)?.replicas {
-            let behind = replica.behind_s().await;
-            if let Some(behind) = behind.filter(|b| *b > u64::from(max_s)) {
+            let lag = replica.lag_s().await;
+            if let Some(lag) = lag.filter(|b| *b > u64::from(max_s)) {
                 let (host, port) = (&replica.login.host, replica.login.port);
-                return Some((format!("{host}:{port}"), behind));
+                return Some((format!("{host}:{port}"), lag));
             }
         }
         None
     }
 
-    /// Who follows a server; its account is theirs too, as they repeat all that is changed there.
-    async fn list(&self, shard: ShardId, conn: &mut ServerConn) -> Result<Vec<Replica>, Trouble> {
+    /// Lists a primary's replicas. They accept the primary's login, because accounts are replicated.
+    async fn list(&self, shard: ShardId, conn: &mut ServerConn) -> Result<Vec<Replica>, ReshardError> {
         let primary = self.servers.login(shard)?;
         let sql = match conn.version.contains("MariaDB") {
             true => "SHOW SLAVE HOSTS",
             false => "SHOW REPLICAS",
         };
         let listed = conn.run(sql).await?.text_rows()?;
-        // Jobs read the log too, with this account; a replica may use it as well, if no other account does.
+        // Jobs also read the binlog, with this account. Count its connections only if no other account has
+        // any.
         let dumps = "SELECT DISTINCT SUBSTRING_INDEX(HOST, ':', 1), USER = SUBSTRING_INDEX(USER(), '@', 1) \
                      FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' ORDER BY 2";
         let mut from = conn.run(dumps).await?.text_rows()?;
@@ -86,7 +87,7 @@ impl Replicas {
         from.retain(|r| r.get(1) == first.as_ref());
         let mut out = Vec::new();
         for row in &listed {
-            // Without report_host a replica has no name here, but a machine that it comes from.
+            // Without report_host a replica is listed without a host; use the address that it connects from.
             let only = from.first().filter(|_| from.len() == 1);
             let named = row.get(1).filter(|host| !host.is_empty());
             let host = named.or_else(|| only?.first());
@@ -102,7 +103,7 @@ impl Replicas {
             out.push(Replica {
                 login,
                 conn: None,
-                is_silent: false,
+                is_unreachable: false,
             });
         }
         Ok(out)
@@ -110,23 +111,23 @@ impl Replicas {
 }
 
 impl Replica {
-    async fn behind_s(&mut self) -> Option<u64> {
-        if self.is_silent {
+    async fn lag_s(&mut self) -> Option<u64> {
+        if self.is_unreachable {
             return None;
         }
-        match self.ask().await {
-            Ok(behind) => behind,
+        match self.query_lag().await {
+            Ok(lag) => lag,
             Err(error) => {
                 let replica = &self.login;
-                tracing::debug!(?replica, %error, "it does not say how far it is behind");
-                (self.conn, self.is_silent) = (None, true);
+                tracing::debug!(?replica, %error, "could not read replication lag");
+                (self.conn, self.is_unreachable) = (None, true);
                 None
             }
         }
     }
 
-    /// Seconds behind its server, but for those that it is to be behind.
-    async fn ask(&mut self) -> Result<Option<u64>, Trouble> {
+    /// Returns the replication lag in seconds, excluding any configured delay.
+    async fn query_lag(&mut self) -> Result<Option<u64>, ReshardError> {
         let conn = match &mut self.conn {
             Some(conn) => conn,
             free => {
@@ -144,8 +145,8 @@ impl Replica {
             let cell = rows.first()?.get(at)?.as_deref()?;
             std::str::from_utf8(cell).ok()?.parse::<u64>().ok()
         };
-        let behind = number(["Seconds_Behind_Master", "Seconds_Behind_Source"]);
+        let lag = number(["Seconds_Behind_Master", "Seconds_Behind_Source"]);
         let wanted = number(["SQL_Delay", "SQL_Delay"]).unwrap_or_default();
-        Ok(behind.map(|b| b.saturating_sub(wanted)))
+        Ok(lag.map(|b| b.saturating_sub(wanted)))
     }
 }

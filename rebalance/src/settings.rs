@@ -1,47 +1,47 @@
-//! The settings that a server needs whose rows move.
+//! Checks the server settings that resharding requires.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::names::MOVE_DATABASE;
 use catalog::TableName;
 use shard::ServerConn;
 
-/// The setting, the value, and what it is needed for.
-const WANTED: [(&str, &str, &str); 6] = [
-    ("log_bin", "ON", "changes are found in the binary log"),
+/// Each variable, its required value, and the reason.
+const REQUIRED: [(&str, &str, &str); 6] = [
+    ("log_bin", "ON", "changes are read from the binary log"),
     (
         "binlog_format",
         "ROW",
-        "statements in the log do not name the rows",
+        "statement-based logging does not identify the changed rows",
     ),
-    ("log_bin_compress", "OFF", "a compressed log is not read"),
+    ("log_bin_compress", "OFF", "a compressed binary log cannot be read"),
     (
         "binlog_transaction_compression",
         "OFF",
-        "a compressed log is not read",
+        "a compressed binary log cannot be read",
     ),
     (
         "binlog_row_image",
         "FULL",
-        "the log would not have the keys of all rows",
+        "the binary log would lack the keys of some rows",
     ),
     (
         "binlog_row_value_options",
         "",
-        "updates of parts of JSON values are not read",
+        "partial JSON updates cannot be read",
     ),
 ];
 
-/// `None` where the server has no such setting.
-async fn value(conn: &mut ServerConn, name: &str) -> Result<Option<String>, Trouble> {
+/// Returns a global variable; `None` if the server does not have it.
+async fn value(conn: &mut ServerConn, name: &str) -> Result<Option<String>, ReshardError> {
     let sql = format!("SHOW GLOBAL VARIABLES LIKE '{name}'");
     let rows = conn.run(&sql).await?.text_rows()?;
     Ok(rows.first().and_then(|r| r.get(1)).cloned())
 }
 
-/// Those that are not as needed, in words.
-pub(crate) async fn wrong(conn: &mut ServerConn) -> Result<Vec<String>, Trouble> {
+/// Describes each variable that does not have its required value.
+pub(crate) async fn check_variables(conn: &mut ServerConn) -> Result<Vec<String>, ReshardError> {
     let mut out = Vec::new();
-    for (name, good, why) in WANTED {
+    for (name, good, why) in REQUIRED {
         if let Some(value) = value(conn, name).await?.filter(|v| v != good) {
             let (shard, good) = (&conn.shard, if good.is_empty() { "''" } else { good });
             out.push(format!(
@@ -52,37 +52,39 @@ pub(crate) async fn wrong(conn: &mut ServerConn) -> Result<Vec<String>, Trouble>
     Ok(out)
 }
 
-/// Why the log would lack changes of these tables, or replicas their copies.
-pub(crate) async fn filtered(
+/// Describes a binlog filter that would hide changes of these tables, or keep their shadow tables from
+/// replicas.
+pub(crate) async fn check_binlog_filters(
     conn: &mut ServerConn,
     tables: &[&TableName],
-) -> Result<Option<String>, Trouble> {
-    let (only, ignored) = conn.log_filters().await?;
+) -> Result<Option<String>, ReshardError> {
+    let (only, ignored) = conn.binlog_filters().await?;
     let databases = tables.iter().map(|t| t.database.as_str());
-    let option = filter_in_the_way((&only, &ignored), databases);
+    let option = conflicting_filter((&only, &ignored), databases);
     Ok(option.map(|option| {
         let shard = &conn.shard;
-        format!("{shard} runs with {option}: changes are found in the binary log, so start it without that")
+        format!("{shard} runs with {option}: changes are read from the binary log, so restart it without \
+            that option")
     }))
 }
 
-fn filter_in_the_way<'d>(
+fn conflicting_filter<'d>(
     (only, ignored): (&str, &str),
     databases: impl Iterator<Item = &'d str>,
 ) -> Option<String> {
-    // A server shows two databases as it shows one with a comma in its name, and then logs neither.
+    // Two filtered databases are shown like one name with a comma, in which case the server logs neither.
     if !only.is_empty() {
         return Some(format!("--binlog-do-db={only}"));
     }
     let ignored = format!(",{},", ignored.to_lowercase());
-    // Copies are made and renamed while the second one is current.
+    // Shadow tables are created and renamed with shardwright_sys as the default database.
     let mut needed = databases.chain([MOVE_DATABASE, "shardwright_sys"]);
     let found = needed.find(|d| ignored.contains(&format!(",{},", d.to_lowercase())));
     found.map(|database| format!("--binlog-ignore-db={database}"))
 }
 
-/// After how long the server purges its binary log; `None` if it never does.
-pub(crate) async fn log_retention_s(conn: &mut ServerConn) -> Result<Option<u64>, Trouble> {
+/// Returns the binlog retention in seconds; `None` if the server never purges its binlog.
+pub(crate) async fn log_retention_s(conn: &mut ServerConn) -> Result<Option<u64>, ReshardError> {
     if value(conn, "binlog_expire_logs_auto_purge")
         .await?
         .as_deref()
@@ -104,7 +106,7 @@ pub(crate) async fn log_retention_s(conn: &mut ServerConn) -> Result<Option<u64>
 
 #[cfg(test)]
 mod tests {
-    use super::filter_in_the_way;
+    use super::conflicting_filter;
 
     #[test]
     fn only_filters_of_other_databases_are_harmless() {
@@ -118,7 +120,7 @@ mod tests {
             ),
             (("shop,bank", ""), Some("--binlog-do-db=shop,bank")),
         ] {
-            let found = filter_in_the_way(filters, ["shop"].into_iter());
+            let found = conflicting_filter(filters, ["shop"].into_iter());
             assert_eq!(found.as_deref(), wanted, "{filters:?}");
         }
     }

@@ -1,39 +1,39 @@
-//! How far a job is, kept on the shards that rows are read from: what is done twice does no harm, what is
-//! left out would, so that a place is written down only after the rows before it.
+//! Checkpoints of a job, stored on the source shards. Repeating work is harmless but skipping it is not, so a
+//! position is saved only after all rows before it are copied.
 
-use crate::Trouble;
+use crate::ReshardError;
 use crate::key::Literal;
-use crate::names::Copy;
+use crate::names::Layout;
 use catalog::{JobId, TableId};
-use shard::{LogPosition, ServerConn};
+use shard::{BinlogPosition, ServerConn};
 use sql::ident::quote_string;
 
-/// Stands for the binary log among the tables.
+/// The pseudo table id under which the binlog position is stored.
 const LOG: TableId = TableId(0);
-/// Between the literals of a key.
+/// Separates the literals of a key.
 const SEPARATOR: &str = "\n";
 
-/// Up to where a table is copied.
+/// How far a table's backfill has progressed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Copied {
-    /// Up to and with the row of this key.
+pub(crate) enum BackfillPosition {
+    /// Up to and including the row with this key.
     UpTo(Vec<Literal>),
-    /// All of it.
-    Whole,
+    /// All rows are copied.
+    Complete,
 }
 
-/// What is written down of one job and direction on one shard.
+/// Identifies the checkpoint of one job and direction, on any shard.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct Checkpoint {
     pub job: JobId,
-    pub serving: Copy,
+    pub serving: Layout,
 }
 
-impl Place {
+impl Checkpoint {
     fn direction(self) -> &'static str {
         match self.serving {
-            Copy::Old => "there",
-            Copy::New => "back",
+            Layout::Old => "there",
+            Layout::New => "back",
         }
     }
 
@@ -41,7 +41,7 @@ impl Place {
         self,
         conn: &mut ServerConn,
         table: TableId,
-    ) -> Result<Option<(String, u64)>, Trouble> {
+    ) -> Result<Option<(String, u64)>, ReshardError> {
         let sql = format!(
             "SELECT place, copied_rows FROM shardwright_sys.reshard \
              WHERE job = {} AND direction = '{}' AND table_id = {}",
@@ -49,8 +49,8 @@ impl Place {
             self.direction(),
             table.0
         );
-        let answer = conn.run(&sql).await?;
-        let row = answer.text_rows()?.into_iter().next();
+        let result = conn.run(&sql).await?;
+        let row = result.text_rows()?.into_iter().next();
         Ok(row.and_then(|mut r| {
             let rows = r.pop()?.parse().ok()?;
             Some((r.pop()?, rows))
@@ -61,83 +61,83 @@ impl Place {
         self,
         conn: &mut ServerConn,
         table: TableId,
-        (place, rows): (&str, u64),
-    ) -> Result<(), Trouble> {
+        (stored, rows): (&str, u64),
+    ) -> Result<(), ReshardError> {
         let sql = format!(
             "REPLACE INTO shardwright_sys.reshard (job, direction, table_id, place, copied_rows) \
              VALUES ({}, '{}', {}, {}, {rows})",
             self.job.0,
             self.direction(),
             table.0,
-            quote_string(place, false)
+            quote_string(stored, false)
         );
         conn.run(&sql).await?;
         Ok(())
     }
 
-    /// Up to where a table is copied from here, and how many rows that were.
-    pub(crate) async fn copied(
+    /// Returns a table's backfill position on this shard and the number of rows copied.
+    pub(crate) async fn backfill_position(
         self,
         conn: &mut ServerConn,
         table: TableId,
-    ) -> Result<Option<(Copied, u64)>, Trouble> {
+    ) -> Result<Option<(BackfillPosition, u64)>, ReshardError> {
         let found = self.read(conn, table).await?;
-        Ok(found.map(|(place, rows)| match place.is_empty() {
-            true => (Copied::Whole, rows),
+        Ok(found.map(|(stored, rows)| match stored.is_empty() {
+            true => (BackfillPosition::Complete, rows),
             false => {
-                let literals = place.split(SEPARATOR).map(str::to_string);
-                (Copied::UpTo(literals.collect()), rows)
+                let literals = stored.split(SEPARATOR).map(str::to_string);
+                (BackfillPosition::UpTo(literals.collect()), rows)
             }
         }))
     }
 
-    pub(crate) async fn set_copied(
+    pub(crate) async fn set_backfill_position(
         self,
         conn: &mut ServerConn,
         table: TableId,
-        (copied, rows): (&Copied, u64),
-    ) -> Result<(), Trouble> {
-        let place = match copied {
-            Copied::UpTo(literals) => literals.join(SEPARATOR),
-            Copied::Whole => String::new(),
+        (copied, rows): (&BackfillPosition, u64),
+    ) -> Result<(), ReshardError> {
+        let stored = match copied {
+            BackfillPosition::UpTo(literals) => literals.join(SEPARATOR),
+            BackfillPosition::Complete => String::new(),
         };
-        self.write(conn, table, (&place, rows)).await
+        self.write(conn, table, (&stored, rows)).await
     }
 
-    /// The place in the binary log before which every change is copied.
-    pub(crate) async fn followed(
+    /// Returns the binlog position before which every change is copied.
+    pub(crate) async fn binlog_position(
         self,
         conn: &mut ServerConn,
-    ) -> Result<Option<LogPosition>, Trouble> {
-        let Some((place, _)) = self.read(conn, LOG).await? else {
+    ) -> Result<Option<BinlogPosition>, ReshardError> {
+        let Some((stored, _)) = self.read(conn, LOG).await? else {
             return Ok(None);
         };
-        // Another server may have taken the shard over: its log is another one.
+        // After a failover, the stored position belongs to another server's binlog.
         let own = conn.server_id().await?.to_string();
-        Ok(place.split_once('/').and_then(|(server, place)| {
-            let (file, offset) = place.rsplit_once(':').filter(|_| server == own)?;
-            Some(LogPosition::new(file, offset.parse().ok()?))
+        Ok(stored.split_once('/').and_then(|(server, stored)| {
+            let (file, offset) = stored.rsplit_once(':').filter(|_| server == own)?;
+            Some(BinlogPosition::new(file, offset.parse().ok()?))
         }))
     }
 
-    /// True if rows that were copied before that place may differ from their copies.
-    pub(crate) async fn had_doubts(self, conn: &mut ServerConn) -> Result<bool, Trouble> {
+    /// True if rows copied before the stored binlog position may differ from their shadow rows.
+    pub(crate) async fn had_mismatches(self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
         let found = self.read(conn, LOG).await?;
-        Ok(found.is_some_and(|(_, doubts)| doubts > 0))
+        Ok(found.is_some_and(|(_, mismatches)| mismatches > 0))
     }
 
-    pub(crate) async fn set_followed(
+    pub(crate) async fn set_binlog_position(
         self,
         conn: &mut ServerConn,
-        position: &LogPosition,
-        has_doubts: bool,
-    ) -> Result<(), Trouble> {
-        let place = format!("{}/{position}", conn.server_id().await?);
-        self.write(conn, LOG, (&place, has_doubts.into())).await
+        position: &BinlogPosition,
+        has_mismatches: bool,
+    ) -> Result<(), ReshardError> {
+        let stored = format!("{}/{position}", conn.server_id().await?);
+        self.write(conn, LOG, (&stored, has_mismatches.into())).await
     }
 
-    /// Forgets everything of the direction: the next copies are empty.
-    pub(crate) async fn forget(self, conn: &mut ServerConn) -> Result<(), Trouble> {
+    /// Deletes the checkpoint, so that the shadow tables count as empty.
+    pub(crate) async fn clear(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
         let (job, direction) = (self.job.0, self.direction());
         let sql = format!(
             "DELETE FROM shardwright_sys.reshard WHERE job = {job} AND direction = '{direction}'"

@@ -1,177 +1,77 @@
-//! The tables of a job, in the direction in which rows are copied now.
+//! Describes a table that a job moves, in the direction in which rows are currently copied.
 
-use crate::cascade::{self, Cascade};
-use crate::fingerprint::{Crossing, computed, fingerprint, selected};
-use crate::foreign;
+use crate::cascade::Cascade;
+use crate::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::key::PrimaryKey;
-use crate::moves::{concerned, shards_with};
-use crate::names::{Copy, quoted};
-use catalog::SameName;
+use crate::moves::affected_shards;
+use crate::names::{Layout, quoted};
 use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
-use catalog::reshard::Moved;
-use catalog::{Catalog, JobId, Placement, Reshard, ShardId, TableId, TableName};
-use router::views::Views;
+use catalog::reshard::TableMove;
+use catalog::{Catalog, JobId, Placement, SameName, ShardId, TableId, TableName};
 use sql::ident::quote_name;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// A table whose rows are copied.
 #[derive(Debug, Clone)]
 pub(crate) struct MovingTable {
-    /// Its name, under which one copy serves.
+    /// The name of the serving table.
     pub name: TableName,
     pub id: TableId,
-    /// The views that show it.
+    /// The views that read the table.
     pub views: Vec<TableName>,
     pub key: PrimaryKey,
-    /// The columns that are stored, quoted, with commas.
+    /// The non-generated columns, quoted and comma-separated.
     pub columns: String,
-    /// The select list that reads them to be copied.
+    /// The select list that reads `columns` for copying.
     pub selected: String,
     /// See [`fingerprint`].
     pub fingerprint: String,
-    /// The stored generated columns, which the next copy computes anew.
-    pub computed: Vec<String>,
-    /// Rows of two shards may be equal in a unique key other than the primary one.
+    /// The stored generated columns, which the shadow table recomputes.
+    pub stored_generated: Vec<String>,
+    /// True if rows on two shards may be equal in a secondary unique key.
     has_loose_key: bool,
-    /// Its next copy is on the other kind of server.
-    pub crossing: Option<Crossing>,
-    /// Where the columns of the sharding key stand among them.
+    /// Set if the shadow table is on a server of the other engine.
+    pub cross_engine: Option<CrossEngine>,
+    /// Positions of the sharding key columns in `columns`.
     pub sharding_columns: Vec<usize>,
-    /// Where rows go.
+    /// The target placement.
     pub to: Placement,
-    /// Shards that have the serving copy and are concerned.
+    /// The affected shards that have the serving table.
     pub holders: Vec<ShardId>,
-    /// Those of them that rows are read from.
+    /// The holders that rows are read from.
     pub sources: Vec<ShardId>,
-    /// Shards that get the next copy.
+    /// The shards that get a shadow table.
     pub targets: Vec<ShardId>,
-    /// The serving copies stay where they are.
-    pub stays: bool,
-    /// What the serving copy has, and the others do not.
+    /// True if the serving tables are not renamed away, as when a shard joins.
+    pub keeps_source: bool,
+    /// The foreign keys, which only the serving table has.
     pub foreign_keys: Vec<ForeignKey>,
-    /// The same.
+    /// The triggers, which only the serving table has.
     pub triggers: Vec<Trigger>,
-    /// Rows of others that the server changes with its own.
+    /// The foreign keys through which changes to this table cascade to others.
     pub cascades: Vec<Cascade>,
-    /// A row may go to another shard and keep its primary key.
-    pub wanders: bool,
-    /// The serving copy, once it is renamed away.
+    /// True if a row can change shards while keeping its primary key.
+    pub can_relocate: bool,
+    /// The name of the serving table after it is renamed away.
     pub away: TableName,
-    /// The next copy, until it serves.
-    pub next: TableName,
+    /// The name of the shadow table until it is renamed in.
+    pub shadow: TableName,
 }
 
-/// What a job copies, and from where to where.
-#[derive(Debug, Clone)]
-pub(crate) struct Route {
-    /// The copy that serves.
-    pub serving: Copy,
-    pub tables: Vec<MovingTable>,
-    /// Every table whose statements wait during the switch, by the shards that have it: those that stay, but
-    /// are referred to, among them.
-    pub held: BTreeMap<ShardId, Vec<TableName>>,
-}
-
-impl Route {
-    /// Of a job as it is: from the copy that serves to the other one.
-    pub(crate) fn of(catalog: &Catalog, job: JobId, reshard: &Reshard) -> Result<Route, String> {
-        let serving = match reshard.phase.is_switched() {
-            true => Copy::New,
-            false => Copy::Old,
-        };
-        if !reshard.asked.leaves.is_empty() {
-            // Every row is where it is to be.
-            return Ok(Route {
-                serving,
-                tables: Vec::new(),
-                held: BTreeMap::new(),
-            });
-        }
-        // Views show the rows of whatever has the name.
-        let is_view = |t: &&Moved| catalog.tables.get(&t.name).is_some_and(|t| t.is_view());
-        let tables = reshard.asked.tables.iter().filter(|t| !is_view(t));
-        let joins = &reshard.asked.joins[..];
-        let held = by_shard(catalog, tables.clone());
-        let tables = tables.filter(|t| !joins.is_empty() || t.before != t.after);
-        let tables = tables.map(|t| table(catalog, job, t, (serving, joins)));
-        let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
-        let views = Views::of(catalog);
-        for table in &mut tables {
-            table
-                .views
-                .extend(views.over(std::slice::from_ref(&table.name)));
-        }
-        cascade::note(catalog, &mut tables)?;
-        foreign::check(catalog, &tables)?;
-        Ok(Route {
-            serving,
-            tables,
-            held,
-        })
-    }
-
-    fn shards(&self, of: impl Fn(&MovingTable) -> &Vec<ShardId>) -> Vec<ShardId> {
-        let all: BTreeSet<_> = self.tables.iter().flat_map(|t| of(t).clone()).collect();
-        all.into_iter().collect()
-    }
-
-    /// The same without the shards.
-    pub(crate) fn held(&self) -> Vec<TableName> {
-        let all: BTreeSet<_> = self.held.values().flatten().collect();
-        all.into_iter().cloned().collect()
-    }
-
-    /// LOCK TABLES of what a shard has of them.
-    pub(crate) fn locks_on(&self, shard: ShardId) -> Option<String> {
-        let all = self.held.get(&shard)?.iter();
-        let all: Vec<_> = all.map(|name| format!("{} WRITE", quoted(name))).collect();
-        Some(format!("LOCK TABLES {}", all.join(", ")))
-    }
-
-    /// Shards that rows are read from.
-    pub(crate) fn sources(&self) -> Vec<ShardId> {
-        self.shards(|t| &t.sources)
-    }
-
-    /// Shards where a table changes its copy.
-    pub(crate) fn concerned(&self) -> Vec<ShardId> {
-        let mut all = self.shards(|t| &t.holders);
-        all.extend(self.sources());
-        all.extend(self.shards(|t| &t.targets));
-        all.sort_unstable();
-        all.dedup();
-        all
-    }
-}
-
-/// Tables by the shards that have them now.
-fn by_shard<'m>(
-    catalog: &Catalog,
-    tables: impl Iterator<Item = &'m Moved>,
-) -> BTreeMap<ShardId, Vec<TableName>> {
-    let mut out: BTreeMap<ShardId, Vec<TableName>> = BTreeMap::new();
-    for table in tables.filter_map(|t| catalog.tables.get(&t.name)) {
-        for shard in shards_with(&table.placement, &catalog.shard_ids()) {
-            out.entry(shard).or_default().push(table.name.clone());
-        }
-    }
-    out
-}
-
-/// Shards that have the table.
+/// Returns the affected shards that have the table under this placement.
 fn holders(
     catalog: &Catalog,
     placement: &Placement,
-    concerned: &BTreeSet<ShardId>,
+    affected: &BTreeSet<ShardId>,
 ) -> Vec<ShardId> {
     let has = |s: &&ShardId| match placement {
         Placement::Single(own) | Placement::View(own) => *s == own,
-        Placement::Reference | Placement::Sharded(_) => !catalog.guests.contains_key(s),
+        Placement::Reference | Placement::Sharded(_) => !catalog.external_servers.contains_key(s),
     };
-    concerned.iter().filter(has).copied().collect()
+    affected.iter().filter(has).copied().collect()
 }
 
-/// What places a row is in its primary key.
+/// True if the primary key determines a row's shard.
 fn is_in_primary_key(placement: &Placement, definition: &TableDefinition) -> bool {
     let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
     match placement {
@@ -180,7 +80,7 @@ fn is_in_primary_key(placement: &Placement, definition: &TableDefinition) -> boo
     }
 }
 
-/// A unique key that no shard can enforce: ids that clients give themselves may be there twice.
+/// True if the table has a unique key that no shard can enforce: ids supplied by clients may be duplicated.
 fn has_loose_key(placement: &Placement, definition: &TableDefinition) -> bool {
     let Placement::Sharded(s) = placement else {
         return false;
@@ -189,42 +89,43 @@ fn has_loose_key(placement: &Placement, definition: &TableDefinition) -> bool {
     definition.unique_keys.iter().any(is_loose)
 }
 
-/// Those of the holders that rows are read from.
+/// Returns the holders that rows are read from.
 fn sources(placement: &Placement, holders: &[ShardId]) -> Vec<ShardId> {
     let holders = holders.iter().copied();
     match placement {
         Placement::Sharded(s) => holders.filter(|h| s.shards().contains(h)).collect(),
-        // They all have the same rows.
+        // All holders have the same rows.
         _ => holders.take(1).collect(),
     }
 }
 
-fn table(
+/// Describes one table's move, given the serving layout and the joining shards. Fails if it cannot be copied.
+pub(crate) fn moving_table(
     catalog: &Catalog,
     job: JobId,
-    moved: &Moved,
-    (serving, joins): (Copy, &[ShardId]),
+    moved: &TableMove,
+    (serving, joins): (Layout, &[ShardId]),
 ) -> Result<MovingTable, String> {
     let name = &moved.name;
     let table = catalog.tables.get(name);
     let table = table.ok_or_else(|| format!("there is no table {name}"))?;
     let of = |e: String| format!("{name}: {e}");
-    let is_back = serving == Copy::New;
-    let from = catalog.placed(moved, is_back).map_err(of)?;
-    let to = catalog.placed(moved, !is_back).map_err(of)?;
-    let crossing = Crossing::of(moved, is_back);
-    let all = concerned(&from, &to, &catalog.shard_ids());
+    let is_rollback = serving == Layout::New;
+    let from = catalog.placement_of(moved, is_rollback).map_err(of)?;
+    let to = catalog.placement_of(moved, !is_rollback).map_err(of)?;
+    let cross_engine = CrossEngine::of(moved, is_rollback);
+    let all = affected_shards(&from, &to, &catalog.shard_ids());
     let holders_now = holders(catalog, &from, &all);
-    let stays = !joins.is_empty();
-    let sources = match stays {
-        // The tables stay as they are; the new shards get copies of one.
+    let keeps_source = !joins.is_empty();
+    let sources = match keeps_source {
+        // The tables stay in place; joining shards copy them from one existing shard.
         true => catalog.shards.keys().take(1).copied().collect(),
         false => sources(&from, &holders_now),
     };
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
     let stored = definition.columns.iter().filter(|c| c.generated.is_none());
-    let selected = Vec::from_iter(stored.clone().map(|c| selected(c, crossing.is_some())));
+    let selected = Vec::from_iter(stored.clone().map(|c| selected(c, cross_engine.is_some())));
     let stored: Vec<&str> = stored.map(|c| c.name.as_str()).collect();
     let sharding = match &to {
         Placement::Sharded(s) => &s.key[..],
@@ -232,7 +133,7 @@ fn table(
     };
     let column = |name: &str| {
         let found = stored.iter().position(|c| c.is_name(name));
-        found.ok_or_else(|| format!("{}: the column {name} is not stored", moved.name))
+        found.ok_or_else(|| format!("{}: the sharding column {name} is not a stored column", moved.name))
     };
     let sharding_columns = sharding.iter().map(|k| column(&k.name));
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
@@ -243,49 +144,50 @@ fn table(
         key,
         columns: columns.join(", "),
         selected: selected.join(", "),
-        fingerprint: fingerprint(definition, crossing.as_ref()),
-        computed: computed(definition),
+        fingerprint: fingerprint(definition, cross_engine.as_ref()),
+        stored_generated: stored_generated(definition),
         has_loose_key: has_loose_key(&from, definition),
-        crossing,
+        cross_engine,
         sharding_columns: sharding_columns.collect::<Result<_, _>>()?,
         foreign_keys: definition.foreign_keys.clone(),
         triggers: definition.triggers.clone(),
         cascades: Vec::new(),
-        wanders: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
-        targets: match stays {
+        can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
+        targets: match keeps_source {
             true => joins.to_vec(),
             false => holders(catalog, &to, &all),
         },
-        stays,
+        keeps_source,
         holders: holders_now,
         sources,
         to,
         away: serving.name(job, table.id),
-        next: serving.other().name(job, table.id),
+        shadow: serving.other().name(job, table.id),
     })
 }
 
 impl MovingTable {
-    /// Two rows that serve may be equal in a unique key of the next copy, where one displaces the other.
+    /// True if two serving rows may collide in a unique key of the shadow table, where one replaces the
+    /// other.
     pub(crate) fn may_collide(&self) -> bool {
-        self.has_loose_key || self.crossing.as_ref().is_some_and(|c| c.may_collide)
+        self.has_loose_key || self.cross_engine.as_ref().is_some_and(|c| c.may_collide)
     }
 
-    /// Why there is no switch while the copies of this row differ.
-    pub(crate) fn differs_in(&self, row: &str) -> String {
-        let text = format!("the copies of {} differ in the row {row}", self.name);
-        match self.computed.is_empty() {
+    /// Returns the message for a row whose mismatch prevents the cutover.
+    pub(crate) fn mismatch_message(&self, row: &str) -> String {
+        let text = format!("the serving and shadow tables of {} differ in the row {row}", self.name);
+        match self.stored_generated.is_empty() {
             true => text,
             false => format!(
-                "{text}; a copy computes {} anew, in UTC: a stored column that depends on the time zone \
-                 or other settings of its writer has to become a plain one first",
-                self.computed.join(", ")
+                "{text}; the shadow table recomputes {} in UTC: if a stored generated column depends on the \
+                 writer's time zone or other settings, convert it to a plain column first",
+                self.stored_generated.join(", ")
             ),
         }
     }
 
-    /// The next copy, as statements write it.
-    pub(crate) fn next(&self) -> String {
-        quoted(&self.next)
+    /// Returns the quoted name of the shadow table.
+    pub(crate) fn shadow_sql(&self) -> String {
+        quoted(&self.shadow)
     }
 }

@@ -1,35 +1,35 @@
-//! Old and new are compared before anybody relies on the new: sums over stretches of the primary key, and
-//! row by row where they differ. Rows that change all the time are compared once more when everything
-//! stands still. What is copied later is compared by its lane.
+//! Verifies the shadow tables before cutover: by checksums over primary key chunks, and row by row where they
+//! differ. Rows that change constantly are rechecked while statements are buffered. Rows copied later are
+//! verified by their copy stream.
 
-use crate::Trouble;
-use crate::conns::{Conns, Role};
-use crate::copy::{STRETCH_ROWS, Shared, bound};
-use crate::differences::{DOUBTS_MAX, Doubt, differences, settle};
+use crate::ReshardError;
+use crate::conns::{ShardConns, Role};
+use crate::copy::{CHUNK_ROWS, SharedState, chunk_end};
+use crate::differences::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
 use crate::key::Literal;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How often rows in doubt are compared again before they count as different.
-const DOUBT_ROUNDS: u32 = 10;
-/// Pause between two of these rounds.
-const DOUBT_PAUSE: Duration = Duration::from_millis(300);
+/// How often mismatches are rechecked before they count as different.
+const RECHECK_ROUNDS: u32 = 10;
+/// Pause between two rechecks.
+const RECHECK_PAUSE: Duration = Duration::from_millis(300);
 
-/// Compares the copies of a job over connections of its own.
-pub(crate) struct Comparison {
-    shared: Rc<Shared>,
-    conns: Conns,
+/// Compares a job's serving and shadow tables over dedicated connections.
+pub(crate) struct Verifier {
+    shared: Rc<SharedState>,
+    conns: ShardConns,
 }
 
-impl Comparison {
-    pub(crate) fn new(shared: Rc<Shared>) -> Self {
-        let conns = Conns::new(shared.servers.clone(), Role::Compare);
+impl Verifier {
+    pub(crate) fn new(shared: Rc<SharedState>) -> Self {
+        let conns = ShardConns::new(shared.servers.clone(), Role::Verify);
         Self { shared, conns }
     }
 
-    /// Opens its connections, so that no statement waits for that.
-    pub(crate) async fn connect(&mut self) -> Result<(), Trouble> {
+    /// Opens the connections in advance, so that no buffered statement waits for them.
+    pub(crate) async fn connect(&mut self) -> Result<(), ReshardError> {
         for table in self.shared.tables.iter() {
             for shard in table.sources.iter().chain(&table.targets) {
                 self.conns.on(*shard).await?;
@@ -38,22 +38,22 @@ impl Comparison {
         Ok(())
     }
 
-    /// Compares the next stretch of a table behind `low`; gives its end, the rows that differ, and how many
-    /// rows it has. Changes that are not copied yet differ too.
-    pub(crate) async fn stretch(
+    /// Compares the chunk of table `n` after `low`, and returns its upper bound and the rows that differ.
+    /// Changes that are not copied yet show up as mismatches too.
+    pub(crate) async fn compare_chunk(
         &mut self,
         n: usize,
         low: Option<&[Literal]>,
-    ) -> Result<(Option<Vec<Literal>>, BTreeSet<Doubt>), Trouble> {
+    ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
         let shared = self.shared.clone();
         let (table, mut high) = (&shared.tables[n], None);
         let serving = shared.serving(table);
         for source in &table.sources {
-            high = bound(
+            high = chunk_end(
                 self.conns.on(*source).await?,
                 table,
                 &serving,
-                (low, STRETCH_ROWS),
+                (low, CHUNK_ROWS),
             )
             .await?;
             if high.is_some() {
@@ -61,108 +61,108 @@ impl Comparison {
             }
         }
         let rows = table.key.between(low, high.as_deref());
-        let doubts = differences(
+        let mismatches = find_mismatches(
             &mut self.conns,
             (n, table),
             (&table.sources, &serving),
             &rows,
         )
         .await?;
-        Ok((high, doubts))
+        Ok((high, mismatches))
     }
 
-    /// Those of the rows in doubt that differ still.
-    pub(crate) async fn settle(
+    /// Returns the mismatches that still differ.
+    pub(crate) async fn recheck(
         &mut self,
-        doubts: &BTreeSet<Doubt>,
-    ) -> Result<BTreeSet<Doubt>, Trouble> {
+        mismatches: &BTreeSet<Mismatch>,
+    ) -> Result<BTreeSet<Mismatch>, ReshardError> {
         let shared = &self.shared;
-        settle(
+        recheck(
             &mut self.conns,
             &shared.tables,
             |t| shared.serving(t),
-            doubts,
+            mismatches,
         )
         .await
     }
 }
 
-/// A comparison of all rows, stretch by stretch.
-pub(crate) struct Pass {
-    comparison: Comparison,
+/// A verification of all rows, chunk by chunk.
+pub(crate) struct VerifyPass {
+    verifier: Verifier,
     table: usize,
-    /// The last key that was compared in this table.
+    /// The last key verified in the current table.
     low: Option<Vec<Literal>>,
-    /// Stretches of this table so far.
-    stretches: u64,
+    /// Chunks verified in the current table.
+    chunks: u64,
     rounds: u32,
-    doubts: BTreeSet<Doubt>,
+    mismatches: BTreeSet<Mismatch>,
 }
 
-/// How far a pass is.
-pub(crate) enum Compared {
-    /// So many stretches of the table with this number.
-    Some(usize, u64),
-    /// Everything; these rows differ still, which may be because they change all the time.
-    All(BTreeSet<Doubt>),
+/// The progress of a verification pass.
+pub(crate) enum PassProgress {
+    /// The table index, and the number of its chunks verified so far.
+    Partial(usize, u64),
+    /// The pass is done. These rows still differ, possibly because they change constantly.
+    Complete(BTreeSet<Mismatch>),
 }
 
-impl Pass {
-    pub(crate) fn new(shared: Rc<Shared>) -> Self {
+impl VerifyPass {
+    pub(crate) fn new(shared: Rc<SharedState>) -> Self {
         Self {
-            comparison: Comparison::new(shared),
+            verifier: Verifier::new(shared),
             table: 0,
             low: None,
-            stretches: 0,
+            chunks: 0,
             rounds: 0,
-            doubts: BTreeSet::new(),
+            mismatches: BTreeSet::new(),
         }
     }
 
-    /// True until the first rows are compared.
+    /// True until the first chunk is verified.
     pub(crate) fn is_new(&self) -> bool {
-        (self.table, self.stretches) == (0, 0)
+        (self.table, self.chunks) == (0, 0)
     }
 
-    /// Compares the next stretch, or looks once more at what differed.
-    pub(crate) async fn go_on(&mut self) -> Result<Compared, Trouble> {
-        let comparison = &mut self.comparison;
-        if self.table == comparison.shared.tables.len() {
-            if self.doubts.is_empty() || self.rounds == DOUBT_ROUNDS {
-                return Ok(Compared::All(std::mem::take(&mut self.doubts)));
+    /// Verifies the next chunk, or rechecks the mismatches after the last one.
+    pub(crate) async fn step(&mut self) -> Result<PassProgress, ReshardError> {
+        let verifier = &mut self.verifier;
+        if self.table == verifier.shared.tables.len() {
+            if self.mismatches.is_empty() || self.rounds == RECHECK_ROUNDS {
+                return Ok(PassProgress::Complete(std::mem::take(&mut self.mismatches)));
             }
             self.rounds += 1;
-            tokio::time::sleep(DOUBT_PAUSE).await;
-            self.doubts = comparison.settle(&self.doubts).await?;
-            return Ok(Compared::Some(self.table, 0));
+            tokio::time::sleep(RECHECK_PAUSE).await;
+            self.mismatches = verifier.recheck(&self.mismatches).await?;
+            return Ok(PassProgress::Partial(self.table, 0));
         }
-        let stretch = comparison.stretch(self.table, self.low.as_deref());
-        let (high, more) = stretch.await?;
-        self.doubts.extend(more);
-        self.check_doubts().await?;
-        self.stretches += 1;
-        let done = Compared::Some(self.table, self.stretches);
+        let chunk = verifier.compare_chunk(self.table, self.low.as_deref());
+        let (high, more) = chunk.await?;
+        self.mismatches.extend(more);
+        self.limit_mismatches().await?;
+        self.chunks += 1;
+        let done = PassProgress::Partial(self.table, self.chunks);
         if high.is_none() {
-            (self.table, self.stretches) = (self.table + 1, 0);
+            (self.table, self.chunks) = (self.table + 1, 0);
         }
         self.low = high;
         Ok(done)
     }
 
-    /// Many rows may have changed at once: these are copied in a moment.
-    async fn check_doubts(&mut self) -> Result<(), Trouble> {
-        for _ in 0..DOUBT_ROUNDS {
-            if self.doubts.len() <= DOUBTS_MAX {
+    /// Fails if there are too many mismatches, after giving catch-up time to copy a burst of changes.
+    async fn limit_mismatches(&mut self) -> Result<(), ReshardError> {
+        for _ in 0..RECHECK_ROUNDS {
+            if self.mismatches.len() <= MISMATCHES_MAX {
                 return Ok(());
             }
-            tokio::time::sleep(DOUBT_PAUSE).await;
-            self.doubts = self.comparison.settle(&self.doubts).await?;
+            tokio::time::sleep(RECHECK_PAUSE).await;
+            self.mismatches = self.verifier.recheck(&self.mismatches).await?;
         }
-        let (n, row) = self.doubts.first().cloned().unwrap_or_default();
-        let tables = &self.comparison.shared.tables;
-        let one = tables.get(n).map(|t| t.differs_in(&row));
-        Err(Trouble::new(format!(
-            "more than {DOUBTS_MAX} rows differ; for one, {}",
+        let (n, row) = self.mismatches.first().cloned().unwrap_or_default();
+        let tables = &self.verifier.shared.tables;
+        let one = tables.get(n).map(|t| t.mismatch_message(&row));
+        Err(ReshardError::new(format!(
+            "more than {MISMATCHES_MAX} rows differ; for example, {}",
             one.unwrap_or_default()
         )))
     }

@@ -1,28 +1,30 @@
-//! Rows on their way in one direction: copied, followed, compared, and switched when that is wanted.
+//! The resharding workflow in one direction: backfill, catch-up, verification, and cutover when requested.
 
-use crate::Trouble;
-use crate::arrival;
-use crate::attempt::{Ended, carry_out};
-use crate::changing::Changing;
+use crate::ReshardError;
+use crate::attempt::{AttemptOutcome, run_attempt};
+use crate::changing::TableCutover;
+use crate::clock::now_ms;
 use crate::conns::Role;
-use crate::copy::{Lane, Shared};
-use crate::cutover::{Cutover, Lanes, doubts_of};
-use crate::differences::Doubt;
-use crate::examine::in_the_servers;
-use crate::fence::{BeyondReach, beyond_reach};
-use crate::follow::{Changes, follow};
-use crate::job::{Context, now_ms};
-use crate::keepers;
-use crate::machine::{Switch, aims_at_switch, is_to_end};
-use crate::names::Copy;
-use crate::pace::Attempts;
-use crate::place::Places;
+use crate::context::JobContext;
+use crate::copy::{CopyStream, SharedState, StreamStates, mismatches_of};
+use crate::copy_plan::CopyPlan;
+use crate::cutover::Cutover;
+use crate::differences::Mismatch;
+use crate::examine::server_obstacles;
+use crate::fence::{Unfenceable, find_unfenceable};
+use crate::follow::{ChangeQueue, read_binlog};
+use crate::machine::{CutoverMachine, should_end, wants_cutover};
+use crate::names::Layout;
+use crate::pace::AttemptSchedule;
+use crate::place::RowPlacer;
 use crate::prepare::prepare;
-use crate::rehearse::READY;
-use crate::store::Place;
-use crate::table::{MovingTable, Route};
-use crate::throttle::{Throttle, rest};
-use crate::verify::{Compared, Comparison, Pass};
+use crate::progress::STAGE_READY;
+use crate::rate_limit::rest_time;
+use crate::store::Checkpoint;
+use crate::table::MovingTable;
+use crate::throttle::Throttle;
+use crate::verify::{PassProgress, Verifier, VerifyPass};
+use crate::{arrival, keepers};
 use catalog::reshard::ReshardLimits;
 use catalog::{Reshard, ShardId};
 use futures_util::future::try_join_all;
@@ -34,357 +36,355 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How often the job looks at its orders.
-const LOOK: Duration = Duration::from_millis(100);
-/// How often it is looked whether every proxy can be fenced; none is fenced sooner after its last sign of
-/// life.
-const REACH_EVERY: Duration = Duration::from_secs(2);
-/// How long a proxy may take to make its accounts.
-const REACH_AGAIN: Duration = Duration::from_secs(1);
-/// The log of a shard is read as a replica with a number from here on.
+/// Polling interval for the job's goal and limits.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often to check that every proxy can be fenced; no proxy is fenced sooner than this after its last
+/// heartbeat.
+const FENCING_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a new proxy may take to create its accounts.
+const ACCOUNT_GRACE: Duration = Duration::from_secs(1);
+/// The lowest replica server id used for reading a shard's binlog.
 const SERVER_ID: u32 = 1 << 30;
 
 /// Whether every proxy can be fenced.
-enum Reach {
-    /// It could not be found out, for this reason.
+enum Fencing {
+    /// The check failed or has not run, for this reason.
     Unknown(String),
-    /// All could, at this moment.
+    /// Every proxy could be fenced at this time.
     All(Instant),
-    /// One could not. It may be gone from the list by the time of the switch, and write still: whoever was
-    /// there during the work counts, until it has what it lacked.
-    NotAll(Instant, BeyondReach),
+    /// A proxy could not be fenced. It may be deregistered by cutover time and still write, so it counts
+    /// until it has the missing accounts.
+    NotAll(Instant, Unfenceable),
 }
 
-/// The job in one of its phases.
-pub(crate) struct Work<'c> {
-    cx: &'c Context,
-    /// As it was when this began.
+/// The running state of a job in one phase.
+pub(crate) struct Workflow<'c> {
+    cx: &'c JobContext,
+    /// The job as it was when the workflow started.
     began: Reshard,
-    route: Route,
-    shared: Rc<Shared>,
-    lanes: Lanes,
-    changes: BTreeMap<ShardId, Rc<Changes>>,
-    /// Ends them when dropped.
+    plan: CopyPlan,
+    shared: Rc<SharedState>,
+    streams: StreamStates,
+    changes: BTreeMap<ShardId, Rc<ChangeQueue>>,
+    /// The copy streams and binlog readers, aborted on drop.
     tasks: JoinSet<()>,
     throttle: Throttle,
-    reach: Reach,
-    /// What is left to compare.
-    pass: Option<Pass>,
-    /// Rows that differed when they were last compared.
-    doubts: BTreeSet<Doubt>,
-    /// Held until all is copied and compared.
-    turn: Option<OwnedSemaphorePermit>,
+    fencing: Fencing,
+    /// The verification in progress; `None` once it is complete.
+    pass: Option<VerifyPass>,
+    /// Rows that differed when last verified.
+    mismatches: BTreeSet<Mismatch>,
+    /// Held until backfill and verification are complete.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
-impl<'c> Work<'c> {
-    /// Makes the copies, or goes on with those that there are; `None` if changes are lost that the way back
-    /// needs.
+impl<'c> Workflow<'c> {
+    /// Creates the shadow tables or resumes from the checkpoint, and starts the streams. Returns `None` if
+    /// changes needed for a rollback are lost.
     pub(crate) async fn begin(
-        cx: &'c Context,
-        route: Route,
-        turn: Option<OwnedSemaphorePermit>,
-    ) -> Result<Option<Self>, Trouble> {
-        cx.report.begin(route.serving == Copy::New).await;
-        let Some((_, began)) = cx.now() else {
-            return Err(Trouble::new("another proxy has taken the job over"));
+        cx: &'c JobContext,
+        plan: CopyPlan,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<Option<Self>, ReshardError> {
+        cx.report.begin(plan.serving == Layout::New).await;
+        let Some((_, began)) = cx.current() else {
+            return Err(ReshardError::new("another proxy has taken over the job"));
         };
-        let concerned = route.concerned();
-        let ended = concerned.iter().map(|s| cx.servers.end_all(*s, &concerned));
+        let affected = plan.affected_shards();
+        let ended = affected.iter().map(|s| cx.servers.kill_all(*s, &affected));
         try_join_all(ended).await?;
-        let place = Place {
+        let checkpoint = Checkpoint {
             job: cx.job(),
-            serving: route.serving,
+            serving: plan.serving,
         };
-        let Some(from) = prepare(&cx.servers, &route, place).await? else {
+        let Some(from) = prepare(&cx.servers, &plan, checkpoint).await? else {
             return Ok(None);
         };
-        let tables = Rc::new(route.tables.clone());
-        let shared = Rc::new(Shared {
+        let tables = Rc::new(plan.tables.clone());
+        let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
+        let shared = Rc::new(SharedState {
             servers: cx.servers.clone(),
-            place,
+            checkpoint,
             tables: tables.clone(),
-            places: Places::default(),
-            is_away: Cell::new(false),
-            // What a server said to an earlier driver or attempt is not known.
-            is_suspect: Cell::new(
-                tables
-                    .iter()
-                    .any(|t| t.crossing.is_some() || t.may_collide()),
-            ),
-            // Until the limits are applied.
+            placer: RowPlacer::default(),
+            is_renamed_away: Cell::new(false),
+            // The warnings that an earlier driver or attempt received are lost.
+            needs_verification: Cell::new(tables.iter().any(may_differ)),
+            // Paused until the limits are applied.
             is_paused: Cell::new(true),
-            streams: Default::default(),
+            stream_limiter: Default::default(),
             rows_per_second: Cell::new(0),
             work_percent: Cell::new(100),
-            one_at_a_time: tokio::sync::Mutex::default(),
+            relocation_lock: tokio::sync::Mutex::default(),
         });
-        let (mut lanes, mut all, mut tasks) = (Lanes::new(), BTreeMap::new(), JoinSet::new());
+        let (mut streams, mut all, mut tasks) = (StreamStates::new(), BTreeMap::new(), JoinSet::new());
         for (source, position) in from {
-            let changes = Rc::new(Changes::default());
-            let log = cx.servers.open(source, Role::Follow(source)).await?;
+            let changes = Rc::new(ChangeQueue::default());
+            let log = cx.servers.open(source, Role::Binlog(source)).await?;
             let server_id = SERVER_ID + (cx.job().0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
             let log = (source, log);
-            let follower = follow(log, server_id, position, tables.clone(), changes.clone());
+            let follower = read_binlog(log, server_id, position, tables.clone(), changes.clone());
             tasks.spawn_local(follower);
-            let lane = Lane::open(source, shared.clone(), changes.clone()).await?;
-            lanes.insert(source, lane.state.clone());
+            let stream = CopyStream::open(source, shared.clone(), changes.clone()).await?;
+            streams.insert(source, stream.state.clone());
             all.insert(source, changes);
-            tasks.spawn_local(lane.run());
+            tasks.spawn_local(stream.run());
         }
-        Ok(Some(Work {
+        Ok(Some(Workflow {
             cx,
             began: Reshard::clone(&began),
-            throttle: Throttle::new(cx.servers.clone(), concerned),
-            reach: Reach::Unknown("nobody has looked yet".to_string()),
-            // The way back begins with copies that are complete.
-            pass: (place.serving == Copy::Old).then(|| Pass::new(shared.clone())),
-            route,
+            throttle: Throttle::new(cx.servers.clone(), affected),
+            fencing: Fencing::Unknown("fencing has not been checked yet".to_string()),
+            // In the rollback window the shadow tables start out complete.
+            pass: (checkpoint.serving == Layout::Old).then(|| VerifyPass::new(shared.clone())),
+            plan,
             shared,
-            lanes,
+            streams,
             changes: all,
             tasks,
-            doubts: BTreeSet::new(),
-            turn,
+            mismatches: BTreeSet::new(),
+            permit,
         }))
     }
 
-    /// Nothing that was copied counts any more: the log has lost a part that was not read yet.
-    pub(crate) async fn forget(&mut self) -> Result<(), Trouble> {
+    /// Discards the checkpoints after the binlog has lost changes that were not read yet.
+    pub(crate) async fn discard_progress(&mut self) -> Result<(), ReshardError> {
         self.tasks.shutdown().await;
-        for source in self.lanes.keys() {
+        for source in self.streams.keys() {
             let mut conn = self.cx.servers.open(*source, Role::Prepare).await?;
-            self.shared.place.forget(&mut conn).await?;
+            self.shared.checkpoint.clear(&mut conn).await?;
         }
         Ok(())
     }
 
-    fn check(&self) -> Result<(), Trouble> {
-        let failed = self.lanes.values().find_map(|l| l.failed.borrow().clone());
+    fn check(&self) -> Result<(), ReshardError> {
+        let failed = self.streams.values().find_map(|s| s.failed.borrow().clone());
         failed.map_or(Ok(()), Err)
     }
 
-    /// Copies and follows until the catalog has the job in another phase, or it is to end.
-    pub(crate) async fn until_next_phase(&mut self) -> Result<(), Trouble> {
-        let (mut attempts, mut compares_at) = (Attempts::new(), Instant::now());
+    /// Runs until the job changes phase in the catalog or is to end.
+    pub(crate) async fn until_next_phase(&mut self) -> Result<(), ReshardError> {
+        let (mut attempts, mut compares_at) = (AttemptSchedule::new(), Instant::now());
         loop {
             self.check()?;
-            let Some((_, now)) = self.cx.now() else {
+            let Some((_, reshard)) = self.cx.current() else {
                 return Ok(());
             };
-            // A hold that arrived late may be older than this work.
-            if now.phase != self.began.phase || now.phase.is_held() || is_to_end(&now, now_ms()) {
+            // A late proposal to buffer statements may predate this workflow.
+            if reshard.phase != self.began.phase || reshard.phase.is_buffering() || should_end(&reshard, now_ms()) {
                 self.tasks.shutdown().await;
                 return Ok(());
             }
-            let (limits, report) = (&now.asked.limits, &self.cx.report);
+            let (limits, report) = (&reshard.spec.limits, &self.cx.report);
             match self.pass {
                 Some(_) => {
-                    let lanes = self.lanes.len();
-                    self.throttle.apply(limits, &self.shared, lanes).await;
+                    let streams = self.streams.len();
+                    self.throttle.apply(limits, &self.shared, streams).await;
                 }
-                None => self.throttle.rest(),
+                None => self.throttle.stop(),
             }
-            report.lanes(&self.shared, &self.lanes, &self.changes).await;
-            self.look_for_proxies().await;
-            let is_copied = self.lanes.values().all(|l| l.is_copied());
-            self.follow_suspicion(&now);
-            if is_copied && self.pass.is_some() && !self.shared.is_paused.get() {
-                report.stage("comparing");
+            report.update(&self.shared, &self.streams, &self.changes).await;
+            self.check_fencing().await;
+            let is_caught_up = self.streams.values().all(|s| s.is_caught_up());
+            self.restart_verification(&reshard);
+            if is_caught_up && self.pass.is_some() && !self.shared.is_paused.get() {
+                report.stage("verifying");
                 if Instant::now() < compares_at {
-                    tokio::time::sleep(LOOK).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }
                 let began = Instant::now();
                 self.compare().await?;
                 compares_at =
-                    Instant::now() + rest((0, began.elapsed()), 0, limits.work_percent_max);
-            } else if self.pass.is_none() && self.cx.is_to_switch() && attempts.is_due() {
-                self.end_old_transactions(&now).await;
-                if self.attempt(&now, &mut attempts).await? {
+                    Instant::now() + rest_time((0, began.elapsed()), 0, limits.work_percent_max);
+            } else if self.pass.is_none() && self.cx.should_cut_over() && attempts.is_due() {
+                self.kill_old_transactions(&reshard).await;
+                if self.attempt(&reshard, &mut attempts).await? {
                     return Ok(());
                 }
-                attempts.put_off();
+                attempts.back_off();
             } else {
-                report.stage(&self.stage(limits, aims_at_switch(&now)));
-                tokio::time::sleep(LOOK).await;
+                report.stage(&self.stage(limits, wants_cutover(&reshard)));
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    /// Begins another comparison if the last one says nothing any more; on the way back, once that is wanted.
-    fn follow_suspicion(&mut self, now: &Reshard) {
-        let is_needed = self.route.serving == Copy::Old || aims_at_switch(now);
+    /// Starts a new verification if the last one is invalidated; in the rollback window, only once a rollback
+    /// is requested.
+    fn restart_verification(&mut self, reshard: &Reshard) {
+        let is_needed = self.plan.serving == Layout::Old || wants_cutover(reshard);
         match &self.pass {
-            // It has not begun, and will see all that was written until now.
-            Some(pass) if pass.is_new() => self.shared.is_suspect.set(false),
-            None if is_needed && self.shared.is_suspect.take() => {
-                self.pass = Some(Pass::new(self.shared.clone()));
+            // The pass has not started, and will see everything written so far.
+            Some(pass) if pass.is_new() => self.shared.needs_verification.set(false),
+            None if is_needed && self.shared.needs_verification.take() => {
+                self.pass = Some(VerifyPass::new(self.shared.clone()));
             }
             _ => {}
         }
     }
 
-    /// What it does, for people.
-    fn stage(&self, limits: &ReshardLimits, may_switch: bool) -> String {
-        let has_work = self.pass.is_some() || may_switch;
-        if let Some(resting) = Throttle::resting(limits).filter(|_| has_work) {
-            return resting;
+    /// Returns the stage to show to users.
+    fn stage(&self, limits: &ReshardLimits, wants_to_cut_over: bool) -> String {
+        let has_work = self.pass.is_some() || wants_to_cut_over;
+        if let Some(reason) = Throttle::pause_reason(limits).filter(|_| has_work) {
+            return reason;
         }
-        match (&self.pass, &self.throttle.busy, self.route.serving) {
+        match (&self.pass, &self.throttle.busy, self.plan.serving) {
             (Some(_), Some(busy), _) => format!("waiting: {busy}"),
             (Some(_), None, _) => "copying".to_string(),
-            (None, _, Copy::Old) => READY.to_string(),
-            (None, _, Copy::New) => "done; the way back is open".to_string(),
+            (None, _, Layout::Old) => STAGE_READY.to_string(),
+            (None, _, Layout::New) => "done; the rollback window is open".to_string(),
         }
     }
 
-    async fn look_for_proxies(&mut self) {
-        let looked = match &self.reach {
-            Reach::Unknown(_) => None,
-            Reach::All(at) | Reach::NotAll(at, _) => Some(*at),
+    async fn check_fencing(&mut self) {
+        let checked_at = match &self.fencing {
+            Fencing::Unknown(_) => None,
+            Fencing::All(at) | Fencing::NotAll(at, _) => Some(*at),
         };
-        if looked.is_some_and(|at| at.elapsed() < REACH_EVERY) {
+        if checked_at.is_some_and(|at| at.elapsed() < FENCING_INTERVAL) {
             return;
         }
-        let (now, concerned) = (Instant::now(), self.route.concerned());
-        let before = match &self.reach {
-            Reach::NotAll(_, before) => Some(before.clone()),
+        let (now, affected) = (Instant::now(), self.plan.affected_shards());
+        let before = match &self.fencing {
+            Fencing::NotAll(_, before) => Some(before.clone()),
             _ => None,
         };
-        let mut beyond = beyond_reach(&self.cx.servers, &concerned, before.as_ref()).await;
-        if let (Ok(Some(_)), None) = (&beyond, &before) {
-            // Accounts of one that has just registered come a moment later.
-            tokio::time::sleep(REACH_AGAIN).await;
-            beyond = beyond_reach(&self.cx.servers, &concerned, None).await;
+        let mut unfenceable = find_unfenceable(&self.cx.servers, &affected, before.as_ref()).await;
+        if let (Ok(Some(_)), None) = (&unfenceable, &before) {
+            // A proxy that has just registered creates its accounts shortly afterwards.
+            tokio::time::sleep(ACCOUNT_GRACE).await;
+            unfenceable = find_unfenceable(&self.cx.servers, &affected, None).await;
         }
-        self.reach = match (beyond, before) {
-            (Ok(None), _) => Reach::All(now),
-            (Ok(Some(beyond)), _) | (Err(_), Some(beyond)) => Reach::NotAll(now, beyond),
-            (Err(e), None) => Reach::Unknown(e.to_string()),
+        self.fencing = match (unfenceable, before) {
+            (Ok(None), _) => Fencing::All(now),
+            (Ok(Some(unfenceable)), _) | (Err(_), Some(unfenceable)) => Fencing::NotAll(now, unfenceable),
+            (Err(e), None) => Fencing::Unknown(e.to_string()),
         };
     }
 
-    /// Compares the next rows; those that change all the time stay in doubt until the switch.
-    async fn compare(&mut self) -> Result<(), Trouble> {
+    /// Verifies the next chunk. Rows that change constantly remain mismatches until the cutover.
+    async fn compare(&mut self) -> Result<(), ReshardError> {
         let Some(pass) = &mut self.pass else {
             return Ok(());
         };
-        match pass.go_on().await? {
-            Compared::Some(table, stretches) => self.cx.report.compared(table, stretches),
-            Compared::All(doubts) => {
-                self.doubts = doubts;
-                (self.pass, self.turn) = (None, None);
+        match pass.step().await? {
+            PassProgress::Partial(table, chunks) => self.cx.report.record_verified(table, chunks),
+            PassProgress::Complete(mismatches) => {
+                self.mismatches = mismatches;
+                (self.pass, self.permit) = (None, None);
             }
         }
         Ok(())
     }
 
-    /// Those that have kept an earlier attempt waiting for too long.
-    async fn end_old_transactions(&self, now: &Reshard) {
-        let limit = Duration::from_secs(now.asked.limits.transaction_s_max.into());
-        let waited = self.cx.report.kept_waiting_for();
+    /// Kills the transactions that have blocked the cutover for longer than the job's limit.
+    async fn kill_old_transactions(&self, reshard: &Reshard) {
+        let limit = Duration::from_secs(reshard.spec.limits.transaction_s_max.into());
+        let waited = self.cx.report.blocked_for();
         if !limit.is_zero() && waited.is_some_and(|w| w >= limit) {
-            let ended = keepers::end_old(&self.cx.peers, self.cx.job(), limit).await;
-            self.cx.report.ended_transactions(ended);
+            let ended = keepers::kill_old(&self.cx.peers, self.cx.job(), limit).await;
+            self.cx.report.record_kills(ended);
         }
     }
 
-    /// What is known to stand in the way of a switch, without making any statement wait.
-    async fn obstacle(&self, attempts: &Attempts) -> Result<Option<Trouble>, Trouble> {
+    /// Returns a known obstacle to the cutover, without buffering any statement.
+    async fn obstacle(&self, attempts: &AttemptSchedule) -> Result<Option<ReshardError>, ReshardError> {
         let cx = self.cx;
-        if let Reach::Unknown(why) | Reach::NotAll(_, BeyondReach { why, .. }) = &self.reach {
-            return Ok(Some(Trouble::new(why.clone())));
+        if let Fencing::Unknown(why) | Fencing::NotAll(_, Unfenceable { why, .. }) = &self.fencing {
+            return Ok(Some(ReshardError::new(why.clone())));
         }
         if let Some(age) = attempts.blocker_age()
             && keepers::any(&cx.peers, cx.job(), age).await
         {
-            let trouble = Trouble::new("a transaction still uses the tables");
-            return Ok(Some(keepers::named(&cx.peers, cx.job(), trouble).await));
+            let error = ReshardError::new("a transaction still uses the tables");
+            return Ok(Some(keepers::with_blocker(&cx.peers, cx.job(), error).await));
         }
-        let Some((catalog, now)) = cx.now() else {
+        let Some((catalog, reshard)) = cx.current() else {
             return Ok(None);
         };
-        let found = in_the_servers(&cx.servers, (&catalog, &self.route), &now).await?;
-        Ok(found.first().map(Trouble::new))
+        let found = server_obstacles(&cx.servers, (&catalog, &self.plan), &reshard).await?;
+        Ok(found.first().map(ReshardError::new))
     }
 
-    /// Tries to switch; false if it was given up, and everything is as it was.
-    async fn attempt(&mut self, now: &Reshard, attempts: &mut Attempts) -> Result<bool, Trouble> {
+    /// Attempts a cutover; returns false if it was aborted and nothing has changed.
+    async fn attempt(&mut self, reshard: &Reshard, attempts: &mut AttemptSchedule) -> Result<bool, ReshardError> {
         let (cx, shared) = (self.cx, self.shared.clone());
         if let Some(obstacle) = self.obstacle(attempts).await? {
-            cx.report.gave_up(&obstacle);
+            cx.report.record_abort(&obstacle);
             return Ok(false);
         }
-        cx.report.stage("switching");
-        let mut comparison = Comparison::new(shared.clone());
-        comparison.connect().await?;
-        self.doubts = comparison.settle(&self.doubts).await?;
+        cx.report.stage("cutting over");
+        let mut verifier = Verifier::new(shared.clone());
+        verifier.connect().await?;
+        self.mismatches = verifier.recheck(&self.mismatches).await?;
         let with = (&cx.servers, &cx.peers);
-        let ready = Cutover::ready(with, (&self.route, &shared), &self.lanes);
+        let ready = Cutover::open(with, (&self.plan, &shared), &self.streams);
         let mut cutover = ready.await?;
         cutover.check_servers().await?;
-        let pause = Duration::from_millis(now.asked.limits.pause_ms_max.into());
-        if let Err(trouble) = cutover.come_close(pause).await {
-            cx.report.gave_up(&trouble);
+        let pause = Duration::from_millis(reshard.spec.limits.pause_ms_max.into());
+        if let Err(error) = cutover.reduce_lag(pause).await {
+            cx.report.record_abort(&error);
             return Ok(false);
         }
-        // Coming close takes up to seconds.
-        if !cx.is_to_switch() {
+        // Reducing the lag can take seconds, during which the goal may change.
+        if !cx.should_cut_over() {
             return Ok(false);
         }
-        let mut tables = Changing {
+        let mut tables = TableCutover {
             cx,
             job: &self.began,
-            route: &self.route,
+            plan: &self.plan,
             tasks: &mut self.tasks,
-            open: Some((cutover, comparison)),
-            doubts: &self.doubts,
+            connections: Some((cutover, verifier)),
+            mismatches: &self.mismatches,
             transactions_wait: attempts.transactions_wait(pause),
         };
-        let switch = Switch::begin(cx.job(), &self.began);
-        let ended = carry_out(cx, switch, pause, &mut tables).await?;
+        let machine = CutoverMachine::begin(cx.job(), &self.began);
+        let ended = run_attempt(cx, machine, pause, &mut tables).await?;
         drop(tables);
         match ended {
-            Ended::Switched(waited) => {
-                tracing::info!(job = cx.job().0, ?waited, "tables have switched");
-                cx.report.switched(waited);
+            AttemptOutcome::Committed(waited) => {
+                tracing::info!(job = cx.job().0, ?waited, "cutover committed");
+                cx.report.record_cutover(waited);
                 self.tasks.shutdown().await;
-                if let Some((catalog, now)) = cx.now() {
-                    arrival::insist((&cx.servers, &catalog), &now, &cx.report).await;
+                if let Some((catalog, reshard)) = cx.current() {
+                    arrival::rename_with_retries((&cx.servers, &catalog), &reshard, &cx.report).await;
                 }
                 Ok(true)
             }
-            Ended::GivenUp(trouble) => {
-                tracing::warn!(job = cx.job().0, %trouble, "an attempt to switch was given up");
+            AttemptOutcome::Aborted(error) => {
+                tracing::warn!(job = cx.job().0, %error, "cutover attempt aborted");
                 self.resume().await?;
-                if trouble.is_for_lock() {
-                    cx.report.is_kept_waiting();
-                    attempts.was_blocked(pause);
+                if error.is_lock_conflict() {
+                    cx.report.record_blocked();
+                    attempts.record_blocked(pause);
                 }
-                let trouble = keepers::named(&cx.peers, cx.job(), trouble).await;
-                cx.report.gave_up(&trouble);
+                let error = keepers::with_blocker(&cx.peers, cx.job(), error).await;
+                cx.report.record_abort(&error);
                 Ok(false)
             }
         }
     }
 
-    /// Starts over with the lanes where they were.
-    async fn resume(&mut self) -> Result<(), Trouble> {
-        let mut doubts = std::mem::take(&mut self.doubts);
-        doubts.extend(doubts_of(&self.lanes));
-        let again = Work::begin(self.cx, self.route.clone(), None).await?;
-        let again = again.ok_or_else(|| Trouble::new("the binary log has lost changes"))?;
-        let is_back = self.route.serving == Copy::New;
-        let is_unsure = |t: &MovingTable| t.may_collide() || is_back && t.crossing.is_some();
-        if !self.route.tables.iter().any(is_unsure) {
-            // What was being written is written again, and the server warns again.
-            again.shared.is_suspect.set(self.shared.is_suspect.get());
+    /// Restarts the streams from their checkpoints after an aborted attempt.
+    async fn resume(&mut self) -> Result<(), ReshardError> {
+        let mut mismatches = std::mem::take(&mut self.mismatches);
+        mismatches.extend(mismatches_of(&self.streams));
+        let again = Workflow::begin(self.cx, self.plan.clone(), None).await?;
+        let again = again.ok_or_else(|| ReshardError::new("the binary log has lost changes"))?;
+        let is_rollback = self.plan.serving == Layout::New;
+        let is_unsure = |t: &MovingTable| t.may_collide() || is_rollback && t.cross_engine.is_some();
+        if !self.plan.tables.iter().any(is_unsure) {
+            // Interrupted writes are repeated, and the server repeats its warnings.
+            again.shared.needs_verification.set(self.shared.needs_verification.get());
         }
-        // Only what was compared is switched, and it is compared still, unless it has to be copied anew.
-        let is_whole = again.lanes.values().all(|l| l.is_whole());
-        *self = match is_whole {
-            true => Work {
-                doubts,
+        // The tables were verified before the attempt, and still are unless the backfill restarts.
+        let is_backfilled = again.streams.values().all(|s| s.is_backfilled());
+        *self = match is_backfilled {
+            true => Workflow {
+                mismatches,
                 pass: None,
                 ..again
             },

@@ -1,8 +1,9 @@
-//! Rows on their way into the next copies: one connection a target, and one statement at a time on each.
+//! Writes rows into the shadow tables in batches, with one connection per target shard and one statement in
+//! flight on each.
 
-use crate::Trouble;
-use crate::conns::Conns;
-use crate::place::{Placed, Places};
+use crate::ReshardError;
+use crate::conns::ShardConns;
+use crate::place::{Destination, RowPlacer};
 use crate::table::MovingTable;
 use catalog::ShardId;
 use shard::{Batch, RowStream, ServerConn, ShardError, StreamEnd};
@@ -10,28 +11,28 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use wire::reply::OkPacket;
 
-/// Copies the rows of an answer; gives how many there were, or nothing if some could not be placed before a
-/// server was asked: what was copied is then to be copied again, which does no harm. Sets `is_suspect`
-/// if a server of the other kind may not have stored them as they are.
+/// Copies the rows of a result and returns their count. Returns `None` if some rows need collation weights to
+/// be placed; the caller then repeats the copy, which is idempotent. Sets `needs_verification` if a target
+/// may not have stored the rows unchanged.
 pub(crate) async fn copy(
-    writers: &mut Conns,
-    (table, places, is_suspect): (&MovingTable, &Places, &Cell<bool>),
+    writers: &mut ShardConns,
+    (table, placer, needs_verification): (&MovingTable, &RowPlacer, &Cell<bool>),
     (source, mut rows): (&mut ServerConn, RowStream),
-) -> Result<Option<u64>, Trouble> {
+) -> Result<Option<u64>, ReshardError> {
     let mut batches: BTreeMap<ShardId, Batch> = BTreeMap::new();
     let (mut count, mut all_known) = (0, true);
     let (mut sent, mut affected) = (0, 0);
-    let mut note = |answer: Option<OkPacket>| {
-        let Some(ok) = answer else { return };
+    let mut note = |response: Option<OkPacket>| {
+        let Some(ok) = response else { return };
         affected += ok.affected_rows;
-        if ok.warnings > 0 && table.crossing.is_some() {
-            is_suspect.set(true);
+        if ok.warnings > 0 && table.cross_engine.is_some() {
+            needs_verification.set(true);
         }
     };
     while rows.next(source).await? {
-        let shards = match places.of(table, &rows)? {
-            Placed::To(shards) => shards,
-            Placed::Unknown => {
+        let shards = match placer.of(table, &rows)? {
+            Destination::To(shards) => shards,
+            Destination::Unknown => {
                 all_known = false;
                 continue;
             }
@@ -64,14 +65,14 @@ pub(crate) async fn copy(
         note(batch.finish(conn).await?);
         batch.close(conn);
     }
-    // REPLACE counts the rows that it takes away too. One of them may be needed still.
+    // REPLACE also counts the rows that it deletes, and one of those may have been a different row.
     if affected > sent && table.may_collide() {
-        is_suspect.set(true);
+        needs_verification.set(true);
     }
     Ok(all_known.then_some(count))
 }
 
 fn replace(table: &MovingTable, rows: &RowStream) -> Batch {
-    let head = format!("REPLACE INTO {} ({}) VALUES ", table.next(), table.columns);
-    Batch::around(head.into_bytes(), Vec::new(), rows.columns().len())
+    let head = format!("REPLACE INTO {} ({}) VALUES ", table.shadow_sql(), table.columns);
+    Batch::from_parts(head.into_bytes(), Vec::new(), rows.columns().len())
 }

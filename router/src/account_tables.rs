@@ -1,23 +1,23 @@
-//! mysql.user and mysql.db in a query: the catalog's users stand in for them, since a shard's accounts
-//! are the proxies' own.
+//! Finds `mysql.user` and `mysql.db` in a query. They are served from the catalog's users, because the
+//! accounts on a shard belong to the proxies.
 
-use crate::names::stands_for_table;
+use crate::names::is_table_position;
 use crate::traits::is_word;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
 
-/// A table of accounts.
+/// An account table of the `mysql` schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Accounts {
-    /// mysql.user
+    /// `mysql.user`
     Users,
-    /// mysql.db
+    /// `mysql.db`
     Databases,
 }
 
 impl Accounts {
-    /// Its name without the database.
+    /// The unqualified table name.
     pub fn name(self) -> &'static str {
         match self {
             Accounts::Users => "user",
@@ -26,30 +26,30 @@ impl Accounts {
     }
 }
 
-/// Where such a name stands.
+/// A reference to an account table in a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccountTable {
-    /// Its tokens.
+    /// Token range of the name.
     pub tokens: Range<usize>,
-    /// What it names.
+    /// The table that is referenced.
     pub table: Accounts,
-    /// What takes its place.
+    /// How the name is used, which decides its replacement text.
     pub role: NameRole,
 }
 
-/// What a name of a table does where it stands.
+/// How a table name is used at one position of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameRole {
-    /// Rows come from it, under another name that follows.
+    /// A row source that is followed by an alias.
     Aliased,
-    /// Rows come from it under its own name.
+    /// A row source without an alias.
     Plain,
-    /// It says whose column follows.
-    OfColumn,
+    /// The qualifier of a column.
+    ColumnQualifier,
 }
 
-/// Words that may follow a table without an alias.
-const BEHIND_TABLE: [&[u8]; 24] = [
+/// Keywords that may follow a table that has no alias.
+const KEYWORDS_AFTER_TABLE: [&[u8]; 24] = [
     b"WHERE",
     b"GROUP",
     b"ORDER",
@@ -76,7 +76,7 @@ const BEHIND_TABLE: [&[u8]; 24] = [
     b"PROCEDURE",
 ];
 
-/// All names of tables of accounts in a query; empty unless rows come from one.
+/// All references to account tables in a query; empty unless at least one is a row source.
 pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec<AccountTable> {
     let all = [Accounts::Users, Accounts::Databases];
     let table = |name: &str| all.into_iter().find(|t| name == t.name());
@@ -89,19 +89,19 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
     found.into_iter().map(named).collect()
 }
 
-/// All names of some tables of the database `home` in a query, where `database` is current: their tokens,
-/// which they are, and what they do. Empty unless rows come from one.
+/// Finds the references to those tables of `schema` that `which` recognizes, with `database` as the current
+/// database. Returns the token range, table and role of each; empty unless at least one is a row source.
 pub(crate) fn find_names<T: Copy>(
-    (database, home): (Option<&str>, &str),
+    (database, schema): (Option<&str>, &str),
     text: &[u8],
     tokens: &[Token],
     which: impl Fn(&str) -> Option<T>,
 ) -> Vec<(Range<usize>, T, NameRole)> {
-    let is_here = database.is_some_and(|d| d.eq_ignore_ascii_case(home));
+    let is_here = database.is_some_and(|d| d.eq_ignore_ascii_case(schema));
     let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
     let table = |i: usize| which(&name_of(text, *tokens.get(i)?)?);
-    // What a WITH calls the same is another table, at least in some places.
-    let is_query = |i: usize| {
+    // A CTE of the same name shadows the table, at least in some scopes.
+    let is_cte = |i: usize| {
         let name = name_of(text, tokens[i]);
         let opens = |t: Option<&Token>| t.map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
         let mut all = tokens.iter().enumerate();
@@ -117,23 +117,23 @@ pub(crate) fn find_names<T: Copy>(
         if !matches!(t.kind, TokenKind::Word | TokenKind::QuotedName) || i > 0 && is_dot(i - 1) {
             continue;
         }
-        let is_home =
-            is_dot(i + 1) && name_of(text, *t).is_some_and(|name| name.eq_ignore_ascii_case(home));
-        let stands = || stands_for_table(text, tokens, i);
-        let (end, table) = match (is_home, is_here && !is_dot(i + 1)) {
+        let is_schema =
+            is_dot(i + 1) && name_of(text, *t).is_some_and(|name| name.eq_ignore_ascii_case(schema));
+        let is_row_source = || is_table_position(text, tokens, i);
+        let (end, table) = match (is_schema, is_here && !is_dot(i + 1)) {
             (true, _) => (i + 3, table(i + 2)),
-            (false, true) => (i + 1, table(i).filter(|_| stands() && !is_query(i))),
+            (false, true) => (i + 1, table(i).filter(|_| is_row_source() && !is_cte(i))),
             _ => continue,
         };
         let Some(table) = table else { continue };
-        let role = match stands() {
-            false => NameRole::OfColumn,
+        let role = match is_row_source() {
+            false => NameRole::ColumnQualifier,
             true if is_aliased(text, tokens.get(end)) => NameRole::Aliased,
             true => NameRole::Plain,
         };
         out.push((i..end, table, role));
     }
-    if out.iter().all(|(.., role)| *role == NameRole::OfColumn) {
+    if out.iter().all(|(.., role)| *role == NameRole::ColumnQualifier) {
         out.clear();
     }
     out
@@ -142,7 +142,7 @@ pub(crate) fn find_names<T: Copy>(
 fn is_aliased(text: &[u8], next: Option<&Token>) -> bool {
     next.is_some_and(|t| match t.kind {
         TokenKind::QuotedName => true,
-        TokenKind::Word => !BEHIND_TABLE.iter().any(|w| is_word(text, *t, w)),
+        TokenKind::Word => !KEYWORDS_AFTER_TABLE.iter().any(|w| is_word(text, *t, w)),
         _ => false,
     })
 }
@@ -170,7 +170,7 @@ mod tests {
         let name = |n: &str, role| (n.to_string(), role);
         assert_eq!(
             of(None, "SELECT mysql.user.Host FROM mysql.user WHERE 1"),
-            [name("mysql.user", OfColumn), name("mysql.user", Plain)]
+            [name("mysql.user", ColumnQualifier), name("mysql.user", Plain)]
         );
         assert_eq!(
             of(None, "SELECT u.Host FROM `mysql`.`user` u, mysql.db AS d"),

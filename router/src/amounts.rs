@@ -1,27 +1,27 @@
-//! Whether an UPDATE changes numbers by an amount only, whatever they are.
+//! Detects commutative UPDATEs, which only add constants to numeric columns.
 
 use crate::traits::is_word;
 use sql::lexer::{Op, Token, TokenKind};
 
-/// Words that end the assignments of an UPDATE.
-const BEHIND: [&[u8]; 3] = [b"WHERE", b"ORDER", b"LIMIT"];
+/// Keywords that end the assignment list of an UPDATE.
+const KEYWORDS_AFTER_SET: [&[u8]; 3] = [b"WHERE", b"ORDER", b"LIMIT"];
 
-/// True if each assignment is `n = n + 5` or `n = n - ?`: without it, and with it later, others' changes by
-/// an amount come to the same.
-pub fn adds_amounts_only(text: &[u8], tokens: &[Token]) -> bool {
+/// True if every assignment has the form `n = n + 5` or `n = n - ?`. Such an UPDATE commutes with others of
+/// its kind, so it can be undone or applied later without affecting their increments.
+pub fn is_commutative_update(text: &[u8], tokens: &[Token]) -> bool {
     let begins = tokens.first().is_some_and(|t| is_word(text, *t, b"UPDATE"));
     let set = tokens.iter().position(|t| is_word(text, *t, b"SET"));
     let Some(set) = set.filter(|_| begins) else {
         return false;
     };
-    let behind = |t: &Token| BEHIND.iter().any(|w| is_word(text, *t, w));
+    let ends_list = |t: &Token| KEYWORDS_AFTER_SET.iter().any(|w| is_word(text, *t, w));
     let list = &tokens[set + 1..];
-    let list = &list[..list.iter().position(behind).unwrap_or(list.len())];
+    let list = &list[..list.iter().position(ends_list).unwrap_or(list.len())];
     let comma = |t: &Token| t.kind == TokenKind::Op(Op::Comma);
-    list.split(comma).all(|a| adds_amount(text, a))
+    list.split(comma).all(|a| is_increment(text, a))
 }
 
-fn adds_amount(text: &[u8], assignment: &[Token]) -> bool {
+fn is_increment(text: &[u8], assignment: &[Token]) -> bool {
     let is = |t: &Token, op| t.kind == TokenKind::Op(op);
     let Some(eq) = assignment.iter().position(|t| is(t, Op::Eq)) else {
         return false;
@@ -44,14 +44,14 @@ fn adds_amount(text: &[u8], assignment: &[Token]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::adds_amounts_only;
+    use super::is_commutative_update;
     use sql::{Flavor, LexMode, Lexed};
 
     #[test]
-    fn only_amounts_are_amounts() {
+    fn only_constant_increments_are_commutative() {
         let of = |sql: &str| {
             let lexed = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default());
-            adds_amounts_only(sql.as_bytes(), &lexed.unwrap().tokens)
+            is_commutative_update(sql.as_bytes(), &lexed.unwrap().tokens)
         };
         for sql in [
             "UPDATE t SET n = n + 5",

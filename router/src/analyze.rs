@@ -1,8 +1,8 @@
-//! What a statement means: its queries and blocks, what their tables are, what is known of their keys, and
-//! whether the parts of several shards may simply be put together.
+//! Semantic analysis of a statement: its queries and query blocks, the tables they use, the constraints on
+//! sharding keys, and whether the results of several shards can be concatenated.
 //!
-//! One analysis serves everything that is planned for the statement. What the parser is known to misread
-//! yields no facts; what it has no words for makes a refusal.
+//! One analysis serves all planning for the statement. Syntax that the parser is known to misparse yields no
+//! key constraints; unsupported syntax yields a refusal.
 
 pub mod block;
 mod build;
@@ -36,60 +36,61 @@ mod subquery;
 pub mod unknown_call;
 
 use crate::Refusal;
-use crate::analyze::block::{Block, Body, Place, Query, QueryId};
+use crate::analyze::block::{Block, Body, QueryPosition, Query, QueryId};
 use crate::analyze::build::Builder;
-use crate::analyze::by_key::ByKey;
+use crate::analyze::by_key::ShardLocal;
 use crate::analyze::calls::Call;
-use crate::analyze::facts::Facts;
+use crate::analyze::facts::KeyConstraints;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::plan::PlanContext;
 use catalog::Placement;
 use errors::{Obstacle, ReadError};
 use sql::lexer::Token;
 use sql::outline::Outline;
-use sql::parse::{Doubt, Parsed};
+use sql::parse::{ParseHazard, Parsed};
 use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, ObjectName, SetExpr, Statement, TableObject, Visit, Visitor,
 };
 use std::ops::ControlFlow;
 
-/// What a statement means.
+/// The result of analyzing one statement.
 #[derive(Debug)]
 pub struct Analysis<'a> {
-    /// The statement's tokens, as they were parsed.
+    /// The tokens that were parsed.
     pub tokens: &'a [Token],
-    /// Their parentheses, to find more places; `None` if one has no partner.
+    /// The parenthesis structure of the tokens, used to locate clauses; `None` if parentheses are unbalanced.
     pub outline: Option<Outline<'a>>,
-    /// Its queries; the statement itself is the first, unless it is an UPDATE or DELETE.
+    /// All queries. The first is the statement itself, unless that is an UPDATE or DELETE.
     pub queries: Vec<Query<'a>>,
-    /// Its blocks.
+    /// All query blocks.
     pub blocks: Vec<Block<'a>>,
-    /// Every table instance, in the order of the text, those of a block before those of its subqueries.
+    /// All table instances in text order; a block's tables precede those of its subqueries.
     pub instances: Vec<TableInstance>,
-    /// Functions that it calls, in subqueries too.
+    /// All function calls, including those in subqueries.
     pub calls: Vec<Call>,
-    /// What is known of keys.
-    pub facts: Facts,
-    /// What the parser may have misread; there are no facts then.
-    pub doubt: Option<Doubt>,
-    /// A table of the server's own schemas is used.
+    /// The constraints on sharding keys.
+    pub constraints: KeyConstraints,
+    /// A construct that the parser may have misparsed. If set, `constraints` is empty.
+    pub doubt: Option<ParseHazard>,
+    /// The statement uses a table of a system schema.
     pub system: bool,
-    /// Everything in it has a meaning here, but for tables that the catalog does not know.
+    /// Every construct was analyzed. Tables that are missing from the catalog do not clear this flag.
     pub is_understood: bool,
-    /// An expression has syntax of which nothing is known.
-    pub has_odd_syntax: bool,
-    /// A statement that cannot be run at all.
+    /// An expression contains unrecognized syntax.
+    pub has_unknown_syntax: bool,
+    /// The reason why the statement cannot be executed at all.
     pub refusal: Option<Refusal>,
-    /// Why the results of several shards cannot be put together, if so.
+    /// The reason why the results of several shards cannot be concatenated, if any.
     pub obstacle: Option<Obstacle>,
-    /// Something besides ORDER BY, groups and the like keeps the shards from answering each for itself.
-    pub needs_rows_together: bool,
-    /// Each shard can compute its own rows, though there are subqueries, windows or derived tables.
-    pub by_key: Option<ByKey>,
+    /// An obstacle other than ORDER BY, grouping and similar clauses prevents the shards from executing the
+    /// statement independently.
+    pub needs_gather: bool,
+    /// Set if each shard can compute its own rows despite subqueries, windows or derived tables.
+    pub shard_local: Option<ShardLocal>,
 }
 
 impl<'a> Analysis<'a> {
-    /// Reads a parsed statement; `tokens` are those that were parsed.
+    /// Analyzes a parsed statement. `tokens` must be the tokens that were parsed.
     pub fn of(
         ctx: PlanContext<'a>,
         text: &'a [u8],
@@ -107,15 +108,15 @@ impl<'a> Analysis<'a> {
                 blocks: Vec::new(),
                 instances: Vec::new(),
                 calls: Vec::new(),
-                facts: Facts::default(),
-                doubt: parsed.doubt,
+                constraints: KeyConstraints::default(),
+                doubt: parsed.hazard,
                 system: false,
                 is_understood: true,
-                has_odd_syntax: false,
+                has_unknown_syntax: false,
                 refusal: None,
                 obstacle: None,
-                needs_rows_together: false,
-                by_key: None,
+                needs_gather: false,
+                shard_local: None,
             },
         );
         builder.statement(&parsed.ast);
@@ -131,23 +132,24 @@ impl<'a> Analysis<'a> {
             a.value
                 .starts_with(|c: char| c.is_whitespace() || c.is_control())
         }) {
-            out.doubt = out.doubt.or(Some(Doubt::Alias));
+            out.doubt = out.doubt.or(Some(ParseHazard::Alias));
         }
         if out.doubt.is_some() {
-            out.facts = Facts::default();
+            out.constraints = KeyConstraints::default();
         }
-        out.facts.propagate();
+        out.constraints.propagate();
         out.resolve();
         out
     }
 
-    /// True if all of it has a meaning here, and none of it depends on how many rows a server has looked at.
-    pub(crate) fn is_read_exactly(&self) -> bool {
+    /// True if the whole statement was analyzed reliably and nothing in it depends on the number of rows that
+    /// a server examines.
+    pub(crate) fn is_exactly_analyzed(&self) -> bool {
         let counts = |c: &Call| c.function.is_some_and(|f| f.effects.counter);
         self.is_understood && self.doubt.is_none() && !self.calls.iter().any(counts)
     }
 
-    /// The block of a query that is one SELECT.
+    /// The block of a query that is a single SELECT.
     pub(crate) fn block_of(&self, query: QueryId) -> Option<&Block<'a>> {
         match self.queries.get(query)?.body {
             Body::Block(b) => self.blocks.get(b),
@@ -155,14 +157,14 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Notes why several shards cannot answer; the first reason stays.
-    pub(crate) fn note_obstacle(&mut self, obstacle: Obstacle) {
-        self.needs_rows_together |=
+    /// Records why the shards cannot execute the statement independently. The first reason is retained.
+    pub(crate) fn record_obstacle(&mut self, obstacle: Obstacle) {
+        self.needs_gather |=
             !matches!(obstacle, Obstacle::Clause { .. } | Obstacle::Aggregate);
         self.obstacle.get_or_insert(obstacle);
     }
 
-    /// Number of columns of the sharding key of an instance's table; 0 if it is not sharded.
+    /// The number of sharding key columns of an instance's table; 0 if the table is not sharded.
     pub(crate) fn key_width(&self, i: TableInstanceId) -> usize {
         let sharding = self.instances.get(i).and_then(TableInstance::sharding);
         sharding.map_or(0, |s| s.key.len())
@@ -175,7 +177,7 @@ impl<'a> Analysis<'a> {
             .collect()
     }
 
-    /// True if placement `wanted` occurs among the tables.
+    /// True if the placement of any table satisfies `wanted`.
     pub(crate) fn any_placement(&self, wanted: impl Fn(&Placement) -> bool) -> bool {
         self.instances
             .iter()
@@ -183,38 +185,39 @@ impl<'a> Analysis<'a> {
             .any(wanted)
     }
 
-    /// Notes what would keep the answers of several shards from simply following each other.
+    /// Records clauses and calls that prevent concatenating the results of several shards.
     pub(crate) fn check_shape(&mut self) {
         let clause = self.queries.first().and_then(|q| merging_clause(q.ast));
         if let Some(clause) = clause {
-            self.note_obstacle(Obstacle::Clause { clause });
+            self.record_obstacle(Obstacle::Clause { clause });
         }
         self.check_calls();
     }
 
-    /// Notes calls that several shards cannot make each for itself.
+    /// Records function calls that the shards cannot evaluate independently.
     pub(crate) fn check_calls(&mut self) {
         if let Some(obstacle) = calls::obstacle(&self.calls) {
-            self.note_obstacle(obstacle);
+            self.record_obstacle(obstacle);
         }
-        if self.has_odd_syntax {
-            self.note_obstacle(Obstacle::UnreadSyntax);
+        if self.has_unknown_syntax {
+            self.record_obstacle(Obstacle::AmbiguousSyntax);
         }
-        if let Some(function) = self.random_in_table() {
-            self.note_obstacle(Obstacle::Counter { function });
+        if let Some(function) = self.random_in_derived_table() {
+            self.record_obstacle(Obstacle::Counter { function });
         }
     }
 
-    /// RAND() and the like in a derived table, whose rows are the same for the whole statement.
-    fn random_in_table(&self) -> Option<String> {
+    /// The name of a random function such as RAND() in a derived table or CTE, whose rows must be the same
+    /// throughout the statement.
+    fn random_in_derived_table(&self) -> Option<String> {
         let is_in_table = |b: &Block<'_>| {
             let mut query = b.query;
             while let Some(q) = query {
-                query = match self.queries[q].place {
-                    Place::From(_) | Place::With(_) => return true,
-                    Place::Operand(around) => Some(around),
-                    Place::Expression(Some(b)) => self.blocks[b].query,
-                    Place::Expression(None) | Place::Statement => None,
+                query = match self.queries[q].position {
+                    QueryPosition::From(_) | QueryPosition::With(_) => return true,
+                    QueryPosition::Operand(parent) => Some(parent),
+                    QueryPosition::Expression(Some(b)) => self.blocks[b].query,
+                    QueryPosition::Expression(None) | QueryPosition::Statement => None,
                 };
             }
             false
@@ -225,9 +228,9 @@ impl<'a> Analysis<'a> {
         }
         let blocks = self.blocks.iter().filter(|b| is_in_table(b));
         let tails = blocks.clone().filter_map(|b| b.query);
-        let tails = tails.flat_map(|q| self.queries[q].pieces());
-        let pieces = blocks.flat_map(|b| b.pieces()).chain(tails);
-        let mut calls = pieces.flat_map(|p| &p.calls).map(|c| &self.calls[*c]);
+        let tails = tails.flat_map(|q| self.queries[q].expressions());
+        let expressions = blocks.flat_map(|b| b.expressions()).chain(tails);
+        let mut calls = expressions.flat_map(|p| &p.calls).map(|c| &self.calls[*c]);
         calls.find(is_random).map(|c| c.name.clone())
     }
 }
@@ -236,45 +239,45 @@ impl<'a> Builder<'a> {
     fn statement(&mut self, ast: &'a Statement) {
         let whole = self.outline.as_ref().map(Outline::whole);
         match ast {
-            Statement::Query(q) if self.change_with(q) => {}
+            Statement::Query(q) if self.dml_with_cte(q) => {}
             Statement::Query(q) => {
-                self.query(q, block::Place::Statement, None, whole);
+                self.query(q, block::QueryPosition::Statement, None, whole);
             }
             Statement::Update(u) => self.update(u),
             Statement::Delete(d) => self.delete(d),
-            // What it inserts may be a query.
+            // The source of an INSERT may be a query.
             Statement::Insert(i) => {
                 let is_name = matches!(i.table, TableObject::TableName(_));
                 self.relations_seen += usize::from(is_name);
                 if let Some(q) = &i.source {
                     let tokens = self.locate_inserted(q);
-                    self.query(q, block::Place::Statement, None, tokens);
+                    self.query(q, block::QueryPosition::Statement, None, tokens);
                 }
             }
-            _ => self.odd("this kind of statement"),
+            _ => self.unsupported("this kind of statement"),
         }
     }
 
-    /// Compares what was read with what the tree holds: nothing may be overlooked.
+    /// Verifies that the analysis visited every table reference and function call of the AST.
     fn check_complete(&mut self, ast: &Statement) {
-        let mut held = Held::default();
-        let _ = Visit::visit(ast, &mut held);
-        if held.relations != self.relations_seen {
+        let mut counts = NodeCounts::default();
+        let _ = Visit::visit(ast, &mut counts);
+        if counts.relations != self.relations_seen {
             self.out.is_understood = false;
-            self.refuse(ReadError::UnclearTables.into());
+            self.refuse(ReadError::UnresolvedTables.into());
         }
-        self.out.has_odd_syntax |= held.functions != self.functions_seen;
+        self.out.has_unknown_syntax |= counts.functions != self.functions_seen;
     }
 }
 
-/// What the parser's tree holds, counted by its own visitor.
+/// The number of table references and function calls in the AST, counted by the parser's own visitor.
 #[derive(Default)]
-struct Held {
+struct NodeCounts {
     relations: usize,
     functions: usize,
 }
 
-impl Visitor for Held {
+impl Visitor for NodeCounts {
     type Break = ();
 
     fn pre_visit_relation(&mut self, _: &ObjectName) -> ControlFlow<()> {
@@ -288,8 +291,7 @@ impl Visitor for Held {
     }
 }
 
-/// The clause that needs the rows of several shards in one place; `None` if they may simply follow each
-/// other.
+/// The first clause that requires merging the rows of several shards; `None` if they can be concatenated.
 pub(crate) fn merging_clause(q: &sqlparser::ast::Query) -> Option<&'static str> {
     let SetExpr::Select(s) = q.body.as_ref() else {
         return Some("UNION, EXCEPT or INTERSECT");

@@ -1,157 +1,159 @@
-//! Where a routing value comes from, and how it is read for one execution.
+//! Routing values: where they occur in a statement, and how they are converted to keys for one execution.
 
 mod param;
 mod strings;
 pub mod text_keys;
 
 use self::strings::has_four_bytes;
-use self::text_keys::TextKeys;
+use self::text_keys::TextKeyCache;
 use catalog::temporal::DateTime;
 use catalog::text::Repertoire;
-use catalog::{KeyType, KeyValue, Unroutable, Use};
+use catalog::{KeyType, KeyValue, Unroutable, KeyUsage};
 use sql::LexMode;
 use sql::lexer::{Token, TokenKind};
 use sql::literal::unescape;
 
-pub use strings::Strings;
+pub use strings::StringEncoding;
 
-/// Place of a value in a statement; the same for all texts with one digest.
+/// The location of a value in a statement. It is the same for all statements with one digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Source {
-    /// A literal token, with a minus sign in front if `negated`.
+pub enum ValueSource {
+    /// A literal token, preceded by a minus sign if `negated`.
     Literal {
-        /// Index of the token.
+        /// The index of the token.
         token: u32,
-        /// A minus sign stands in front.
+        /// A minus sign precedes the token.
         negated: bool,
     },
-    /// The parameter with this number, from 0.
+    /// The parameter with this zero-based index.
     Param(u16),
     /// NULL.
     Null,
-    /// DATABASE(): the name of the current database. Only information_schema is asked by it.
+    /// DATABASE(), the name of the current database. Used only to route information_schema queries.
     Database,
 }
 
-/// A parameter as routing sees it; the proxy makes these from the wire.
+/// A parameter value for routing, which the proxy decodes from the wire format.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ParamRef<'a> {
     /// NULL.
     Null,
-    /// A whole number.
+    /// An integer.
     Int(i128),
     /// A floating-point number.
     Double(f64),
     /// The digits of a decimal number.
     Decimal(&'a [u8]),
-    /// Text.
+    /// A character string.
     Bytes(&'a [u8]),
-    /// Bytes that are no text.
+    /// A binary string.
     Binary(&'a [u8]),
-    /// A date or date-time; `None` if it is none of the calendar.
+    /// A date or datetime; `None` if it is not a valid calendar date.
     DateTime(Option<DateTime>),
-    /// Something that never routes (TIME, long data).
+    /// A value that is never used for routing (TIME, long data).
     Opaque,
 }
 
-/// The values of one execution.
+/// The literals and parameters of one execution of a statement.
 #[derive(Debug, Clone, Copy)]
 pub struct Args<'a> {
-    /// The statement.
+    /// The statement text.
     pub text: &'a [u8],
-    /// Its tokens.
+    /// The statement's tokens.
     pub tokens: &'a [Token],
-    /// How its strings are read.
+    /// The lexer mode, which determines how string literals are unescaped.
     pub mode: LexMode,
-    /// In which character set they come.
-    pub strings: Strings,
-    /// Parameters, for prepared statements.
+    /// The character set in which strings arrive.
+    pub strings: StringEncoding,
+    /// The parameters of a prepared statement.
     pub params: &'a [ParamRef<'a>],
-    /// Texts whose places servers have said.
-    pub text_keys: &'a TextKeys,
+    /// The cache of collation weights obtained from servers.
+    pub text_keys: &'a TextKeyCache,
 }
 
 const NO_PARAM: Unroutable = Unroutable("the parameter was not sent");
-const NOT_WEIGHED: Unroutable = Unroutable("no server has said how its collation weighs it");
-const NOT_ASKED: Unroutable = Unroutable("no server has said whether its column has its letters");
+const WEIGHTS_UNKNOWN: Unroutable = Unroutable("its collation weights have not been obtained from a server");
+const REPERTOIRE_UNKNOWN: Unroutable = Unroutable("no server has confirmed that the column can store its characters");
 const NOT_IN_CONNECTION: Unroutable =
-    Unroutable("the connection's character set, utf8mb3, has no letters of four bytes");
+    Unroutable("the connection's character set, utf8mb3, has no four-byte characters");
 const NOT_IN_COLUMN: Unroutable =
-    Unroutable("its column's character set has no letters of four bytes");
-const TAKEN_FOR_CODES: Unroutable = Unroutable(
-    "its column may take several of its bytes for one letter; send it as a text in UTF-8",
+    Unroutable("the column's character set has no four-byte characters");
+const AMBIGUOUS_BYTES: Unroutable = Unroutable(
+    "the column may interpret several of its bytes as one character; send it as a UTF-8 string",
 );
-const NO_NUMBER: Unroutable = Unroutable("it is no decimal number");
+const NO_NUMBER: Unroutable = Unroutable("it is not a decimal number");
 
 impl Args<'_> {
-    /// The key value at `source` for a column of type `kind`.
+    /// Converts the value at `source` to a key value for a column of type `kind`. Fails if the value cannot
+    /// be routed exactly.
     pub fn key_value(
         &self,
-        source: Source,
+        source: ValueSource,
         kind: &KeyType,
-        usage: Use,
+        usage: KeyUsage,
     ) -> Result<KeyValue, Unroutable> {
         match source {
-            Source::Null => Ok(KeyValue::Null),
-            Source::Database => Err(Unroutable("DATABASE() is no constant")),
-            Source::Param(n) => self.param(n, kind, usage),
-            Source::Literal { token, negated } => self.literal(token, negated, kind, usage),
+            ValueSource::Null => Ok(KeyValue::Null),
+            ValueSource::Database => Err(Unroutable("DATABASE() is not a constant")),
+            ValueSource::Param(n) => self.param(n, kind, usage),
+            ValueSource::Literal { token, negated } => self.literal(token, negated, kind, usage),
         }
     }
 
-    /// A string of the client.
-    fn string(&self, text: &[u8], kind: &KeyType, usage: Use) -> Result<KeyValue, Unroutable> {
+    /// Converts a string in the client's character set.
+    fn string(&self, text: &[u8], kind: &KeyType, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         if !matches!(kind, KeyType::Text { .. }) {
-            return kind.from_text(text, self.strings.keeps_bytes(text), usage);
+            return kind.from_text(text, self.strings.preserves_bytes(text), usage);
         }
-        // Those of SET NAMES binary are among them.
-        if self.strings == Strings::Other && has_wide_codes(kind) {
-            return Err(TAKEN_FOR_CODES);
+        // This includes strings sent under SET NAMES binary.
+        if self.strings == StringEncoding::Other && has_wide_charset(kind) {
+            return Err(AMBIGUOUS_BYTES);
         }
-        let utf8 = self.strings.keeps_text(text);
-        match utf8 || self.strings == Strings::Other {
+        let utf8 = self.strings.preserves_text(text);
+        match utf8 || self.strings == StringEncoding::Other {
             true => self.text(text, utf8, kind, usage),
             false => Err(NOT_IN_CONNECTION),
         }
     }
 
-    /// A text, beyond ASCII by the weights that servers give it.
+    /// Converts a character string. Non-ASCII strings use the collation weights obtained from a server.
     fn text(
         &self,
         text: &[u8],
         utf8: bool,
         kind: &KeyType,
-        usage: Use,
+        usage: KeyUsage,
     ) -> Result<KeyValue, Unroutable> {
         match kind {
             KeyType::Text {
                 rule, collation, ..
             } if rule.fold_ascii && utf8 && !text.is_ascii() => {
-                let known = self.text_keys.find(collation, text).ok_or(NOT_WEIGHED)?;
-                kind.from_weighed(text, &known.map_err(Unroutable)?, usage)
+                let known = self.text_keys.find(collation, text).ok_or(WEIGHTS_UNKNOWN)?;
+                kind.from_weights(text, &known.map_err(Unroutable)?, usage)
             }
-            KeyType::Text { collation, .. } if usage == Use::Store && !text.is_ascii() => {
+            KeyType::Text { collation, .. } if usage == KeyUsage::Store && !text.is_ascii() => {
                 let value = kind.from_text(text, utf8, usage)?;
-                self.check_letters(text, collation).map(|()| value)
+                self.check_repertoire(text, collation).map(|()| value)
             }
             _ => kind.from_text(text, utf8, usage),
         }
     }
 
-    /// For letters that a column lacks it may store `?`, and that key belongs elsewhere.
-    fn check_letters(&self, text: &[u8], collation: &str) -> Result<(), Unroutable> {
+    /// Checks that the column can store all characters. It may store `?` for others, and that key belongs on
+    /// a different shard.
+    fn check_repertoire(&self, text: &[u8], collation: &str) -> Result<(), Unroutable> {
         match Repertoire::of(collation) {
-            _ if self.strings == Strings::Stored => Ok(()),
+            _ if self.strings == StringEncoding::Stored => Ok(()),
             Repertoire::BasicPlane if has_four_bytes(text) => Err(NOT_IN_COLUMN),
             Repertoire::BasicPlane | Repertoire::Unicode => Ok(()),
             Repertoire::Other => {
-                let known = self.text_keys.find(collation, text).ok_or(NOT_ASKED)?;
+                let known = self.text_keys.find(collation, text).ok_or(REPERTOIRE_UNKNOWN)?;
                 known.map(drop).map_err(Unroutable)
             }
         }
     }
 
-    fn param(&self, n: u16, kind: &KeyType, usage: Use) -> Result<KeyValue, Unroutable> {
+    fn param(&self, n: u16, kind: &KeyType, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         match *self.params.get(usize::from(n)).ok_or(NO_PARAM)? {
             ParamRef::Null => Ok(KeyValue::Null),
             ParamRef::Int(v) => kind.from_int(v, usage),
@@ -161,8 +163,8 @@ impl Args<'_> {
                 kind.from_decimal(digits, usage)
             }
             ParamRef::Bytes(b) => match kind {
-                // The server may convert it from the client's character set to the connection's.
-                KeyType::Bytes { .. } | KeyType::Binary { .. } if self.strings.keeps_bytes(b) => {
+                // The server may convert the value from the client's character set to the connection's.
+                KeyType::Bytes { .. } | KeyType::Binary { .. } if self.strings.preserves_bytes(b) => {
                     kind.from_hex(b.to_vec(), usage)
                 }
                 _ => self.string(b, kind, usage),
@@ -170,18 +172,18 @@ impl Args<'_> {
             ParamRef::Binary(b) => match kind {
                 KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(b.to_vec(), usage),
                 KeyType::Uuid if b.len() == 16 => kind.from_hex(b.to_vec(), usage),
-                _ if self.strings != Strings::Stored && has_wide_codes(kind) => {
-                    Err(TAKEN_FOR_CODES)
+                _ if self.strings != StringEncoding::Stored && has_wide_charset(kind) => {
+                    Err(AMBIGUOUS_BYTES)
                 }
-                // It is compared with, and stored as, the bytes of the column's own character set.
+                // The value is compared and stored as bytes in the column's character set.
                 KeyType::Text { collation, .. } => {
                     self.text(b, collation.starts_with("utf8"), kind, usage)
                 }
                 _ => kind.from_text(b, false, usage),
             },
             ParamRef::DateTime(Some(d)) => kind.from_datetime(d),
-            ParamRef::DateTime(None) => Err(Unroutable("it is no date of the calendar")),
-            ParamRef::Opaque => Err(Unroutable("its type cannot be a sharding key")),
+            ParamRef::DateTime(None) => Err(Unroutable("it is not a valid date")),
+            ParamRef::Opaque => Err(Unroutable("its type is not supported for a sharding key")),
         }
     }
 
@@ -190,39 +192,39 @@ impl Args<'_> {
         token: u32,
         negated: bool,
         kind: &KeyType,
-        usage: Use,
+        usage: KeyUsage,
     ) -> Result<KeyValue, Unroutable> {
-        let lost = Unroutable("the literal was not found");
-        let t = *self.tokens.get(token as usize).ok_or(lost)?;
-        let raw = self.text.get(t.range()).ok_or(lost)?;
+        let not_found = Unroutable("the literal was not found");
+        let t = *self.tokens.get(token as usize).ok_or(not_found)?;
+        let raw = self.text.get(t.range()).ok_or(not_found)?;
         match t.kind {
             TokenKind::Int => {
-                let digits = std::str::from_utf8(raw).map_err(|_| lost)?;
+                let digits = std::str::from_utf8(raw).map_err(|_| not_found)?;
                 let n: i128 = digits
                     .parse()
                     .map_err(|_| Unroutable("the number is too large"))?;
                 kind.from_int(if negated { -n } else { n }, usage)
             }
             TokenKind::Decimal => {
-                let digits = std::str::from_utf8(raw).map_err(|_| lost)?;
+                let digits = std::str::from_utf8(raw).map_err(|_| not_found)?;
                 let sign = if negated { "-" } else { "" };
                 kind.from_decimal(&format!("{sign}{digits}"), usage)
             }
             TokenKind::Str => {
-                let bytes = unescape(raw, self.mode).ok_or(lost)?;
+                let bytes = unescape(raw, self.mode).ok_or(not_found)?;
                 self.string(&bytes, kind, usage)
             }
-            TokenKind::Hex => kind.from_hex(hex(raw).ok_or(lost)?, usage),
+            TokenKind::Hex => kind.from_hex(hex(raw).ok_or(not_found)?, usage),
             _ => Err(Unroutable(
                 "this kind of literal cannot be compared exactly",
             )),
         }
     }
 
-    /// A number of LIMIT or ORDER BY.
-    pub(crate) fn count(&self, source: Source) -> Option<u64> {
+    /// The value as a non-negative integer, for LIMIT or an ORDER BY position.
+    pub(crate) fn count(&self, source: ValueSource) -> Option<u64> {
         match source {
-            Source::Literal {
+            ValueSource::Literal {
                 token,
                 negated: false,
             } => {
@@ -230,7 +232,7 @@ impl Args<'_> {
                 let raw = self.text.get(token.range())?;
                 std::str::from_utf8(raw).ok()?.parse().ok()
             }
-            Source::Param(n) => match self.params.get(usize::from(n))? {
+            ValueSource::Param(n) => match self.params.get(usize::from(n))? {
                 ParamRef::Int(n) => u64::try_from(*n).ok(),
                 _ => None,
             },
@@ -238,12 +240,12 @@ impl Args<'_> {
         }
     }
 
-    /// The value as the statement has it, for messages; cut at 64 characters.
-    pub fn show(&self, source: Source) -> String {
+    /// Formats the value for messages, truncated to 64 bytes.
+    pub fn show(&self, source: ValueSource) -> String {
         match source {
-            Source::Null => "NULL".to_string(),
-            Source::Database => "DATABASE()".to_string(),
-            Source::Param(n) => match self.params.get(usize::from(n)) {
+            ValueSource::Null => "NULL".to_string(),
+            ValueSource::Database => "DATABASE()".to_string(),
+            ValueSource::Param(n) => match self.params.get(usize::from(n)) {
                 Some(ParamRef::Int(v)) => v.to_string(),
                 Some(ParamRef::Null) => "NULL".to_string(),
                 Some(ParamRef::Decimal(b)) => String::from_utf8_lossy(&b[..b.len().min(64)]).into(),
@@ -252,7 +254,7 @@ impl Args<'_> {
                 }
                 _ => format!("parameter {}", n + 1),
             },
-            Source::Literal { token, negated } => {
+            ValueSource::Literal { token, negated } => {
                 let raw = self
                     .tokens
                     .get(token as usize)
@@ -265,13 +267,13 @@ impl Args<'_> {
     }
 }
 
-/// True for a text column in which no letter is one byte.
-fn has_wide_codes(kind: &KeyType) -> bool {
-    let is_wide = |name: &str| !name.split('_').take(1).all(wire::charset::is_for_clients);
+/// True for a string column whose character set has no single-byte characters.
+fn has_wide_charset(kind: &KeyType) -> bool {
+    let is_wide = |name: &str| !name.split('_').take(1).all(wire::charset::is_client_charset);
     matches!(kind, KeyType::Text { collation, .. } if is_wide(collation))
 }
 
-/// The bytes of 0xff or x'ff'.
+/// Decodes a hexadecimal literal: `0xff` or `x'ff'`.
 fn hex(raw: &[u8]) -> Option<Vec<u8>> {
     let digits = match raw {
         [b'0', b'x', rest @ ..] => rest,

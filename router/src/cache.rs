@@ -1,24 +1,25 @@
-//! Plans by digest key, bounded in bytes, oldest out first.
+//! The plan cache: keyed by digest, bounded in bytes, with FIFO eviction.
 
 use hashbrown::HashMap;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-/// Keeps values by byte-string key. A lookup allocates nothing.
+/// A cache with byte-string keys. Lookups do not allocate.
 #[derive(Debug)]
 pub struct PlanCache<V> {
     map: HashMap<Rc<[u8]>, (Rc<V>, usize)>,
     order: VecDeque<Rc<[u8]>>,
     bytes: usize,
     bytes_max: usize,
-    /// Lookups that found something.
+    /// Number of cache hits.
     pub hits: u64,
-    /// Lookups that did not.
+    /// Number of cache misses.
     pub misses: u64,
 }
 
 impl<V> PlanCache<V> {
-    /// An empty cache of at most `bytes_max` bytes (keys and the callers' estimates of values).
+    /// Creates an empty cache of at most `bytes_max` bytes, counting keys and the callers' size estimates of
+    /// values.
     pub fn new(bytes_max: usize) -> Self {
         let (map, order) = (HashMap::new(), VecDeque::new());
         Self {
@@ -31,7 +32,7 @@ impl<V> PlanCache<V> {
         }
     }
 
-    /// The value under `key`.
+    /// Looks up `key` and counts the hit or miss.
     pub fn get(&mut self, key: &[u8]) -> Option<Rc<V>> {
         let found = self.map.get(key).map(|(v, _)| v.clone());
         match found {
@@ -41,7 +42,8 @@ impl<V> PlanCache<V> {
         found
     }
 
-    /// Puts a value that takes about `bytes` besides its key. One that is too large is not kept.
+    /// Inserts a value of about `bytes` bytes, excluding its key. An entry larger than an eighth of the cache
+    /// is not stored.
     pub fn put(&mut self, key: &[u8], value: Rc<V>, bytes: usize) {
         let bytes = bytes + 2 * key.len() + 128;
         if bytes > self.bytes_max / 8 || self.map.contains_key(key) {
@@ -61,14 +63,14 @@ impl<V> PlanCache<V> {
         }
     }
 
-    /// Forgets everything (a new catalog).
+    /// Removes all entries. Called when the catalog changes.
     pub fn clear(&mut self) {
         self.map.clear();
         self.order.clear();
         self.bytes = 0;
     }
 
-    /// Values in the cache, and their bytes.
+    /// The number of entries and their total size in bytes.
     pub fn size(&self) -> (usize, usize) {
         (self.map.len(), self.bytes)
     }
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stays_within_its_bytes() {
+    fn stays_within_size_limit() {
         let mut c = PlanCache::new(10_000);
         for i in 0..1000u32 {
             c.put(&i.to_le_bytes(), Rc::new(i), 100);

@@ -1,50 +1,51 @@
-//! What is known of functions: one table of the built-in ones, by name.
+//! The table of built-in functions and their properties, by name.
 //!
-//! A name that is not in it may be a stored function or one loaded into the server, aggregates among them:
-//! whoever puts rows of several shards together must not take it for harmless.
+//! A name that is not in the table may be a stored or loadable function, including an aggregate. Code that
+//! combines rows of several shards must not assume that it is harmless.
 
 use hashbrown::HashMap;
 use sql::Flavor;
 use std::sync::LazyLock;
 
-/// How many rows a function looks at.
+/// The set of rows that a function operates on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowScope {
-    /// One: its value follows from its arguments, and its effects.
+    /// A scalar function: the value depends on its arguments and its effects.
     Row,
-    /// Those of a group.
+    /// An aggregate function: the rows of a group.
     Aggregate,
-    /// Those of a window.
+    /// A window function: the rows of a window.
     Window,
 }
 
-/// What a function depends on or does, besides its arguments.
+/// A function's side effects, and its dependencies other than its arguments.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Effects {
-    /// The time of the statement, which all its shards are told.
+    /// Reads the statement's timestamp, which the proxy sends to all shards.
     pub clock: bool,
-    /// Every call has another value.
+    /// Returns a different value on every call.
     pub random: bool,
-    /// It counts rows or calls: of one shard, if a shard runs it.
+    /// Counts rows or calls; on a shard, only those of that shard.
     pub counter: bool,
-    /// The session's value, which a shard would take from the proxy's account or its own last statement.
+    /// Reads session state, which on a shard would reflect the proxy's account or the connection's last
+    /// statement.
     pub session: bool,
-    /// The session's last AUTO_INCREMENT value.
+    /// Uses the session's last AUTO_INCREMENT value.
     pub insert_id: bool,
-    /// Named locks, which one server keeps.
+    /// Uses named locks, which are local to one server.
     pub lock: bool,
-    /// It may take as long as it likes.
+    /// May block for an unbounded time.
     pub waits: bool,
-    /// It reads a file on the server's machine.
+    /// Reads a file on the server's host.
     pub file: bool,
-    /// It depends on the server that runs it: its version, its replication, its disk.
+    /// Depends on the executing server: its version, replication state or disk.
     pub server: bool,
-    /// The current database.
+    /// Reads the current database.
     pub database: bool,
 }
 
 impl Effects {
-    /// The effects of either.
+    /// The union of both sets of effects.
     pub fn or(self, other: Self) -> Self {
         Self {
             clock: self.clock | other.clock,
@@ -60,12 +61,12 @@ impl Effects {
         }
     }
 
-    /// True if two shards that are told the same time may come to different values.
+    /// True if two shards may compute different values even with the same timestamp.
     pub fn differs_between_shards(self) -> bool {
         self.random || self.counter || self.server
     }
 
-    /// Sets the effect that the table calls `name`; false if there is none.
+    /// Sets the effect called `name` in the function table; returns false for an unknown name.
     fn set(&mut self, name: &str) -> bool {
         let flag = match name {
             "clock" => &mut self.clock,
@@ -85,22 +86,22 @@ impl Effects {
     }
 }
 
-/// A built-in function of one kind of server.
+/// A built-in function of one server flavor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BuiltIn {
-    /// How many rows it looks at.
+    /// Whether the function is scalar, an aggregate or a window function.
     pub kind: RowScope,
-    /// What it depends on or does.
+    /// The function's side effects and dependencies.
     pub effects: Effects,
-    /// In quotes the name is no longer this function.
+    /// The name is a keyword: when quoted, it does not refer to this function.
     keyword: bool,
-    /// First version of the server that has it, as [`Flavor::version`].
+    /// The first server version that has the function, in the format of [`Flavor::version`].
     since: u32,
 }
 
 impl BuiltIn {
-    /// One whose value follows from its arguments.
-    pub(crate) fn of_row() -> Self {
+    /// A scalar function whose value depends only on its arguments.
+    pub(crate) fn scalar() -> Self {
         Self {
             kind: RowScope::Row,
             effects: Effects::default(),
@@ -110,22 +111,22 @@ impl BuiltIn {
     }
 }
 
-/// A name's function on MariaDB and on MySQL.
+/// The function that a name refers to on MariaDB and on MySQL, in that order.
 type Entry = [Option<BuiltIn>; 2];
 
 static TABLE: LazyLock<HashMap<&'static str, Entry>> =
     LazyLock::new(|| read(include_str!("functions/builtin.txt")).0);
-/// Longer names are no built-in functions.
+/// The maximum length of a built-in function's name.
 const NAME_MAX: usize = 40;
 
-/// The built-in function that `name` calls on such a server; `None` if the name is not known to be one.
+/// The built-in function that `name` calls on a server of this flavor; `None` if it is not known to be one.
 pub fn find(name: &str, quoted: bool, flavor: Flavor) -> Option<BuiltIn> {
     let entry = entry(name.as_bytes())?;
     let f = entry[usize::from(!flavor.mariadb)]?;
     (f.since <= flavor.version && !(quoted && f.keyword)).then_some(f)
 }
 
-/// The effects that calling `name` has on any kind of server; none if it is not known.
+/// The union of the effects of `name` on all server flavors; empty for an unknown name.
 pub fn effects(name: &[u8], quoted: bool) -> Effects {
     let known = entry(name).into_iter().flatten().flatten();
     known
@@ -141,41 +142,41 @@ fn entry(name: &[u8]) -> Option<Entry> {
     TABLE.get(std::str::from_utf8(upper).ok()?).copied()
 }
 
-/// The table, and the words in it that are not understood.
+/// Parses the function table. Also returns the invalid words.
 fn read(text: &'static str) -> (HashMap<&'static str, Entry>, Vec<&'static str>) {
     let mut table: HashMap<&str, Entry> = HashMap::new();
-    let mut odd = Vec::new();
-    let mut head = None;
+    let mut invalid = Vec::new();
+    let mut header = None;
     for line in text.lines().filter(|l| !l.starts_with('#')) {
         match line.strip_suffix(':') {
-            Some(words) => head = read_head(words, &mut odd),
+            Some(words) => header = parse_header(words, &mut invalid),
             None => {
-                let Some((function, servers)) = head else {
-                    odd.push(line);
+                let Some((function, servers)) = header else {
+                    invalid.push(line);
                     continue;
                 };
                 for name in line.split_ascii_whitespace() {
                     let entry = table.entry(name).or_default();
                     for (at, has) in entry.iter_mut().zip(servers) {
                         if has && at.replace(function).is_some() {
-                            odd.push(name);
+                            invalid.push(name);
                         }
                     }
                 }
             }
         }
     }
-    (table, odd)
+    (table, invalid)
 }
 
-fn read_head(words: &'static str, odd: &mut Vec<&'static str>) -> Option<(BuiltIn, [bool; 2])> {
+fn parse_header(words: &'static str, invalid: &mut Vec<&'static str>) -> Option<(BuiltIn, [bool; 2])> {
     let mut words = words.split(' ');
     let kind = match words.next()? {
         "row" => RowScope::Row,
         "aggregate" => RowScope::Aggregate,
         "window" => RowScope::Window,
         other => {
-            odd.push(other);
+            invalid.push(other);
             return None;
         }
     };
@@ -185,7 +186,7 @@ fn read_head(words: &'static str, odd: &mut Vec<&'static str>) -> Option<(BuiltI
         server => {
             let (name, version) = server.split_once('-').unwrap_or((server, "0"));
             if name != "mariadb" {
-                odd.push(server);
+                invalid.push(server);
             }
             ([true, false], Flavor::from_version(version).version)
         }
@@ -194,7 +195,7 @@ fn read_head(words: &'static str, odd: &mut Vec<&'static str>) -> Option<(BuiltI
     let mut effects = Effects::default();
     for word in words {
         if !effects.set(word) {
-            odd.push(word);
+            invalid.push(word);
         }
     }
     let function = BuiltIn {
@@ -224,9 +225,9 @@ mod tests {
     };
 
     #[test]
-    fn the_table_is_read_whole() {
-        let (table, odd) = read(include_str!("functions/builtin.txt"));
-        assert_eq!(odd, Vec::<&str>::new());
+    fn the_function_table_is_valid() {
+        let (table, invalid) = read(include_str!("functions/builtin.txt"));
+        assert_eq!(invalid, Vec::<&str>::new());
         assert!(table.len() > 450, "{}", table.len());
         assert!(
             table

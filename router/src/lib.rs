@@ -1,8 +1,8 @@
 //! The planner: (catalog snapshot, statement) -> plan, and (plan, values) -> shards.
 //!
-//! Layer 1, pure: no I/O, no clock. A plan is made once per digest and kept; routing takes the values
-//! of one execution. The promise it keeps: a plan either gives what one server would give, or it is
-//! a [`Refusal`] that says why and what to do.
+//! Layer 1, pure: no I/O, no clock. A plan is built once per digest and cached; routing binds the values of
+//! one execution. Guarantee: a plan either gives the same result as a single server, or is a [`Refusal`] that
+//! says why and what to do.
 
 pub mod account_tables;
 mod amounts;
@@ -30,19 +30,19 @@ pub mod traits;
 pub mod views;
 pub mod virtual_tables;
 
-pub use amounts::adds_amounts_only;
+pub use amounts::is_commutative_update;
 pub use analyze::scope;
-pub use args::{Args, Source};
+pub use args::{Args, ValueSource};
 pub use cache::PlanCache;
-pub use mentions::Mentions;
+pub use mentions::IdentifierSet;
 pub use offset::Offset;
 pub use plan::{
-    Access, Forward, InsertPlan, List, Local, Operator, Plan, PlanContext, Planned, RouteContext,
+    Access, QueryPlan, InsertPlan, ListPlan, Local, Operator, Plan, PlanContext, PlannedStatement, RouteContext,
     RowIds, SessionFacts, Shards, Target,
 };
-pub use privileges::{Privilege, RequiredPrivileges};
-pub use reads::ReadNeeds;
-pub use traits::Traits;
+pub use privileges::{RequiredPrivilege, RequiredPrivileges};
+pub use reads::ReadDependencies;
+pub use traits::StatementFlags;
 
-/// Why a statement is not run: an error of the catalogue.
+/// The reason why a statement is not executed: an entry of the error catalog.
 pub type Refusal = errors::ClientError;

@@ -1,9 +1,9 @@
-//! Queries by which a shard's server lists what the proxy knows, so that a client's conditions mean what they
-//! mean there. A `condition` is empty, or begins with ` AND`.
+//! Builds queries that make a shard list data supplied by the proxy, so that the client's filter is evaluated
+//! with the server's semantics. A `condition` is either empty or starts with ` AND`.
 
 use sql::ident::{quote_name, quote_string};
 
-/// A query that gives one row: the names of its columns, each with an expression.
+/// Builds a single-row SELECT from (column name, expression) pairs.
 pub fn row(columns: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>) -> String {
     let columns = columns.into_iter();
     let items =
@@ -11,14 +11,14 @@ pub fn row(columns: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>
     format!("SELECT {}", Vec::from_iter(items).join(", "))
 }
 
-/// Those of such rows that satisfy a condition.
+/// Builds a query that returns those of `rows` (each built by [`row`]) that satisfy `condition`.
 pub fn filtered(rows: &[String], condition: &str) -> String {
     let rows = rows.join(" UNION ALL ");
     format!("SELECT * FROM ({rows}) AS listed WHERE TRUE{condition}")
 }
 
-/// SHOW DATABASES for information_schema and the `visible` ones, or else for all but mysql. `raw` is
-/// NO_BACKSLASH_ESCAPES.
+/// Builds a SHOW DATABASES restricted to information_schema and the `visible` databases; with `None`, to all
+/// databases except `mysql`. `raw` means NO_BACKSLASH_ESCAPES.
 pub fn databases(visible: Option<Vec<&str>>, raw: bool, condition: &str) -> String {
     let shown = match visible {
         None => "<> 'mysql'".to_string(),

@@ -1,18 +1,18 @@
-//! IS_USED_LOCK() gives the number of a server connection, which means nothing to a client. Two uses show no
-//! number and are exact: whether there is a holder, and whether that is the session itself, whose named locks
-//! are all on the connection that the statement runs on.
+//! Checks uses of IS_USED_LOCK(), which returns a server connection id that is meaningless to clients. Two
+//! uses do not expose the id and are exact: testing whether the lock is held, and whether the session itself
+//! holds it. (All named locks of a session are on the connection that runs the statement.)
 
 use sql::ident::name_of;
 use sql::outline::Outline;
 use sql::{Op, Token, TokenKind};
 
-/// Words that bind an operand more tightly than a comparison does, or as tightly.
+/// Keyword operators that bind at least as tightly as a comparison.
 const OPERATORS: [&str; 10] = [
     "DIV", "MOD", "COLLATE", "BINARY", "LIKE", "REGEXP", "RLIKE", "IN", "BETWEEN", "NOT",
 ];
 
-/// Where CONNECTION_ID() is compared with IS_USED_LOCK(), and so must stay the server's; `None` if the number
-/// of a holder may be seen.
+/// Token indexes of the CONNECTION_ID() calls that are compared with IS_USED_LOCK() and must therefore not be
+/// rewritten. `None` if the statement may expose the lock holder's id.
 pub fn compared_ids(text: &[u8], tokens: &[Token]) -> Option<Vec<u32>> {
     let is_it =
         |t: &Token| name_of(text, *t).is_some_and(|n| n.eq_ignore_ascii_case("IS_USED_LOCK"));
@@ -62,7 +62,7 @@ mod tests {
     use sql::{Flavor, LexMode, Lexed};
 
     #[test]
-    fn no_number_of_a_server_connection_is_seen() {
+    fn server_connection_id_is_not_exposed() {
         for (items, ids) in [
             ("connection_id()", Some(vec![])),
             ("is_used_lock('a') is not null", Some(vec![])),

@@ -1,19 +1,20 @@
-//! Every name in a statement, kept with its plan: whether the statement may use a table is asked long after
-//! its text is gone, and of tables that its catalog did not have yet.
+//! The identifiers of a statement, stored with its plan. They tell whether the statement may use a table,
+//! even after its text is gone and for tables that did not exist when it was planned.
 //!
-//! The answer is never too small for what the text says; keywords and columns count as names too. What
-//! views, triggers, foreign keys and routines use beyond it is their server's matter, which locks it.
+//! The check has false positives (keywords and columns count as identifiers) but no false negatives for the
+//! text itself. Tables used indirectly by views, triggers, foreign keys and routines are left to the server,
+//! which locks them.
 
 use catalog::TableName;
 use sql::ident::name_of;
 use sql::lexer::Token;
 
-/// The names in a statement.
+/// The set of identifiers in a statement.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Mentions {
-    /// The database that was current, which a name without one means.
+pub struct IdentifierSet {
+    /// The current database at planning time, to which unqualified names refer.
     database: Option<Box<str>>,
-    /// In lower case, sorted, each once.
+    /// Lower-cased, sorted and deduplicated.
     names: Box<[Box<str>]>,
 }
 
@@ -21,8 +22,8 @@ fn folded(name: &str) -> Box<str> {
     name.to_lowercase().into()
 }
 
-impl Mentions {
-    /// The names in a statement, with the current database.
+impl IdentifierSet {
+    /// Collects the identifiers of a statement that runs with `database` as the current database.
     pub fn of(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Self {
         let names = tokens.iter().filter_map(|t| name_of(text, *t));
         let mut names: Vec<_> = names.map(|n| folded(&n)).collect();
@@ -34,7 +35,7 @@ impl Mentions {
         }
     }
 
-    /// The same with a table that the statement changes without naming it, through a view of its database.
+    /// Adds a table that the statement modifies without naming it, through a view in the same database.
     #[must_use]
     pub fn with(self, table: Option<&TableName>) -> Self {
         let mut names = self.names.into_vec();
@@ -47,9 +48,9 @@ impl Mentions {
         Self { names, ..self }
     }
 
-    /// True if the statement may use the table; without a table's name, any table of the database, and
-    /// without a database's any of that name.
-    pub fn may_mean(&self, table: &TableName) -> bool {
+    /// True if the statement may use `table`. An empty table name matches any table of the database; an empty
+    /// database name matches a table of that name in any database.
+    pub fn may_reference(&self, table: &TableName) -> bool {
         let database = folded(&table.database);
         let in_database =
             database.is_empty() || self.database.as_ref() == Some(&database) || self.has(&database);
@@ -60,7 +61,7 @@ impl Mentions {
         self.names.binary_search_by(|n| (**n).cmp(name)).is_ok()
     }
 
-    /// About how many bytes it takes.
+    /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
         self.names.iter().map(|n| n.len() + 32).sum()
     }
@@ -71,15 +72,15 @@ mod tests {
     use super::*;
     use sql::{Flavor, LexMode, Lexed};
 
-    fn of(database: Option<&str>, text: &str) -> Mentions {
+    fn of(database: Option<&str>, text: &str) -> IdentifierSet {
         let mode = LexMode::default();
         let flavor = Flavor::from_version("10.11.0-MariaDB");
         let lexed = Lexed::new(text.as_bytes(), mode, flavor).unwrap();
-        Mentions::of(database, text.as_bytes(), &lexed.tokens)
+        IdentifierSet::of(database, text.as_bytes(), &lexed.tokens)
     }
 
     #[test]
-    fn a_table_is_meant_by_its_name_in_its_database() {
+    fn table_matches_by_name_and_database() {
         let m = of(
             Some("shop"),
             "SELECT o.id FROM Orders o JOIN `bank`.acc USING (id)",
@@ -91,18 +92,18 @@ mod tests {
             ("bank", "acc"),
             ("shop", ""),
         ] {
-            assert!(m.may_mean(&table(meant.0, meant.1)), "{meant:?}");
+            assert!(m.may_reference(&table(meant.0, meant.1)), "{meant:?}");
         }
         for other in [("shop", "users"), ("other", "orders"), ("other", "")] {
-            assert!(!m.may_mean(&table(other.0, other.1)), "{other:?}");
+            assert!(!m.may_reference(&table(other.0, other.1)), "{other:?}");
         }
     }
 
     #[test]
-    fn a_string_is_no_name_and_without_a_database_only_full_names_mean_anything() {
+    fn strings_are_ignored_and_no_database_requires_qualified_names() {
         let m = of(None, "SELECT 'orders', shop.x FROM t");
-        assert!(!m.may_mean(&TableName::new("shop", "orders")));
-        assert!(m.may_mean(&TableName::new("shop", "t")));
-        assert!(!m.may_mean(&TableName::new("bank", "t")));
+        assert!(!m.may_reference(&TableName::new("shop", "orders")));
+        assert!(m.may_reference(&TableName::new("shop", "t")));
+        assert!(!m.may_reference(&TableName::new("bank", "t")));
     }
 }

@@ -1,8 +1,8 @@
-//! Which tables a statement may mean, from its names alone.
+//! Finds the tables that a statement may reference from its identifiers alone, without parsing.
 //!
-//! Every name in the statement is compared with every table of the catalog. The answer is never too
-//! small (routines over sharded tables are refused when they are made; see `views.rs`), and that is enough
-//! to send statements on single tables, in whatever syntax, to the shard that has them all.
+//! Every identifier is looked up in the catalog. The result may contain too many tables but never too few
+//! (routines that use sharded tables are refused at creation; see `views.rs`). That is enough to route
+//! statements on unsharded tables, in any syntax, to the shard that has them all.
 
 use crate::analyze::scope::is_system_schema;
 use crate::plan::ddl::filling::is_filling;
@@ -16,41 +16,41 @@ use sql::lexer::{Op, Token, TokenKind};
 use sql::parse::is_modifier;
 use std::sync::Arc;
 
-/// Tables that a statement names.
+/// The tables that a statement may reference.
 #[derive(Debug, Default, Clone)]
-pub struct Named {
-    /// The tables, each once.
+pub struct ReferencedTables {
+    /// The catalog tables, without duplicates.
     pub tables: SmallVec<[Arc<Table>; 4]>,
-    /// A table that a DDL job is still making.
+    /// A table that a DDL job is still creating.
     pub pending: Option<TableName>,
-    /// A table in a database that the catalog does not know.
+    /// A table in a database that is not in the catalog.
     pub unknown: Option<TableName>,
     /// information_schema is named, or is the current database.
     pub information_schema: bool,
-    /// A view among the tables that needs rows of several shards together.
-    pub whole_view: Option<TableName>,
+    /// A referenced view that has to be computed by a gather.
+    pub gathered_view: Option<TableName>,
 }
 
-/// What the named tables have in common.
+/// The combined placement of the referenced tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Common {
-    /// No table of the catalog is named.
-    Nothing,
-    /// Single tables and views, all on one shard (reference tables may be there too).
+pub enum CommonPlacement {
+    /// No catalog table is referenced.
+    NoTables,
+    /// Unsharded tables and views that are all on one shard, possibly with reference tables.
     OneShard(ShardId),
     /// Only reference tables.
     Reference,
-    /// Single tables on more than one shard: the names of two.
-    Apart(TableName, TableName),
-    /// A sharded table is there.
+    /// Unsharded tables on different shards; holds the names of two of them.
+    DifferentShards(TableName, TableName),
+    /// At least one sharded table.
     Sharded(TableName),
 }
 
-/// Names that a statement calls on, looked up in the catalog.
-pub fn named(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[Token]) -> Named {
-    let mut out = Named::default();
-    let is_own = |name: &str| name.eq_ignore_ascii_case("information_schema");
-    out.information_schema = database.is_some_and(is_own);
+/// Looks up every identifier of a statement in the catalog.
+pub fn referenced_tables(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[Token]) -> ReferencedTables {
+    let mut out = ReferencedTables::default();
+    let is_information_schema = |name: &str| name.eq_ignore_ascii_case("information_schema");
+    out.information_schema = database.is_some_and(is_information_schema);
     let mut i = 0;
     while i < tokens.len() {
         let t = tokens[i];
@@ -58,7 +58,7 @@ pub fn named(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[T
         let Some(name) = name_of(text, t) else {
             continue;
         };
-        out.information_schema |= is_own(&name);
+        out.information_schema |= is_information_schema(&name);
         let dot = tokens
             .get(i)
             .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
@@ -66,7 +66,7 @@ pub fn named(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[T
         if let Some(second) = second.and_then(|t| name_of(text, *t)) {
             if catalog.databases.contains_key(&name) {
                 out.look_up(catalog, (&name, &second), || true);
-            } else if !is_system_schema(&name) && stands_for_table(text, tokens, i - 1) {
+            } else if !is_system_schema(&name) && is_table_position(text, tokens, i - 1) {
                 out.unknown.get_or_insert(TableName::new(&name, second));
             }
         }
@@ -77,7 +77,7 @@ pub fn named(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[T
     out
 }
 
-/// True if the name at an index stands behind that of a database: it is none of the current one.
+/// True if the name at `at` is qualified by a known database, and so does not refer to the current one.
 fn is_in_database(catalog: &Catalog, text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = |n: usize| at.checked_sub(n).and_then(|i| tokens.get(i));
     let dot = before(1).is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
@@ -85,13 +85,13 @@ fn is_in_database(catalog: &Catalog, text: &[u8], tokens: &[Token], at: usize) -
     database.is_some_and(|d| catalog.databases.contains_key(&d))
 }
 
-/// False if the name at an index is certainly no table, by the clause that it stands in.
+/// False if the clause that contains the name at `at` rules out that it is a table.
 fn may_be_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let is_dot = |i: usize| tokens[i].kind == TokenKind::Op(Op::Dot);
     let is = |i: usize, words: &[&[u8]]| words.iter().any(|w| is_word(text, tokens[i], w));
     if at > 1 && is_dot(at - 1) && name_of(text, tokens[at - 2]).is_some() {
-        // `FROM .t` is one.
-        return stands_for_table(text, tokens, at - 1);
+        // `FROM .t` is a table reference.
+        return is_table_position(text, tokens, at - 1);
     }
     let (mut depth, mut is_inside) = (0usize, false);
     for i in (0..at).rev() {
@@ -99,7 +99,7 @@ fn may_be_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
             TokenKind::Op(Op::RParen) => depth += 1,
             TokenKind::Op(Op::LParen) if depth == 0 => is_inside = true,
             TokenKind::Op(Op::LParen) => depth -= 1,
-            // ON DUPLICATE KEY UPDATE and USE INDEX FOR ORDER BY begin no clause of their own.
+            // ON DUPLICATE KEY UPDATE and USE INDEX FOR ORDER BY do not start a new clause.
             _ if depth > 0 || i > 0 && (is_dot(i - 1) || is(i - 1, &[b"KEY", b"FOR"])) => {}
             _ if is(i, &[b"FROM", b"UPDATE", b"TABLE", b"TABLES", b"DELETE"]) => return true,
             _ if is(i, &[b"INSERT", b"REPLACE", b"INTO"]) => return !is_inside,
@@ -118,19 +118,19 @@ fn may_be_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
     true
 }
 
-/// True if the name at an index stands where only a table can: its first part is a database then.
-/// Behind a comma it is if the list is one of tables.
-pub(crate) fn stands_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
+/// True if only a table can appear at `at`, so that the first part of a qualified name there is a database.
+/// After a comma, this holds if the list is a table list.
+pub(crate) fn is_table_position(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = at.checked_sub(1).and_then(|b| tokens.get(b));
     match before.map(|t| t.kind) {
         Some(TokenKind::Op(Op::Comma)) => is_list_of_tables(text, tokens, at - 1),
         Some(TokenKind::Op(Op::LParen)) => is_group_of_tables(text, tokens, at - 1),
-        _ => is_behind_word_for_table(text, tokens, at),
+        _ => follows_table_keyword(text, tokens, at),
     }
 }
 
-/// True if the name at an index, which stands before a parenthesis, is a table with its columns. Behind any
-/// other word (`FROM`, `LIKE`, `UPDATE`) a name before a parenthesis is called.
+/// True if the name at `at`, which precedes a parenthesis, is a table followed by its column list. After any
+/// other keyword (`FROM`, `LIKE`, `UPDATE`) such a name is a function call.
 pub fn has_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let is = |i: usize, words: &[&[u8]]| {
         let t = tokens.get(i);
@@ -155,8 +155,8 @@ pub fn has_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     is(before, &[b"INSERT", b"REPLACE"])
 }
 
-/// Words behind which a list holds tables, and those behind which it holds anything else. ON is among the
-/// first: a condition has no comma of its own, so the list of tables goes on behind it.
+/// Keywords that start a table list; `OTHER_LISTS` start any other list. ON belongs here: a join condition
+/// has no top-level comma, so the table list continues after it.
 const LISTS_OF_TABLES: [&[u8]; 10] = [
     b"FROM",
     b"JOIN",
@@ -188,7 +188,7 @@ const OTHER_LISTS: [&[u8]; 16] = [
     b"OVER",
 ];
 
-/// True if the comma at an index divides tables.
+/// True if the comma at index `comma` separates tables.
 fn is_list_of_tables(text: &[u8], tokens: &[Token], comma: usize) -> bool {
     let is = |t: &Token, words: &[&[u8]]| words.iter().any(|w| is_word(text, *t, w));
     let mut depth = 0usize;
@@ -200,7 +200,7 @@ fn is_list_of_tables(text: &[u8], tokens: &[Token], comma: usize) -> bool {
             TokenKind::Op(Op::LParen) => depth -= 1,
             TokenKind::Word if depth == 0 => {
                 let before = i.checked_sub(1).and_then(|b| tokens.get(b));
-                // ON DUPLICATE KEY UPDATE assigns; a name of a column behind a dot is no word.
+                // ON DUPLICATE KEY UPDATE starts assignments; a name after a dot is not a keyword.
                 let plain = !before
                     .is_some_and(|b| b.kind == TokenKind::Op(Op::Dot) || is(b, &[b"KEY", b"FOR"]));
                 if plain && is(t, &LISTS_OF_TABLES) && !is_modifier(text, tokens, i) {
@@ -216,7 +216,7 @@ fn is_list_of_tables(text: &[u8], tokens: &[Token], comma: usize) -> bool {
     false
 }
 
-/// True if the parenthesis at an index groups tables: `FROM (a, b)`, `JOIN ((a JOIN b) ...`.
+/// True if the parenthesis at index `open` groups tables: `FROM (a, b)`, `JOIN ((a JOIN b) ...`.
 fn is_group_of_tables(text: &[u8], tokens: &[Token], open: usize) -> bool {
     let Some(before) = open.checked_sub(1) else {
         return false;
@@ -233,14 +233,14 @@ fn is_group_of_tables(text: &[u8], tokens: &[Token], open: usize) -> bool {
     }
 }
 
-/// True if the FROM at an index stands in a call: EXTRACT(YEAR FROM x).
+/// True if the FROM at `at` is inside a function call, as in `EXTRACT(YEAR FROM x)`.
 fn is_argument(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let call = enclosing(tokens, at).and_then(|open| open.checked_sub(1));
     let reads = [&b"EXTRACT"[..], b"TRIM", b"SUBSTRING", b"SUBSTR", b"MID"];
     call.is_some_and(|i| reads.iter().any(|w| is_word(text, tokens[i], w)))
 }
 
-fn is_behind_word_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
+fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let word = |i: Option<usize>, list: &[&[u8]]| {
         let t = i.and_then(|i| tokens.get(i));
         t.is_some_and(|t| list.iter().any(|w| is_word(text, *t, w)))
@@ -277,7 +277,7 @@ fn is_behind_word_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
     changes && word(before, &modifiers) || word(before, &[b"LIKE"]) && word(Some(0), &[b"CREATE"])
 }
 
-/// Index of the parenthesis that is open at an index.
+/// Index of the innermost opening parenthesis that encloses `at`.
 pub(crate) fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
     let mut depth = 0usize;
     for i in (0..at).rev() {
@@ -291,10 +291,11 @@ pub(crate) fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
     None
 }
 
-impl Named {
-    /// True if names that could not be decoded may matter: where one could be an object of the catalog or a
-    /// sharding key, or comes into the catalog. Else they are aliases and columns, which a shard reads.
-    pub(crate) fn may_mean_others(&self, catalog: &Catalog, statement: &Statement) -> bool {
+impl ReferencedTables {
+    /// True if identifiers that could not be decoded may affect the plan: they could name a catalog object or
+    /// a sharding key, or be stored in the catalog. Otherwise they are aliases and columns, which the shard
+    /// resolves.
+    pub(crate) fn undecoded_names_matter(&self, catalog: &Catalog, statement: &Statement) -> bool {
         let on_rows = matches!(
             statement,
             Statement::Query
@@ -304,7 +305,7 @@ impl Named {
                 | Statement::Do
                 | Statement::Explain(_)
         );
-        let on_one_shard = matches!(self.common(), Common::Nothing | Common::OneShard(_));
+        let on_one_shard = matches!(self.common_placement(), CommonPlacement::NoTables | CommonPlacement::OneShard(_));
         let is_ascii = |t: &TableName| t.database.is_ascii() && t.table.is_ascii();
         !on_rows
             || !on_one_shard
@@ -312,11 +313,11 @@ impl Named {
             || !catalog.tables.values().all(|t| is_ascii(&t.name))
     }
 
-    /// The same with some of its tables.
+    /// A copy restricted to the tables that `keeps` accepts.
     pub(crate) fn only(&self, catalog: &Catalog, keeps: impl Fn(&Table) -> bool) -> Self {
         let mut out = Self {
             tables: SmallVec::new(),
-            whole_view: None,
+            gathered_view: None,
             ..self.clone()
         };
         for table in self.tables.iter().filter(|t| keeps(t)) {
@@ -335,9 +336,9 @@ impl Named {
             self.add(catalog, table);
         } else if !catalog.jobs.is_empty() {
             let wanted = TableName::new(database, name);
-            // Filling may take hours: columns and aliases of that name must go on working.
-            let makes = |j: &Job| j.objects.contains(&wanted) && (!is_filling(j) || may_be_table());
-            if catalog.jobs.values().any(makes) {
+            // CREATE TABLE ... SELECT may take hours: columns and aliases of that name must keep working.
+            let creates = |j: &Job| j.objects.contains(&wanted) && (!is_filling(j) || may_be_table());
+            if catalog.jobs.values().any(creates) {
                 self.pending = Some(wanted);
             }
         }
@@ -346,35 +347,35 @@ impl Named {
     fn add(&mut self, catalog: &Catalog, table: &Arc<Table>) {
         if !self.tables.iter().any(|t| t.id == table.id) {
             self.tables.push(table.clone());
-            if self.whole_view.is_none() && views::is_of_several(catalog, table) {
-                self.whole_view = Some(table.name.clone());
+            if self.gathered_view.is_none() && views::needs_gather(catalog, table) {
+                self.gathered_view = Some(table.name.clone());
             }
         }
     }
 
-    /// What the tables have in common.
-    pub fn common(&self) -> Common {
-        if let Some(view) = &self.whole_view {
-            return Common::Sharded(view.clone());
+    /// The combined placement of the tables.
+    pub fn common_placement(&self) -> CommonPlacement {
+        if let Some(view) = &self.gathered_view {
+            return CommonPlacement::Sharded(view.clone());
         }
-        let mut home: Option<(ShardId, &TableName)> = None;
+        let mut unsharded_on: Option<(ShardId, &TableName)> = None;
         let mut reference = false;
         for t in &self.tables {
             match &t.placement {
-                Placement::Sharded(_) => return Common::Sharded(t.name.clone()),
+                Placement::Sharded(_) => return CommonPlacement::Sharded(t.name.clone()),
                 Placement::Reference => reference = true,
-                Placement::Single(s) | Placement::View(s) => match home {
+                Placement::Single(s) | Placement::View(s) => match unsharded_on {
                     Some((other, name)) if other != *s => {
-                        return Common::Apart(name.clone(), t.name.clone());
+                        return CommonPlacement::DifferentShards(name.clone(), t.name.clone());
                     }
-                    _ => home = Some((*s, &t.name)),
+                    _ => unsharded_on = Some((*s, &t.name)),
                 },
             }
         }
-        match home {
-            Some((s, _)) => Common::OneShard(s),
-            None if reference => Common::Reference,
-            None => Common::Nothing,
+        match unsharded_on {
+            Some((s, _)) => CommonPlacement::OneShard(s),
+            None if reference => CommonPlacement::Reference,
+            None => CommonPlacement::NoTables,
         }
     }
 }

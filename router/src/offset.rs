@@ -1,15 +1,15 @@
-//! The offset of a query's LIMIT: FOUND_ROWS() counts the rows that it skips.
+//! The offset of a query's LIMIT clause. FOUND_ROWS() includes the skipped rows.
 
-use crate::args::{Args, Source};
+use crate::args::{Args, ValueSource};
 use crate::traits::is_word;
 use sql::{Op, Token, TokenKind};
 
-/// Where the offset of a whole query stands.
+/// The position of the top-level offset value in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Offset(Source);
+pub struct Offset(ValueSource);
 
 impl Offset {
-    /// That of `LIMIT 2, 3`, `LIMIT 3 OFFSET 2` or `OFFSET 2 ROWS` outside of parentheses.
+    /// Finds the offset of `LIMIT 2, 3`, `LIMIT 3 OFFSET 2` or `OFFSET 2 ROWS` outside parentheses.
     pub fn of(text: &[u8], tokens: &[Token]) -> Option<Self> {
         let is = |at: usize, word: &[u8]| tokens.get(at).is_some_and(|t| is_word(text, *t, word));
         let (mut depth, mut offset) = (0, None);
@@ -36,15 +36,15 @@ impl Offset {
             .take(at)
             .filter(|t| t.kind == TokenKind::Param);
         Some(Self(match tokens.get(at)?.kind {
-            TokenKind::Param => Source::Param(params_before.count().try_into().ok()?),
-            _ => Source::Literal {
+            TokenKind::Param => ValueSource::Param(params_before.count().try_into().ok()?),
+            _ => ValueSource::Literal {
                 token: at.try_into().ok()?,
                 negated: false,
             },
         }))
     }
 
-    /// The rows that it skips in one execution.
+    /// The number of rows skipped in one execution.
     pub fn rows(self, args: &Args<'_>) -> Option<u64> {
         args.count(self.0)
     }

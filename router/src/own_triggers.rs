@@ -3,7 +3,7 @@
 
 use crate::account_tables::{NameRole, find_names};
 use catalog::SameName;
-use errors::RightsError;
+use errors::PrivilegeError;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use sql::ident::{quote_name, spelling_of};
@@ -11,9 +11,9 @@ use sql::lexer::Token;
 use sql::{Op, Statement};
 use std::ops::Range;
 
-/// The table of information_schema.
+/// The information_schema table that lists triggers.
 const TABLE: &str = "TRIGGERS";
-/// What stands in its place.
+/// The query that replaces that table; it omits the undo triggers.
 const VISIBLE: &str = "SELECT * FROM information_schema.TRIGGERS \
                        WHERE TRIGGER_NAME NOT LIKE 'shardwright|_undo|_%' ESCAPE '|'";
 
@@ -25,7 +25,7 @@ pub(crate) fn check(
     database: Option<&str>,
     start: Cursor<'_>,
     statement: &Statement,
-) -> Result<(), RightsError> {
+) -> Result<(), PrivilegeError> {
     let positions = || (0..start.rest().len()).map(|i| start.at(i));
     let is_show = matches!(statement, Statement::Show(_));
     let is_stored_code = match statement {
@@ -35,7 +35,7 @@ pub(crate) fn check(
     if (is_show || is_stored_code) && positions().any(|c| c.is_word("TRIGGER")) {
         let mut names = positions().filter_map(|mut c| c.spelling());
         if let Some(trigger) = names.find(|n| n.to_ascii_lowercase().starts_with(PREFIX)) {
-            return Err(RightsError::UndoTrigger { trigger });
+            return Err(PrivilegeError::UndoTrigger { trigger });
         }
     }
     let mut reads = positions().filter(|c| reads_table(database, *c)).peekable();
@@ -53,7 +53,7 @@ pub(crate) fn check(
     } else {
         None
     };
-    place.map_or(Ok(()), |place| Err(RightsError::TriggerListing { place }))
+    place.map_or(Ok(()), |place| Err(PrivilegeError::TriggerListing { place }))
 }
 
 /// True at the start of `SHOW [FULL] TRIGGERS`.
@@ -75,7 +75,7 @@ fn reads_table(database: Option<&str>, c: Cursor<'_>) -> bool {
     is_in_schema && is_name(c, TABLE) && !is_alias()
 }
 
-/// Where a query names the table, as bytes of its text, and what takes its place.
+/// The byte ranges at which a query references information_schema.TRIGGERS, each with its replacement.
 pub fn replaced(
     database: Option<&str>,
     text: &[u8],
@@ -94,7 +94,8 @@ pub fn replaced(
     in_place_of((TABLE, &query), database, text, tokens)
 }
 
-/// The same for any table of information_schema, and a query in parentheses.
+/// The byte ranges at which a query references the information_schema table `table`, each with a replacement
+/// that reads `query` (in parentheses) instead.
 pub(crate) fn in_place_of(
     (table, query): (&str, &str),
     database: Option<&str>,
@@ -105,10 +106,10 @@ pub(crate) fn in_place_of(
     let found = find_names((database, "information_schema"), text, tokens, is_it);
     let place = |(range, (), role): (Range<usize>, (), NameRole)| {
         let (first, last) = (tokens.get(range.start)?, tokens.get(range.end - 1)?);
-        // Aliases may be told apart by their case, so that it stays.
+        // Aliases may be case-sensitive, so the spelling is preserved.
         let own = quote_name(&spelling_of(text, *last)?);
         let with = match role {
-            NameRole::OfColumn => own,
+            NameRole::ColumnQualifier => own,
             NameRole::Aliased => query.to_string(),
             NameRole::Plain => format!("{query} AS {own}"),
         };
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_on_triggers_show_those_of_clients() {
+    fn references_to_triggers_table_are_replaced() {
         let sql = "SELECT t.TRIGGER_NAME FROM information_schema.triggers t WHERE 1";
         assert_eq!(of(None, sql), ["information_schema.triggers"]);
         let here = Some("INFORMATION_SCHEMA");

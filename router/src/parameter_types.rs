@@ -1,23 +1,24 @@
-//! MySQL gives a parameter the type of what it is compared with, and converts its value to that. A literal
-//! is compared by other rules. So a value becomes a literal only where both mean the same (decision 54).
+//! Converts parameter values to literals for MySQL servers. MySQL gives a parameter the type of the
+//! expression it is compared with and converts the value to that type, but compares literals by other rules.
+//! A value is therefore inlined only where both have the same meaning (decision 54).
 
 use crate::traits::is_word;
 use crate::{Local, Plan};
 use sql::ddl::Ddl;
 use sql::parameters::ParameterValue;
-use sql::splice::without_version_marks;
+use sql::splice::without_version_delimiters;
 use sql::{Token, TokenKind};
 use std::ops::{Range, RangeInclusive};
 use wire::column::column_type as t;
 
-/// Whole numbers below this are exact as a DOUBLE, by which a literal of another kind may be compared.
+/// Integers below this are exact as DOUBLE, the type in which a literal of another type may be compared.
 const EXACT_AS_DOUBLE: f64 = 1e15;
-/// Digits that a DECIMAL may have behind its point, and then in front of it.
+/// Maximum digits of a DECIMAL after the point; the same limit is applied before the point.
 const DECIMAL_DIGITS_MAX: usize = 30;
-/// Other numbers are taken for years in some comparisons, and not in others.
+/// Numbers outside this range are treated as years in some comparisons but not in others.
 const YEARS: RangeInclusive<u16> = 1901..=2155;
 
-/// True for SET, KILL and CREATE TABLE, whose `?` may stand for values.
+/// True for SET, KILL and CREATE TABLE, in which values may be inlined for `?`.
 pub fn takes_values(plan: &Plan) -> bool {
     match plan {
         Plan::Local(local) => matches!(**local, Local::Set(_) | Local::Kill { .. }),
@@ -26,16 +27,17 @@ pub fn takes_values(plan: &Plan) -> bool {
     }
 }
 
-/// The queries in a SET or CREATE TABLE, as one that a server can prepare in its place.
+/// The queries inside a SET or CREATE TABLE, combined into one that a server can prepare instead.
 #[derive(Debug, PartialEq, Eq)]
 pub struct InnerQuery {
-    /// Its text.
+    /// The query text.
     pub text: Vec<u8>,
-    /// For each of its parameters, the number of that parameter in the whole statement.
+    /// For each parameter of the query, its index in the enclosing statement.
     pub parameters: Vec<usize>,
 }
 
-/// `None` for other statements, and if no query of this one has a parameter.
+/// Extracts the queries of a SET or CREATE TABLE. `None` for other statements, and if no query has a
+/// parameter.
 pub fn inner_query(plan: &Plan, (text, tokens): (&[u8], &[Token])) -> Option<InnerQuery> {
     let is_in = |range: &Range<usize>, t: &Token| range.contains(&(t.start as usize));
     let (head, parts): (&[u8], Vec<Range<usize>>) = match plan {
@@ -62,7 +64,7 @@ pub fn inner_query(plan: &Plan, (text, tokens): (&[u8], &[Token])) -> Option<Inn
         .enumerate()
         .filter(|(_, t)| parts.iter().any(|part| is_in(part, t)));
     let parameters = Vec::from_iter(inner.map(|(n, _)| n));
-    let whole = without_version_marks(text, tokens);
+    let whole = without_version_delimiters(text, tokens);
     let parts = Vec::from_iter(parts.into_iter().filter_map(|part| whole.get(part)));
     let text = [head, &parts.join(&b", "[..])].concat();
     (!parameters.is_empty()).then_some(InnerQuery { text, parameters })
@@ -72,24 +74,24 @@ fn begins_query(text: &[u8], token: Token) -> bool {
     is_word(text, token, b"SELECT") || is_word(text, token, b"TABLE")
 }
 
-/// Makes each value one whose literal means what the parameter does. `types` are the column types that a
-/// MySQL server has given to the parameters of the text.
+/// Converts each value so that its literal has the same meaning as the parameter. `types` are the column
+/// types that a MySQL server has inferred for the parameters.
 ///
 /// # Errors
-/// The end of the sentence "... is not supported with a parameter", if there is no such literal.
+/// If there is no such literal: the end of the sentence "... is not supported with a parameter".
 pub fn fit(
     (text, tokens): (&[u8], &[Token]),
     types: &[u8],
     values: &mut [ParameterValue],
 ) -> Result<(), &'static str> {
     if types.contains(&t::JSON) && tokens.iter().any(|t| is_word(text, *t, b"BETWEEN")) {
-        return Err("of type JSON beside a BETWEEN, on MySQL servers");
+        return Err("of type JSON in a statement with BETWEEN, on MySQL servers");
     }
     let mut all = values.iter_mut().zip(types);
     all.try_for_each(|(value, kind)| fit_one(value, *kind))
 }
 
-/// A driver's DATE, TIME or TIMESTAMP has its type already.
+/// A DATE, TIME or TIMESTAMP sent by a driver is already typed.
 fn fit_temporal(literal: &str, kind: u8) -> Result<(), &'static str> {
     let fits = match kind {
         t::DATE | t::DATETIME | t::TIMESTAMP => !literal.starts_with("TIME'"),
@@ -97,7 +99,7 @@ fn fit_temporal(literal: &str, kind: u8) -> Result<(), &'static str> {
         t::VARCHAR | t::VAR_STRING | t::STRING => true,
         _ => false,
     };
-    let otherwise = "of another type that gets a date or a time, on MySQL servers";
+    let otherwise = "of a non-matching type that is bound to a date or time, on MySQL servers";
     fits.then_some(()).ok_or(otherwise)
 }
 
@@ -109,7 +111,7 @@ fn fit_one(value: &mut ParameterValue, kind: u8) -> Result<(), &'static str> {
             (str::from_utf8(bytes).unwrap_or_default(), true)
         }
     };
-    // CALL gets the variable itself.
+    // CALL receives the variable itself.
     if !is_text && (written.eq_ignore_ascii_case("NULL") || written.starts_with('@')) {
         return Ok(());
     }
@@ -124,37 +126,38 @@ fn fit_one(value: &mut ParameterValue, kind: u8) -> Result<(), &'static str> {
             let is_small = unsigned.parse().is_ok_and(|n: f64| n < EXACT_AS_DOUBLE);
             require(
                 is_exact_number || is_small && (!is_text || is_digits(unsigned)),
-                "for an integer that gets a text other than up to 15 digits, or a larger DOUBLE, \
-                 on MySQL servers",
+                "for an integer that is bound to a string other than up to 15 digits, or to a larger \
+                 DOUBLE, on MySQL servers",
             )
         }
         t::DECIMAL | t::NEWDECIMAL if !is_exact_number => {
             let mut parts = unsigned.splitn(2, '.');
             require(
                 parts.all(|p| is_digits(p) && p.len() <= DECIMAL_DIGITS_MAX),
-                "for a DECIMAL that gets a DOUBLE, or a text that is no plain number, on MySQL servers",
+                "for a DECIMAL that is bound to a DOUBLE, or to a string that is not a plain number, on \
+                 MySQL servers",
             )?;
             *value = ParameterValue::Literal(written.into());
             Ok(())
         }
         t::DATE | t::DATETIME | t::TIMESTAMP => {
-            require(is_text, "for a date that gets a number, on MySQL servers")
+            require(is_text, "for a date that is bound to a number, on MySQL servers")
         }
         t::TIME => {
             require(
                 is_time(unsigned),
-                "for a TIME that gets anything but 'hh:mm:ss', on MySQL servers",
+                "for a TIME that is bound to anything but 'hh:mm:ss', on MySQL servers",
             )?;
             *value = ParameterValue::Literal(format!("TIME'{written}'").into());
             Ok(())
         }
         t::YEAR => require(
             written.parse().is_ok_and(|year| YEARS.contains(&year)),
-            "for a YEAR that gets anything but 1901 to 2155, on MySQL servers",
+            "for a YEAR that is bound to anything but 1901 to 2155, on MySQL servers",
         ),
         t::BIT => require(
             !is_text && is_digits(written),
-            "for a BIT that gets anything but a whole number, on MySQL servers",
+            "for a BIT that is bound to anything but an integer, on MySQL servers",
         ),
         _ => Ok(()),
     }

@@ -1,43 +1,43 @@
-//! Where a row belongs, by the values of its sharding key.
+//! Computes the sharding key of a row, which determines its shard.
 
-use crate::args::text_keys::TextKeys;
-use crate::args::{Args, ParamRef, Source, Strings};
-use catalog::{KeyValue, Sharding, Unroutable, Use};
+use crate::args::text_keys::TextKeyCache;
+use crate::args::{Args, ParamRef, ValueSource, StringEncoding};
+use catalog::{KeyValue, Sharding, Unroutable, KeyUsage};
 use smallvec::SmallVec;
 use sql::LexMode;
 
-/// A value that has no place.
+/// A key value that cannot be routed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NotPlaced {
-    /// Index in the sharding key.
+pub struct UnroutableValue {
+    /// Index of the column in the sharding key.
     pub column: usize,
-    /// The value, for people.
+    /// The value, formatted for error messages.
     pub value: String,
-    /// Why not.
+    /// Why the value cannot be routed.
     pub why: Unroutable,
 }
 
-/// The sharding key of a row; `value` gives that of a column of the key. What is missing of `text_keys` is
-/// noted there: ask a server, and place the row again.
+/// Computes the sharding key of a row; `value` returns the value of the key column with a given index. String
+/// keys that `text_keys` lacks are recorded there: resolve them on a server, then call this again.
 pub fn key_of<'r>(
     sharding: &Sharding,
-    text_keys: &TextKeys,
+    text_keys: &TextKeyCache,
     mut value: impl FnMut(usize) -> ParamRef<'r>,
-) -> Result<SmallVec<[KeyValue; 2]>, NotPlaced> {
+) -> Result<SmallVec<[KeyValue; 2]>, UnroutableValue> {
     let mut key = SmallVec::new();
     for (column, k) in sharding.key.iter().enumerate() {
         let args = Args {
             text: &[],
             tokens: &[],
             mode: LexMode::default(),
-            strings: Strings::Stored,
+            strings: StringEncoding::Stored,
             params: &[value(column)],
             text_keys,
         };
-        let placed = args.key_value(Source::Param(0), &k.kind, Use::Store);
-        key.push(placed.map_err(|why| NotPlaced {
+        let placed = args.key_value(ValueSource::Param(0), &k.kind, KeyUsage::Store);
+        key.push(placed.map_err(|why| UnroutableValue {
             column,
-            value: args.show(Source::Param(0)),
+            value: args.show(ValueSource::Param(0)),
             why,
         })?);
     }

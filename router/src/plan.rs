@@ -1,8 +1,8 @@
-//! From a statement to its plan.
+//! Builds the plan of a statement.
 //!
-//! A plan is made once per digest and kept; it is what runs and what EXPLAIN SHARD prints. Where the shards
-//! depend on the values of one execution, [`Forward::route`] and [`InsertPlan::route`] turn the plan into
-//! an [`Operator`] with the values put in.
+//! A plan is built once per digest and cached; it is both what runs and what EXPLAIN SHARD prints. Where the
+//! shards depend on the values of an execution, [`QueryPlan::route`] and [`InsertPlan::route`] bind the
+//! values and turn the plan into an [`Operator`].
 
 mod by_proxy;
 pub mod ddl;
@@ -35,11 +35,11 @@ mod unused_views;
 use self::ddl::DdlPlan;
 use crate::Refusal;
 use crate::account_tables;
-use crate::analyze::scope::database_of_proxies;
-use crate::names::{Named, named};
+use crate::analyze::scope::internal_database_in;
+use crate::names::{ReferencedTables, referenced_tables};
 use crate::privileges::{self, RequiredPrivileges};
 use crate::stored_function::StoredCalls;
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use crate::{own_triggers, stored_code, virtual_tables};
 use catalog::definition::ROW_ID;
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
@@ -51,20 +51,20 @@ use std::sync::Arc;
 
 pub use by_proxy::Local;
 pub use forward::{
-    Access, Forward, Keyed, Operator, Pin, RouteContext, SessionFacts, Shards, Target,
+    Access, QueryPlan, KeyedTable, Operator, Pin, RouteContext, SessionFacts, Shards, Target,
 };
 pub use insert::{InsertPlan, InsertRoute, RowIds};
 pub use show::shard_of_table;
 pub use temporary::TemporaryPlan;
 
-/// User variables that are not for clients.
-const OWN_VARIABLES: [&str; 3] = [
+/// User variables reserved for the proxy.
+const RESERVED_VARIABLES: [&str; 3] = [
     "shardwright_gid",
     "shardwright_relative",
     "shardwright_undoing",
 ];
 
-/// True if a server may take a variable for this one: MySQL ignores accents, and blanks at the end.
+/// True if a server may treat `name` as the variable `known`: MySQL ignores accents and trailing spaces.
 fn may_be_spelled(known: &str, name: &str) -> bool {
     let is_accented = |c: char| matches!(c, '\u{C0}'..='\u{24F}' | '\u{1E00}'..='\u{212B}');
     let name = name.trim_end_matches(' ');
@@ -72,105 +72,105 @@ fn may_be_spelled(known: &str, name: &str) -> bool {
     name.chars().count() == known.len() && pairs.all(|(c, k)| c == k || is_accented(c))
 }
 
-/// What will be done with a statement.
+/// How a statement is executed.
 #[derive(Debug, Clone)]
-#[allow(clippy::large_enum_variant)] // nearly all plans are the large one
+#[allow(clippy::large_enum_variant)] // nearly all plans are the large variant
 pub enum Plan {
-    /// The proxy does it by itself.
+    /// Handled by the proxy itself.
     Local(Box<Local>),
-    /// It is sent as it is, to one shard or to several.
-    Forward(Forward),
-    /// INSERT or REPLACE into a sharded or reference table: rows are split by shard.
+    /// A query, UPDATE, DELETE or other statement that is routed to one or more shards.
+    Query(QueryPlan),
+    /// INSERT or REPLACE into a sharded or reference table; rows are split by shard.
     Insert(Box<InsertPlan>),
-    /// SHOW TABLES and the like: each shard lists its own objects, merged by name.
-    List(List),
-    /// SHOW DATABASES: a shard answers, for the databases that the user may see.
+    /// SHOW TABLES and similar: each shard lists its own objects, and the lists are merged by name.
+    List(ListPlan),
+    /// SHOW DATABASES: runs on one shard, restricted to the databases that the user may see.
     Databases(ShardId),
-    /// SHOW CREATE PROCEDURE and the like: a shard answers, which shows a body to few.
-    /// The name is that of the routine's database.
+    /// SHOW CREATE PROCEDURE and similar: runs on one shard, which reveals the body to few accounts. The
+    /// string is the routine's database.
     Routine(ShardId, Option<String>),
-    /// SHOW VARIABLES of the session: a shard answers, and those that the proxy keeps are put in.
+    /// SHOW SESSION VARIABLES: runs on one shard; the variables that the proxy maintains are merged in.
     Variables(ShardId),
-    /// SHOW CREATE TABLE: a shard answers, and the table's sharding rule is added.
+    /// SHOW CREATE TABLE: runs on one shard; the table's sharding rule is appended.
     Definition(ShardId, Arc<Table>),
-    /// It names a table that the catalog does not know: it runs if the session has a temporary one.
+    /// References a table that is not in the catalog; runs only if the session has such a temporary table.
     Temporary(Box<TemporaryPlan>),
-    /// A change of structure.
+    /// A DDL statement.
     Ddl(Box<DdlPlan>),
-    /// It is not run.
+    /// The statement is refused.
     Refuse(Refusal),
 }
 
-/// A listing of a database whose objects may live on several shards.
+/// The plan for listing a database whose objects may be on several shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct List {
-    /// The database's default shard, whose rows win.
-    pub home: ShardId,
-    /// Other shards with objects of the database that the home does not have.
+pub struct ListPlan {
+    /// The database's default shard, whose rows take precedence.
+    pub default_shard: ShardId,
+    /// Other shards that have objects of the database which the default shard lacks.
     pub others: Vec<ShardId>,
-    /// The database, for SHOW TABLE STATUS of one with sharded tables, whose sizes are added up.
+    /// For SHOW TABLE STATUS, the database if it has sharded tables, whose sizes are summed.
     pub sizes_of: Option<String>,
-    /// Tables that are left out because they have not got their rows yet.
+    /// Tables to hide because their CREATE TABLE ... SELECT has not finished.
     pub unfilled: Vec<String>,
     /// True for SHOW TRIGGERS, whose result is filtered to hide the undo triggers.
     pub of_triggers: bool,
 }
 
-impl List {
-    /// All shards that list, the home first.
+impl ListPlan {
+    /// All shards to query, the default shard first.
     pub fn shards(&self) -> Vec<ShardId> {
-        let mut out = vec![self.home];
+        let mut out = vec![self.default_shard];
         out.extend(&self.others);
         out
     }
 }
 
-/// A statement with all that is read off it once.
+/// A statement's plan, with everything else that is derived from its text once.
 #[derive(Debug)]
-pub struct Planned {
-    /// What will be done.
+pub struct PlannedStatement {
+    /// How the statement is executed.
     pub plan: Plan,
-    /// What it asks of its session and connection.
-    pub traits: Traits,
-    /// Ids that it gives itself, where their values tell what [`Traits::gives_id`] leaves open.
-    pub given_ids: insert::GivenIds,
-    /// What it asks of its user.
+    /// What the statement requires of its session and connection.
+    pub flags: StatementFlags,
+    /// Explicit AUTO_INCREMENT values, where they can decide what [`StatementFlags::gives_id`] leaves open.
+    pub given_ids: insert::ExplicitIds,
+    /// The privileges that the user needs.
     pub privileges: RequiredPrivileges,
-    /// Tables of the catalog that it names.
+    /// The catalog tables that the statement references.
     pub tables: SmallVec<[TableName; 2]>,
-    /// The table whose rows it changes through a view of several shards.
-    pub behind_view: Option<TableName>,
-    /// The views over several shards that an UPDATE or DELETE of other tables reads.
+    /// The base table that the statement modifies through a cross-shard view.
+    pub view_base_table: Option<TableName>,
+    /// The cross-shard views read by an UPDATE or DELETE of other tables.
     pub read_views: Vec<TableName>,
-    /// True if the digest says all there is to say, so that the plan serves every text with it.
+    /// True if the plan depends only on the digest, and so is valid for every text with that digest.
     pub is_cacheable: bool,
-    /// Where and how a statement about another one (EXPLAIN, PREPARE) holds it; for those that look inside.
+    /// The classified statement. For EXPLAIN and PREPARE it locates the inner statement.
     pub statement: Statement,
 }
 
-/// What a statement is planned against.
+/// The context in which a statement is planned.
 #[derive(Debug, Clone, Copy)]
 pub struct PlanContext<'a> {
     /// The catalog snapshot.
     pub catalog: &'a Catalog,
-    /// Current database, as shards have it.
+    /// The current database, as set on the shards.
     pub database: Option<&'a str>,
-    /// The proxies' own database is current, which no shard has.
-    pub in_own: bool,
-    /// How text is read.
+    /// The current database is the virtual database `shardwright`, which no shard has.
+    pub in_virtual_database: bool,
+    /// The lexer settings of the session.
     pub mode: LexMode,
-    /// What kind of servers the shards are.
+    /// The server flavor of the shards.
     pub flavor: Flavor,
 }
 
-impl Planned {
-    /// Reads and plans one statement.
+impl PlannedStatement {
+    /// Classifies and plans one statement.
     pub fn of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Self {
         Self::with_calls(ctx, text, lexed, StoredCalls::Unknown)
     }
 
-    /// The same where the stored functions that it calls were looked up. Such a plan serves one execution:
-    /// the catalog does not change with them.
+    /// Plans a statement whose stored functions have been looked up. The plan is valid for one execution
+    /// only, because redefining a function does not change the catalog.
     pub fn with_calls(
         ctx: PlanContext<'_>,
         text: &[u8],
@@ -179,45 +179,45 @@ impl Planned {
     ) -> Self {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
-        let all = named(ctx.catalog, ctx.database, text, tokens);
+        let all = referenced_tables(ctx.catalog, ctx.database, text, tokens);
         let used = unused_views::without(ctx, (text, tokens), &statement, &all);
         let names = used.as_ref().unwrap_or(&all);
-        let traits = traits_of(ctx, (text, tokens), &statement, names, calls);
-        let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, traits);
-        let source = Read {
+        let flags = statement_flags(ctx, (text, tokens), &statement, names, calls);
+        let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, flags);
+        let planner = Planner {
             ctx,
             text,
             tokens,
-            traits,
+            flags,
             names,
         };
-        let plan = match source.check_names(lexed, &statement) {
+        let plan = match planner.check_names(lexed, &statement) {
             Err(refusal) => Plan::Refuse(refusal),
-            Ok(()) => source
+            Ok(()) => planner
                 .plan(&statement)
-                .or_else(|r| source.refused_until_run(r, &statement))
-                .unwrap_or_else(|r| source.refused(r, &statement)),
+                .or_else(|r| planner.defer_refusal(r, &statement))
+                .unwrap_or_else(|r| planner.refused(r, &statement)),
         };
         let privileges = match &plan {
-            // Everybody sees something there. Its other tables are checked once rows stand in for these.
-            Plan::Local(local) if is_of_proxies(local) => RequiredPrivileges::default(),
+            // Virtual tables need no privilege. Other tables are checked after these are replaced by rows.
+            Plan::Local(local) if reads_virtual_tables(local) => RequiredPrivileges::default(),
             _ => privileges,
         };
         let is_for_ids_alone =
-            traits.gives_id && !traits.stored_code && !Traits::of(text, tokens).last_insert_id;
-        let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, names));
-        let view = crate::views::changed_through(source, &statement);
+            flags.gives_id && !flags.stored_code && !StatementFlags::of(text, tokens).last_insert_id;
+        let given_ids = is_for_ids_alone.then(|| insert::ExplicitIds::of(&statement, names));
+        let view = crate::views::changed_through(planner, &statement);
         let only_reads = matches!(
             (&statement, &view),
             (Statement::Update | Statement::Delete, Ok(None))
         );
-        let is_read = |t: &&Arc<Table>| only_reads && crate::views::is_spread(ctx.catalog, t);
+        let is_read = |t: &&Arc<Table>| only_reads && crate::views::is_cross_shard_view(ctx.catalog, t);
         let read_views = names.tables.iter().filter(is_read);
         Self {
             plan,
             read_views: read_views.map(|t| t.name.clone()).collect(),
-            behind_view: view.ok().flatten().map(|v| v.table.name.clone()),
-            traits,
+            view_base_table: view.ok().flatten().map(|v| v.table.name.clone()),
+            flags,
             given_ids: given_ids.unwrap_or_default(),
             privileges,
             tables: names.tables.iter().map(|t| t.name.clone()).collect(),
@@ -228,63 +228,63 @@ impl Planned {
                     | Statement::Update
                     | Statement::Delete
                     | Statement::Transaction(_)
-            ) && !may_name_by_text(text, tokens)
-                && lexed.is_for(ctx.catalog.lower_case_names),
+            ) && !has_string_identifier(text, tokens)
+                && lexed.matches_name_case(ctx.catalog.lower_case_names),
             statement,
         }
     }
 }
 
-/// What a statement asks of its session and connection, by its words, its kind and its tables.
-fn traits_of(
+/// Derives a statement's flags from its tokens, its kind and its tables.
+fn statement_flags(
     ctx: PlanContext<'_>,
     (text, tokens): (&[u8], &[Token]),
     statement: &Statement,
-    names: &Named,
+    names: &ReferencedTables,
     calls: StoredCalls,
-) -> Traits {
-    let mut traits = Traits::of(text, tokens);
-    traits.stored_calls = calls;
-    traits.clock |= calls != StoredCalls::Unknown;
-    traits.non_deterministic |= calls == StoredCalls::OnCopies;
-    traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
-    if ctx.in_own {
-        // DATABASE() is not what a connection would say.
-        traits.session_values |= virtual_tables::asks_for_current(text, tokens);
+) -> StatementFlags {
+    let mut flags = StatementFlags::of(text, tokens);
+    flags.stored_calls = calls;
+    flags.clock |= calls != StoredCalls::Unknown;
+    flags.non_deterministic |= calls == StoredCalls::GatherOnly;
+    flags.last_value |= ctx.mode.oracle_grammar && crate::traits::has_currval(text, tokens);
+    if ctx.in_virtual_database {
+        // DATABASE() would return a different value on the shard connection.
+        flags.session_values |= virtual_tables::reads_current_database(text, tokens);
     }
     if names.information_schema {
         let triggers = own_triggers::replaced(ctx.database, text, tokens);
-        traits.session_values |= !triggers.is_empty();
+        flags.session_values |= !triggers.is_empty();
     }
-    traits.stored_code = stored_code::may_run(ctx, (text, tokens), statement, names, calls);
+    flags.stored_code = stored_code::may_run(ctx, (text, tokens), statement, names, calls);
     let reads = matches!(
         statement,
         Statement::Query | Statement::Do | Statement::Explain(_)
     );
-    traits.analyzes_change = privileges::analyzes_change(text, tokens, statement);
-    // What a view calls is not seen here.
+    flags.analyzes_dml = privileges::analyzes_dml(text, tokens, statement);
+    // Functions called by a view are not visible here.
     let has_view = names.tables.iter().any(|t| t.is_view());
-    traits.changes_nothing = reads && !traits.stored_code && !traits.analyzes_change && !has_view;
-    traits.gives_id = insert::gives_id(statement, names);
-    // What runs inside may ask for it.
-    traits.last_insert_id |= traits.stored_code || traits.gives_id;
+    flags.changes_nothing = reads && !flags.stored_code && !flags.analyzes_dml && !has_view;
+    flags.gives_id = insert::gives_id(statement, names);
+    // Stored code may read LAST_INSERT_ID().
+    flags.last_insert_id |= flags.stored_code || flags.gives_id;
     let opens_nothing = matches!(
         statement,
         Statement::Query | Statement::Do | Statement::SqlPrepare(_)
     );
-    traits.keeps_conditions =
-        opens_nothing && !traits.stored_code && !stored_code::has_from(text, tokens);
+    flags.keeps_conditions =
+        opens_nothing && !flags.stored_code && !stored_code::has_from(text, tokens);
     match statement {
-        Statement::Query => traits.may_show_sizes = names.information_schema,
-        Statement::Insert(_) | Statement::Update | Statement::Delete => traits.changes_rows = true,
-        Statement::Call | Statement::Other => traits.runs_statements = true,
-        Statement::Load(load) => (traits.loads, traits.loads_local_file) = (true, load.local),
+        Statement::Query => flags.may_show_sizes = names.information_schema,
+        Statement::Insert(_) | Statement::Update | Statement::Delete => flags.changes_rows = true,
+        Statement::Call | Statement::Other => flags.runs_statements = true,
+        Statement::Load(load) => (flags.loads, flags.loads_local_file) = (true, load.local),
         _ => {}
     }
-    traits
+    flags
 }
 
-/// Reserved words behind which a text is a value.
+/// Reserved words after which a string literal is a value.
 const BEFORE_VALUES: [&[u8]; 21] = [
     b"AND",
     b"BETWEEN",
@@ -309,18 +309,18 @@ const BEFORE_VALUES: [&[u8]; 21] = [
     b"XOR",
 ];
 
-/// True if a text may be a name: an alias (`a AS 'b'`, `a 'b'`), a collation. Statements that differ in
-/// nothing but texts share a cached plan, which must not depend on one.
-fn may_name_by_text(text: &[u8], tokens: &[Token]) -> bool {
+/// True if a string literal may be an identifier: an alias (`a AS 'b'`, `a 'b'`) or a collation. Statements
+/// that differ only in literals share a cached plan, which therefore must not depend on one.
+fn has_string_identifier(text: &[u8], tokens: &[Token]) -> bool {
     (1..tokens.len()).any(|i| {
         let before = tokens[i - 1];
         let is_value = match before.kind {
             TokenKind::Op(Op::RParen) => false,
             TokenKind::Op(_) => true,
-            // Behind a dot every word is a name.
+            // After a dot, every word is an identifier.
             TokenKind::Word => {
-                let behind_dot = i > 1 && tokens[i - 2].kind == TokenKind::Op(Op::Dot);
-                !behind_dot && BEFORE_VALUES.iter().any(|w| is_word(text, before, w))
+                let after_dot = i > 1 && tokens[i - 2].kind == TokenKind::Op(Op::Dot);
+                !after_dot && BEFORE_VALUES.iter().any(|w| is_word(text, before, w))
             }
             _ => false,
         };
@@ -328,41 +328,41 @@ fn may_name_by_text(text: &[u8], tokens: &[Token]) -> bool {
     })
 }
 
-/// True for what the proxies know: whoever asks sees their own part of it.
-fn is_of_proxies(local: &Local) -> bool {
+/// True for statements on virtual tables, which show each user only their own rows.
+fn reads_virtual_tables(local: &Local) -> bool {
     matches!(local, Local::VirtualTables(_) | Local::VirtualListing(_))
 }
 
-/// A statement as far as it is read: what every planner step looks at.
+/// The input of all planning steps: a tokenized statement with its context, flags and tables.
 #[derive(Clone, Copy)]
-pub(crate) struct Read<'a> {
+pub(crate) struct Planner<'a> {
     pub ctx: PlanContext<'a>,
     pub text: &'a [u8],
     pub tokens: &'a [sql::Token],
-    pub traits: Traits,
-    pub names: &'a Named,
+    pub flags: StatementFlags,
+    pub names: &'a ReferencedTables,
 }
 
-impl Read<'_> {
-    /// Refuses names of which it is not sure what they mean, and those that are not for clients.
+impl Planner<'_> {
+    /// Refuses ambiguous identifiers and those reserved for the proxy.
     fn check_names(self, lexed: &Lexed, statement: &Statement) -> Result<(), Refusal> {
-        if !lexed.is_for(self.ctx.catalog.lower_case_names) {
+        if !lexed.matches_name_case(self.ctx.catalog.lower_case_names) {
             return Err(PrepareError::NeedsPrepare.into());
         }
-        // Folded, a letter of another character set may be one of ASCII.
+        // Case folding may turn a character of another character set into an ASCII letter.
         let matter = || {
             self.ctx.flavor.lower_case_names
-                || self.names.may_mean_others(self.ctx.catalog, statement)
+                || self.names.undecoded_names_matter(self.ctx.catalog, statement)
         };
         if lexed.has_undecoded_names && matter() {
-            return Err(NameError::NotUtf8.into());
+            return Err(NameError::IdentifierNotUtf8.into());
         }
-        if let Some(name) = sql::ident::unsure_name(self.text, self.tokens) {
-            return Err(NameError::UnsureCapital { name }.into());
+        if let Some(name) = sql::ident::ambiguous_case_name(self.text, self.tokens) {
+            return Err(NameError::AmbiguousNameCase { name }.into());
         }
         let start = sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode);
         own_triggers::check(self.ctx.database, start, statement)?;
-        match database_of_proxies(self.text, self.tokens) {
+        match internal_database_in(self.text, self.tokens) {
             Some(own) => Err(Refusal::unknown_database(own)),
             None => Ok(()),
         }
@@ -374,8 +374,8 @@ impl Read<'_> {
             if !accounts.is_empty() {
                 return Ok(by_proxy::account_tables(accounts));
             }
-            let home = (self.ctx.catalog, self.ctx.in_own);
-            let known = virtual_tables::find(home, self.text, self.tokens);
+            let scope = (self.ctx.catalog, self.ctx.in_virtual_database);
+            let known = virtual_tables::find(scope, self.text, self.tokens);
             if !known.is_empty() {
                 return Ok(by_proxy::virtual_tables(known));
             }
@@ -392,7 +392,7 @@ impl Read<'_> {
             | Statement::Other
             | Statement::Ddl(_)
             | Statement::Do
-                if self.traits.last_value =>
+                if self.flags.last_value =>
             {
                 Err(ReadError::LastValue.into())
             }
@@ -420,7 +420,7 @@ impl Read<'_> {
         }
     }
 
-    /// Under its second name a key or an id would be written unseen.
+    /// Refuses writes to `_rowid`: under that alias a sharding key or id would change unnoticed.
     fn check_row_id(self, statement: &Statement) -> Result<(), Refusal> {
         let written = match statement {
             Statement::Insert(_) | Statement::Load(_) => self.tokens.len(),
@@ -437,8 +437,8 @@ impl Read<'_> {
         let is_it =
             |t: &Token| sql::ident::name_of(self.text, *t).is_some_and(|n| n.is_name(ROW_ID));
         let mut tables = self.names.tables.iter();
-        let of_several = tables.find(|t| t.sharding().is_some() && !t.has_column(ROW_ID));
-        match of_several.filter(|_| self.tokens[..written].iter().any(is_it)) {
+        let sharded = tables.find(|t| t.sharding().is_some() && !t.has_column(ROW_ID));
+        match sharded.filter(|_| self.tokens[..written].iter().any(is_it)) {
             None => Ok(()),
             Some(table) => {
                 let table = table.name.to_string();
@@ -447,23 +447,24 @@ impl Read<'_> {
         }
     }
 
-    /// A statement that its stored functions may allow after all can be prepared; each execution decides.
-    fn refused_until_run(self, refusal: Refusal, statement: &Statement) -> Result<Plan, Refusal> {
-        let is_open = self.traits.stored_code && self.traits.stored_calls == StoredCalls::Unknown;
+    /// A refused statement can still be prepared if its stored functions may turn out to be allowed; each
+    /// execution then decides.
+    fn defer_refusal(self, refusal: Refusal, statement: &Statement) -> Result<Plan, Refusal> {
+        let is_open = self.flags.stored_code && self.flags.stored_calls == StoredCalls::Unknown;
         if !is_open || refusal.class() != ErrorClass::Unsupported {
             return Err(refusal);
         }
-        let traits = Traits {
-            stored_calls: StoredCalls::OnCopies,
-            ..self.traits
+        let flags = StatementFlags {
+            stored_calls: StoredCalls::GatherOnly,
+            ..self.flags
         };
-        match (Read { traits, ..self }).plan(statement) {
-            Ok(Plan::Forward(f)) => Ok(Plan::Forward(f.refused(refusal))),
+        match (Planner { flags, ..self }).plan(statement) {
+            Ok(Plan::Query(f)) => Ok(Plan::Query(f.refused(refusal))),
             _ => Err(refusal),
         }
     }
 
-    /// Each shard locks the tables that it has.
+    /// Plans LOCK TABLES: each shard locks the tables that it has.
     fn lock_tables(self, statement: &Statement) -> Result<Plan, Refusal> {
         match sql::lock::parse(sql::cursor::Cursor::new(
             self.text,
@@ -471,31 +472,31 @@ impl Read<'_> {
             self.ctx.mode,
         )) {
             Some(lock) => Ok(by_proxy::lock_tables(lock)),
-            // A server says what is wrong with it.
+            // Let a server report the syntax error.
             None => self.rows(statement).map(|p| pinned(p, Pin::LockedTables)),
         }
     }
 
-    /// Refuses user variables whose names are not sure, and those by which shards keep images.
+    /// Refuses user variables with ambiguous names, and those that control the undo log on shards.
     fn check_variables(&self) -> Result<(), SettingError> {
-        if !self.traits.reads_user_variables {
+        if !self.flags.reads_user_variables {
             return Ok(());
         }
         for t in self.tokens.iter().filter(|t| t.kind == TokenKind::UserVar) {
             let written = &self.text[t.range()];
             match user_variable_name(written) {
-                // A lone @, as in `user`@ `host`, is the server's to judge.
+                // A lone @, as in `user`@ `host`, is left to the server.
                 None if written.len() > 1 => {
                     let name = String::from_utf8_lossy(written).into_owned();
                     return Err(SettingError::VariableName { name });
                 }
                 Some(own)
-                    if OWN_VARIABLES
+                    if RESERVED_VARIABLES
                         .iter()
                         .any(|known| may_be_spelled(known, &own)) =>
                 {
                     let variable = format!("@{own}");
-                    return Err(SettingError::UnknownOwnVariable { variable });
+                    return Err(SettingError::UnknownProxyVariable { variable });
                 }
                 _ => {}
             }
@@ -503,23 +504,23 @@ impl Read<'_> {
         Ok(())
     }
 
-    /// The shard for statements that any shard can answer.
+    /// The shard for statements that can run on any shard.
     fn default_shard(&self) -> Result<ShardId, Refusal> {
         let shard = self.ctx.catalog.default_shard(self.ctx.database);
         shard.ok_or_else(no_shards)
     }
 }
 
-/// True for a text without even a comment.
+/// True for a text that does not even contain a comment.
 fn is_blank(text: &[u8]) -> bool {
     let blank = |b: &u8| b.is_ascii_whitespace() || *b == b';';
     text.iter().all(blank)
 }
 
-/// The connection stays with the session after it.
+/// Makes the plan pin its connection to the session.
 fn pinned(plan: Plan, pin: Pin) -> Plan {
     match plan {
-        Plan::Forward(f) => Plan::Forward(Forward {
+        Plan::Query(f) => Plan::Query(QueryPlan {
             pin: Some(pin),
             ..f
         }),
@@ -527,7 +528,7 @@ fn pinned(plan: Plan, pin: Pin) -> Plan {
     }
 }
 
-/// There is no shard at all.
+/// The error for a cluster without shards.
 pub fn no_shards() -> Refusal {
     ReadError::NoShard.into()
 }

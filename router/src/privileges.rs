@@ -1,19 +1,19 @@
-//! Which rights a statement needs, read off its kind and the names in it.
+//! Derives the privileges that a statement requires from its kind and its identifiers.
 //!
-//! Like [`crate::names`] it may ask for too much and never for too little: every name that could mean a
-//! database or a table counts as if it did.
+//! Like [`crate::names`], this is conservative: it may require too much but never too little. Every
+//! identifier that could be a database or table is treated as one.
 
 mod options;
 mod targets;
 
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::{stored_call, stored_calls};
-use crate::names::Named;
+use crate::names::ReferencedTables;
 use crate::plan::PlanContext;
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use crate::virtual_tables::is_own;
 use catalog::SameName;
-use catalog::{Right, User};
+use catalog::{Privilege, User};
 use smallvec::SmallVec;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
@@ -24,26 +24,26 @@ use sql::shard_by::RuleStatement;
 use sql::show::Show;
 use sql::{ObjectName, Statement};
 
-/// One thing that a statement needs.
+/// One privilege that a statement requires.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Privilege {
-    /// A right in a database.
-    In(Right, String),
-    /// Any right in a database: looking at what it has.
+pub enum RequiredPrivilege {
+    /// A specific privilege on a database.
+    In(Privilege, String),
+    /// Any privilege on a database, which allows listing its objects.
     Enter(String),
-    /// Admin on every database, and what for.
+    /// The admin privilege on all databases; holds the operation that needs it.
     Server(&'static str),
 }
 
-/// Everything that a statement needs.
+/// All privileges that a statement requires.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RequiredPrivileges(SmallVec<[Privilege; 2]>);
+pub struct RequiredPrivileges(SmallVec<[RequiredPrivilege; 2]>);
 
-const OWN_SCHEMAS: &str = "the server's own schemas";
-const FILES: &str = "files on a server's machine";
+const SYSTEM_SCHEMAS: &str = "access to system schemas";
+const FILES: &str = "access to files on a shard's host";
 
-/// Tables of information_schema that show what other users do or have.
-const OF_OTHER_USERS: [&str; 11] = [
+/// information_schema tables that expose other users' activity or privileges.
+const OTHER_USERS_TABLES: [&str; 11] = [
     "PROCESSLIST",
     "USER_PRIVILEGES",
     "SCHEMA_PRIVILEGES",
@@ -57,7 +57,7 @@ const OF_OTHER_USERS: [&str; 11] = [
     "USER_VARIABLES",
 ];
 
-/// Words behind which a table stands.
+/// Keywords that precede a table name.
 const BEFORE_TABLE: [&str; 8] = [
     "FROM",
     "JOIN",
@@ -70,62 +70,61 @@ const BEFORE_TABLE: [&str; 8] = [
 ];
 
 impl RequiredPrivileges {
-    /// What a statement needs in a session with this database.
+    /// The privileges that a statement requires, with the current database given by `ctx`.
     pub(crate) fn of(
         ctx: PlanContext<'_>,
         text: &[u8],
         tokens: &[Token],
         statement: &Statement,
-        names: &Named,
-        traits: Traits,
+        names: &ReferencedTables,
+        flags: StatementFlags,
     ) -> Self {
-        let mut r = Reader {
+        let mut r = PrivilegeCollector {
             ctx,
             text,
             tokens,
             names,
-            traits,
+            flags,
             out: RequiredPrivileges::default(),
         };
         r.statement(statement);
         r.out
     }
 
-    /// The first need that a user's rights do not cover.
-    pub fn missing(&self, user: &User) -> Option<&Privilege> {
+    /// The first required privilege that `user` lacks.
+    pub fn missing(&self, user: &User) -> Option<&RequiredPrivilege> {
         self.0.iter().find(|need| match need {
-            Privilege::In(right, database) => !user.may(*right, database),
-            Privilege::Enter(database) => !user.may_enter(database),
-            Privilege::Server(_) => !user.is_admin(),
+            RequiredPrivilege::In(privilege, database) => !user.has_privilege(*privilege, database),
+            RequiredPrivilege::Enter(database) => !user.has_any_privilege(database),
+            RequiredPrivilege::Server(_) => !user.is_admin(),
         })
     }
 
-    /// The database, if the right to read one is all that is needed.
+    /// The database, if the only requirement is the read privilege on one database.
     pub fn only_reading(&self) -> Option<&str> {
         match &self.0[..] {
-            [Privilege::In(Right::Read, database)] => Some(database),
+            [RequiredPrivilege::In(Privilege::Read, database)] => Some(database),
             _ => None,
         }
     }
 
-    /// What a change of structure needs if its tables turn out to be temporary ones.
+    /// The privileges that a DDL statement requires if its tables turn out to be temporary.
     pub fn of_temporary_tables(&self) -> Self {
-        let lesser = |need: &Privilege| match need {
-            Privilege::In(Right::Ddl, database) => Privilege::In(Right::Write, database.clone()),
+        let lesser = |need: &RequiredPrivilege| match need {
+            RequiredPrivilege::In(Privilege::Ddl, database) => RequiredPrivilege::In(Privilege::Write, database.clone()),
             other => other.clone(),
         };
         Self(self.0.iter().map(lesser).collect())
     }
 
-    fn add(&mut self, need: Privilege) {
+    fn add(&mut self, need: RequiredPrivilege) {
         if !self.0.contains(&need) {
             self.0.push(need);
         }
     }
 }
 
-/// True if a server may take a name for this one: letters beyond ASCII can be other cases of those in it,
-/// such as a dotted I.
+/// True if a server may treat `name` as `known`. Non-ASCII letters, such as a dotted I, can fold to ASCII.
 fn may_be(name: &str, known: &str) -> bool {
     let mut known = known.chars();
     let same = |c: char| {
@@ -135,7 +134,7 @@ fn may_be(name: &str, known: &str) -> bool {
     name.chars().all(same) && known.next().is_none()
 }
 
-/// True if the statement from a token on, which is explained, is a query.
+/// True if the explained statement, which starts at token `at`, is a query.
 fn explains_read(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let mut behind = tokens.iter().skip(at);
     let first = behind.find(|t| t.kind != TokenKind::Op(Op::LParen));
@@ -145,8 +144,8 @@ fn explains_read(text: &[u8], tokens: &[Token], at: usize) -> bool {
         .any(verb)
 }
 
-/// True for ANALYZE of a change, which is carried out.
-pub(crate) fn analyzes_change(text: &[u8], tokens: &[Token], statement: &Statement) -> bool {
+/// True for ANALYZE of a DML statement, which executes it.
+pub(crate) fn analyzes_dml(text: &[u8], tokens: &[Token], statement: &Statement) -> bool {
     let Statement::Explain(at) = statement else {
         return false;
     };
@@ -154,56 +153,56 @@ pub(crate) fn analyzes_change(text: &[u8], tokens: &[Token], statement: &Stateme
     head.any(|t| is_word(text, *t, b"ANALYZE")) && !explains_read(text, tokens, *at)
 }
 
-struct Reader<'a> {
+struct PrivilegeCollector<'a> {
     ctx: PlanContext<'a>,
     text: &'a [u8],
     tokens: &'a [Token],
-    names: &'a Named,
-    traits: Traits,
+    names: &'a ReferencedTables,
+    flags: StatementFlags,
     out: RequiredPrivileges,
 }
 
-impl Reader<'_> {
+impl PrivilegeCollector<'_> {
     fn statement(&mut self, statement: &Statement) {
-        let traits = self.traits;
+        let flags = self.flags;
         match statement {
             Statement::Query | Statement::Do | Statement::Handler | Statement::ExplainShard(_) => {
-                self.rows(Right::Read);
-                if traits.locking {
-                    self.rows(Right::Write);
+                self.rows(Privilege::Read);
+                if flags.locking {
+                    self.rows(Privilege::Write);
                 }
             }
             Statement::Insert(Some(insert)) => {
-                self.named_in(&insert.table, Right::Write);
-                // The target itself is not read, unless its new rows come back.
+                self.named_in(&insert.table, Privilege::Write);
+                // The target table is not read unless the statement returns its new rows.
                 let target = (!self.shows_rows()).then_some(&insert.table);
-                self.rows_beside(target, Right::Read);
+                self.rows_except(target, Privilege::Read);
             }
             Statement::Update | Statement::Delete => self.change(),
             Statement::Insert(None) => {
-                self.rows(Right::Write);
-                self.rows(Right::Read);
+                self.rows(Privilege::Write);
+                self.rows(Privilege::Read);
             }
-            // Whoever holds a lock keeps all others from writing.
-            Statement::Call | Statement::LockTables => self.rows(Right::Write),
+            // A lock holder blocks all other writers.
+            Statement::Call | Statement::LockTables => self.rows(Privilege::Write),
             Statement::Load(_) => {
                 if !self.has("LOCAL") {
                     self.server(FILES);
                 }
-                self.rows(Right::Write);
+                self.rows(Privilege::Write);
             }
             Statement::Explain(at) => {
                 let reads = explains_read(self.text, self.tokens, *at);
-                self.rows(if reads { Right::Read } else { Right::Write });
+                self.rows(if reads { Privilege::Read } else { Privilege::Write });
             }
             Statement::Set(Set::Global(_)) => self.server("SET GLOBAL"),
-            Statement::Set(_) => self.rows(Right::Read),
+            Statement::Set(_) => self.rows(Privilege::Read),
             Statement::Use(database) => self.enter(database),
             Statement::Show(show) => self.show(show),
             Statement::Ddl(ddl) => self.ddl(ddl),
             Statement::Rule(rule) => match &**rule {
                 RuleStatement::Create { table, .. } | RuleStatement::Drop { table } => {
-                    self.named_in(table, Right::Ddl);
+                    self.named_in(table, Privilege::Ddl);
                 }
                 RuleStatement::Reshard { .. } => self.server("ALTER TABLE ... RESHARD"),
                 RuleStatement::CancelJob { .. } => self.server("CANCEL DDL JOB"),
@@ -211,11 +210,11 @@ impl Reader<'_> {
             Statement::Resolve(_) => self.server("RESOLVE TRANSACTION"),
             Statement::Flush => self.server("FLUSH"),
             Statement::Other => self.server("this kind of statement"),
-            // The text that is prepared is looked at by itself; the others say nothing of data.
+            // Prepared text is checked separately; the other statements reveal no data.
             Statement::SqlPrepare(_)
             | Statement::ExecuteImmediate(_)
             | Statement::SqlExecute
-            // Checked with the user's name, which changes its own password.
+            // Checked later against the user name, since users may change their own password.
             | Statement::Account(_)
             | Statement::Empty
             | Statement::Transaction(_)
@@ -228,9 +227,9 @@ impl Reader<'_> {
         self.files_and_calls(statement);
     }
 
-    /// What a statement of any kind may do besides.
+    /// Adds the privileges for file access and stored functions, which any statement may use.
     fn files_and_calls(&mut self, statement: &Statement) {
-        if self.traits.into_file || self.traits.reads_file {
+        if self.flags.into_file || self.flags.reads_file {
             self.server(FILES);
         }
         let runs_calls = match statement {
@@ -243,31 +242,31 @@ impl Reader<'_> {
         }
     }
 
-    /// UPDATE and DELETE: to write in the tables that they change, and to read in all others. What comes
-    /// back to the client is read, too.
+    /// UPDATE and DELETE require write on the tables that they modify and read on all others. Returning row
+    /// data to the client also counts as reading.
     fn change(&mut self) {
         let mut cursor = Cursor::new(self.text, self.tokens, self.ctx.mode);
         cursor.index = sql::parse::verb_at(self.text, self.tokens);
         let targets = targets::of(cursor);
         let Some(targets) = targets.filter(|_| !self.shows_rows()) else {
-            self.rows(Right::Write);
-            return self.rows(Right::Read);
+            self.rows(Privilege::Write);
+            return self.rows(Privilege::Read);
         };
-        targets.iter().for_each(|t| self.named_in(t, Right::Write));
+        targets.iter().for_each(|t| self.named_in(t, Privilege::Write));
         match targets.as_slice() {
-            [only] if !self.reads_target() => self.rows_beside(Some(only), Right::Read),
-            _ => self.rows(Right::Read),
+            [only] if !self.reads_target() => self.rows_except(Some(only), Privilege::Read),
+            _ => self.rows(Privilege::Read),
         }
     }
 
-    /// True for a change that tells its client what the rows have: RETURNING, LAST_INSERT_ID(v), `@x := v`.
+    /// True for DML that reveals row data to the client: RETURNING, LAST_INSERT_ID(v), `@x := v`.
     fn shows_rows(&self) -> bool {
-        let traits = self.traits;
-        traits.sets_last_insert_id || traits.writes_user_variables || self.has("RETURNING")
+        let flags = self.flags;
+        flags.sets_last_insert_id || flags.writes_user_variables || self.has("RETURNING")
     }
 
-    /// True for a change that looks at the rows that it changes: which ones they are, and errors about their
-    /// values, tell what they have.
+    /// True for DML that reads the rows it modifies. The affected rows and errors about values reveal their
+    /// data.
     fn reads_target(&self) -> bool {
         let is_value = |t: &Token| {
             matches!(t.kind, TokenKind::Str | TokenKind::Int | TokenKind::Decimal)
@@ -293,7 +292,7 @@ impl Reader<'_> {
             || tokens.any(|(at, t)| gives(t) && !is_plain(at))
     }
 
-    /// What a stored function changes, its caller changes.
+    /// Calling a stored function requires the write privilege, because the function may modify data.
     fn stored_calls(&mut self) {
         for at in stored_calls(self.text, self.tokens, self.ctx.flavor) {
             let dot = at.checked_sub(1).and_then(|i| self.tokens.get(i));
@@ -306,7 +305,7 @@ impl Reader<'_> {
                 false => self.ctx.database.map(str::to_string),
             };
             if let Some(database) = database {
-                self.need(Right::Write, &database);
+                self.need(Privilege::Write, &database);
             }
         }
     }
@@ -317,41 +316,41 @@ impl Reader<'_> {
     }
 
     fn server(&mut self, what: &'static str) {
-        self.out.add(Privilege::Server(what));
+        self.out.add(RequiredPrivilege::Server(what));
     }
 
     fn enter(&mut self, database: &str) {
         match database.eq_ignore_ascii_case("information_schema") {
             true => {}
-            false if is_system_schema(database) => self.server(OWN_SCHEMAS),
-            // There, all see what is their own.
+            false if is_system_schema(database) => self.server(SYSTEM_SCHEMAS),
+            // Virtual tables show each user only their own rows.
             false if is_own(self.ctx.catalog, database) => {}
-            false => self.out.add(Privilege::Enter(database.to_string())),
+            false => self.out.add(RequiredPrivilege::Enter(database.to_string())),
         }
     }
 
-    fn need(&mut self, right: Right, database: &str) {
+    fn need(&mut self, privilege: Privilege, database: &str) {
         match database.eq_ignore_ascii_case("information_schema") {
             true => {}
-            false if is_system_schema(database) => self.server(OWN_SCHEMAS),
-            false => self.out.add(Privilege::In(right, database.to_string())),
+            false if is_system_schema(database) => self.server(SYSTEM_SCHEMAS),
+            false => self.out.add(RequiredPrivilege::In(privilege, database.to_string())),
         }
     }
 
-    /// In the database of an object that the statement names.
-    fn named_in(&mut self, name: &ObjectName, right: Right) {
+    /// Requires a privilege on the database of the object `name`.
+    fn named_in(&mut self, name: &ObjectName, privilege: Privilege) {
         if let Some(database) = name.database.as_deref().or(self.ctx.database) {
-            self.need(right, database);
+            self.need(privilege, database);
         }
     }
 
-    /// The same right in every database that the statement could mean.
-    fn rows(&mut self, right: Right) {
-        self.rows_beside(None, right);
+    /// Requires a privilege on every database that the statement may reference.
+    fn rows(&mut self, privilege: Privilege) {
+        self.rows_except(None, privilege);
     }
 
-    /// The same, as if one table were not named.
-    fn rows_beside(&mut self, target: Option<&ObjectName>, right: Right) {
+    /// Like `rows`, but ignores references to `target`.
+    fn rows_except(&mut self, target: Option<&ObjectName>, privilege: Privilege) {
         let is_target = |database: &str, table: &str| {
             target.is_some_and(|t| {
                 let own = t.database.as_deref().or(self.ctx.database);
@@ -370,8 +369,8 @@ impl Reader<'_> {
             if self.tokens.get(i + 1).map(|t| t.kind) != Some(TokenKind::Op(Op::Dot)) {
                 continue;
             }
-            let behind = i.checked_sub(1).and_then(|b| self.tokens.get(b));
-            if behind.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot)) {
+            let previous = i.checked_sub(1).and_then(|b| self.tokens.get(b));
+            if previous.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot)) {
                 continue;
             }
             if name.eq_ignore_ascii_case("information_schema") {
@@ -389,26 +388,26 @@ impl Reader<'_> {
         let tables = self.names.tables.iter().map(|t| &t.name);
         let tables = tables.filter(|n| !is_target(&n.database, &n.table));
         found.extend(tables.map(|n| n.database.clone()));
-        found.iter().for_each(|d| self.need(right, d));
+        found.iter().for_each(|d| self.need(privilege, d));
         if let Some(unknown) = &self.names.unknown {
-            // First as with one that is there: the error must not say which are.
-            self.need(right, &unknown.database);
-            self.server("a database that only a shard knows");
+            // Check as for an existing database first: the error must not reveal which ones exist.
+            self.need(privilege, &unknown.database);
+            self.server("access to a database that is not in the catalog");
         }
         if information_schema {
             self.tables_of_other_users();
         }
-        // Names that the catalog does not know stand for tables of the current database.
+        // Names that are not in the catalog are treated as tables of the current database.
         if self.names.tables.is_empty()
             && !(elsewhere || information_schema)
-            && (right != Right::Read || self.names_table())
+            && (privilege != Privilege::Read || self.names_table())
             && let Some(database) = self.ctx.database
         {
-            self.need(right, database);
+            self.need(privilege, database);
         }
     }
 
-    /// The catalog's spelling of a database; servers may be told to ignore the case of names.
+    /// The catalog's spelling of a database name; servers may be configured to ignore case.
     fn database_like(&self, name: &str) -> Option<String> {
         let databases = &self.ctx.catalog.databases;
         if databases.contains_key(name) {
@@ -417,7 +416,7 @@ impl Reader<'_> {
         databases.keys().find(|d| d.is_name(name)).cloned()
     }
 
-    /// True if a word stands behind which a table is named, other than DUAL.
+    /// True if the statement has a keyword that introduces a table other than DUAL.
     fn names_table(&self) -> bool {
         let dual = |i: usize| {
             let next = self.tokens.get(i + 1);
@@ -437,10 +436,10 @@ impl Reader<'_> {
         let names = self.tokens.iter().filter_map(|t| name_of(self.text, *t));
         let shows_others = |name: &String| {
             let begins = name.chars().take(7).collect::<String>();
-            may_be(&begins, "INNODB_") || OF_OTHER_USERS.iter().any(|t| may_be(name, t))
+            may_be(&begins, "INNODB_") || OTHER_USERS_TABLES.iter().any(|t| may_be(name, t))
         };
         if names.into_iter().any(|n| shows_others(&n)) {
-            self.server("tables that show what other users do");
+            self.server("reading tables that expose other users' activity");
         }
     }
 
@@ -457,12 +456,12 @@ impl Reader<'_> {
                 }
             }
             Show::Shards | Show::DdlJobs | Show::ReshardJobs | Show::GlobalTransactions => {
-                self.server("looking at the cluster");
+                self.server("viewing cluster state");
             }
-            Show::OfShard { .. } => self.server("looking at a shard's server"),
-            Show::Anywhere if self.has("USER") => self.server("looking at accounts"),
-            // SHOW EVENTS FROM database and the like.
-            Show::Anywhere => {
+            Show::FromShard { .. } => self.server("viewing the state of a shard's server"),
+            Show::AnyShard if self.has("USER") => self.server("viewing accounts"),
+            // `SHOW EVENTS FROM database` and similar.
+            Show::AnyShard => {
                 let behind = |w: &[Token]| {
                     let from = [&b"FROM"[..], b"IN"]
                         .iter()
@@ -476,19 +475,19 @@ impl Reader<'_> {
                     }
                 }
             }
-            // Rows that are not the user's are left out.
+            // These filter out the rows that the user may not see.
             Show::ShardedTables
             | Show::ProxySessions
             | Show::ProcessList { .. }
             | Show::ProxyStatus
             | Show::Status { .. }
             | Show::Unsupported
-            // Nobody can guess a name.
+            // Transaction ids cannot be guessed.
             | Show::TransactionStatus(_)
             | Show::Databases
             | Show::Grants { .. }
             | Show::Diagnostics(_)
-            | Show::OneServer(_) => {}
+            | Show::ServerState(_) => {}
         }
     }
 
@@ -496,41 +495,42 @@ impl Reader<'_> {
         self.table_options();
         match ddl {
             Ddl::CreateTable(t) if t.temporary => {
-                self.named_in(&t.table, Right::Write);
-                self.rows_beside(Some(&t.table), Right::Read);
+                self.named_in(&t.table, Privilege::Write);
+                self.rows_except(Some(&t.table), Privilege::Read);
             }
             Ddl::CreateTable(t) => {
-                self.named_in(&t.table, Right::Ddl);
-                self.rows_if_any(Right::Read);
+                self.named_in(&t.table, Privilege::Ddl);
+                self.rows_if_any(Privilege::Read);
             }
             Ddl::AlterTable { table, .. } | Ddl::DropIndex(table) | Ddl::Truncate(table) => {
-                self.named_in(table, Right::Ddl);
-                self.rows(Right::Ddl);
+                self.named_in(table, Privilege::Ddl);
+                self.rows(Privilege::Ddl);
             }
-            Ddl::CreateIndex { table, .. } => self.named_in(table, Right::Ddl),
+            Ddl::CreateIndex { table, .. } => self.named_in(table, Privilege::Ddl),
             Ddl::DropTable {
                 tables, temporary, ..
             } => {
-                let right = if *temporary { Right::Write } else { Right::Ddl };
-                tables.iter().for_each(|t| self.named_in(t, right));
+                let privilege = if *temporary { Privilege::Write } else { Privilege::Ddl };
+                tables.iter().for_each(|t| self.named_in(t, privilege));
             }
             Ddl::RenameTable { pairs, .. } => pairs.iter().for_each(|(from, to)| {
-                self.named_in(from, Right::Ddl);
-                self.named_in(to, Right::Ddl);
+                self.named_in(from, Privilege::Ddl);
+                self.named_in(to, Privilege::Ddl);
             }),
             Ddl::CreateDatabase { name, .. } | Ddl::DropDatabase { name, .. } => {
-                self.need(Right::Admin, name);
+                self.need(Privilege::Admin, name);
             }
             Ddl::AlterDatabase(name) => {
                 if let Some(name) = name.as_deref().or(self.ctx.database) {
-                    self.need(Right::Admin, name);
+                    self.need(Privilege::Admin, name);
                 }
             }
-            // What they hold runs with the proxy's rights, whoever calls it later.
+            // Views and routines run with the proxy's privileges, regardless of who calls them later.
             Ddl::CreateView { view, query, .. } => {
                 let tokens = self.tokens.get(*query..).unwrap_or_default();
                 if stored_call(self.text, tokens, self.ctx.flavor).is_some() {
-                    // A server may run it while the view is made, with the rights of who stores it.
+                    // A server may call the function during CREATE VIEW, with the privileges of the creating
+                    // account.
                     self.server("a view that calls stored functions");
                 }
                 self.definition(view);
@@ -541,22 +541,22 @@ impl Reader<'_> {
                 }
                 self.definition(name);
                 if let Some(new) = self.new_name() {
-                    self.named_in(&new, Right::Ddl);
+                    self.named_in(&new, Privilege::Ddl);
                 }
             }
             Ddl::DropView { views, .. } => {
-                views.iter().for_each(|v| self.named_in(v, Right::Ddl));
+                views.iter().for_each(|v| self.named_in(v, Privilege::Ddl));
             }
             Ddl::Maintain(tables) => {
                 let first = self.tokens.first();
                 let reads = first.is_some_and(|t| is_word(self.text, *t, b"CHECKSUM"));
-                let right = if reads { Right::Read } else { Right::Write };
-                tables.iter().for_each(|t| self.named_in(t, right));
+                let privilege = if reads { Privilege::Read } else { Privilege::Write };
+                tables.iter().for_each(|t| self.named_in(t, privilege));
             }
         }
     }
 
-    /// That of ALTER EVENT ... RENAME TO.
+    /// The new name in ALTER EVENT ... RENAME TO.
     fn new_name(&self) -> Option<ObjectName> {
         let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode);
         if !c.eat("ALTER") {
@@ -569,19 +569,19 @@ impl Reader<'_> {
     }
 
     fn definition(&mut self, name: &ObjectName) {
-        self.named_in(name, Right::Ddl);
-        self.rows_if_any(Right::Read);
-        self.rows_if_any(Right::Write);
+        self.named_in(name, Privilege::Ddl);
+        self.rows_if_any(Privilege::Read);
+        self.rows_if_any(Privilege::Write);
     }
 
-    /// Like `rows`, for statements that need not touch a table of the current database.
-    fn rows_if_any(&mut self, right: Right) {
+    /// Like `rows`, but for statements that may not use any table of the current database.
+    fn rows_if_any(&mut self, privilege: Privilege) {
         let before = self.out.clone();
-        self.rows(right);
+        self.rows(privilege);
         if self.names.tables.is_empty()
             && let Some(database) = self.ctx.database
         {
-            let guessed = Privilege::In(right, database.to_string());
+            let guessed = RequiredPrivilege::In(privilege, database.to_string());
             if !before.0.contains(&guessed) {
                 self.out.0.retain(|n| *n != guessed);
             }

@@ -1,12 +1,12 @@
-//! What a read depends on, read off its tokens: whether it finds one row by a whole unique key, and what
-//! of its session it needs. Sessions that differ only in the rest share a pipeline.
+//! Determines from a read's tokens whether it is a point lookup by a unique key, and which session state it
+//! depends on. Sessions that differ only in other state can share a pipeline.
 //!
-//! Everything here errs to one side: a statement that is not understood depends on everything.
+//! The analysis is conservative: an unrecognized statement depends on everything.
 
 mod unique;
 
 use crate::functions;
-use crate::names::named;
+use crate::names::referenced_tables;
 use crate::plan::PlanContext;
 use crate::scope::is_system_schema;
 use crate::traits::is_word;
@@ -15,18 +15,18 @@ use sql::Statement;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 
-/// What a read depends on.
+/// The access pattern of a read and the session state that it depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReadNeeds {
-    /// It finds at most one row, by an index, and that row is small: fast by its structure.
+pub struct ReadDependencies {
+    /// The read is a point lookup: it finds at most one small row by an index, so it is known to be fast.
     pub unique: bool,
-    /// It may call a routine or ask for a variable, so that every setting of the session may matter.
+    /// The read may call a routine or read a variable, so any session setting may affect it.
     pub all_settings: bool,
-    /// Its names mean what they mean in the session's database.
+    /// The read depends on the session's current database.
     pub database: bool,
 }
 
-/// Words that may stand before a parenthesis without calling anything.
+/// Keywords that can precede a parenthesis without being a function call.
 const KEYWORDS: [&[u8]; 24] = [
     b"IN", b"AND", b"OR", b"NOT", b"XOR", b"WHERE", b"ON", b"USING", b"FROM", b"SELECT", b"EXISTS",
     b"ANY", b"ALL", b"SOME", b"BETWEEN", b"LIKE", b"WHEN", b"THEN", b"ELSE", b"BY", b"HAVING",
@@ -37,25 +37,25 @@ fn any_word(text: &[u8], t: Token, words: &[&[u8]]) -> bool {
     words.iter().any(|w| is_word(text, t, w))
 }
 
-impl ReadNeeds {
-    /// What is assumed of a statement that is not understood.
-    const EVERYTHING: ReadNeeds = ReadNeeds {
+impl ReadDependencies {
+    /// The conservative result for an unrecognized statement.
+    const EVERYTHING: ReadDependencies = ReadDependencies {
         unique: false,
         all_settings: true,
         database: true,
     };
 
-    /// Reads them off a statement.
+    /// Analyzes a statement's tokens.
     pub fn of(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], statement: &Statement) -> Self {
         if !matches!(statement, Statement::Query) || !is_plain(ctx, text, tokens) {
             return Self::EVERYTHING;
         }
-        let mut out = ReadNeeds {
+        let mut out = ReadDependencies {
             all_settings: false,
             ..Self::EVERYTHING
         };
         if let Some(one) = OneTable::of(text, tokens) {
-            out.database = one.database.is_none() || asks_for_database(text, tokens);
+            out.database = one.database.is_none() || reads_current_database(text, tokens);
             let database = one.database.as_deref().or(ctx.database);
             let table = database.and_then(|d| ctx.catalog.table(d, &one.table));
             out.unique = table.is_some_and(|t| unique::finds_one_small_row(t, &one, text));
@@ -64,10 +64,9 @@ impl ReadNeeds {
     }
 }
 
-/// True if nothing can run that its text does not show: no routine, no view, no table of the server's own,
-/// no variable, no hint.
+/// True if the statement runs nothing beyond its text: no routine, view, system table, variable or hint.
 fn is_plain(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) -> bool {
-    let tables = named(ctx.catalog, ctx.database, text, tokens).tables;
+    let tables = referenced_tables(ctx.catalog, ctx.database, text, tokens).tables;
     if tables.is_empty() || tables.iter().any(|t| t.is_view()) {
         return false;
     }
@@ -81,8 +80,8 @@ fn is_plain(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) -> bool {
     })
 }
 
-/// True unless the name at an index calls something that is not built in. With a space before the
-/// parenthesis, or a database before the name, a stored function of the same name may be meant.
+/// False if the name at `at` calls a function that is not built in. A space before the parenthesis or a
+/// database qualifier may select a stored function of the same name.
 fn is_harmless(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], at: usize) -> bool {
     let (t, next) = (tokens[at], tokens.get(at + 1));
     let Some(open) = next.filter(|n| n.kind == TokenKind::Op(Op::LParen)) else {
@@ -97,21 +96,21 @@ fn is_harmless(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], at: usize) -
     name.is_some_and(|n| functions::find(&n, quoted, ctx.flavor).is_some())
 }
 
-/// True if a function asks for the current database.
-fn asks_for_database(text: &[u8], tokens: &[Token]) -> bool {
+/// True if the statement calls a function that returns the current database.
+fn reads_current_database(text: &[u8], tokens: &[Token]) -> bool {
     tokens.iter().any(|t| {
         let name = name_of(text, *t);
         name.is_some_and(|n| functions::effects(n.as_bytes(), false).database)
     })
 }
 
-/// `SELECT ... FROM [database.]table [[AS] alias] [WHERE ...]`, and nothing else that names a table.
+/// `SELECT ... FROM [database.]table [[AS] alias] [WHERE ...]` without any other table reference.
 struct OneTable<'t> {
     database: Option<String>,
     table: String,
-    /// Tokens between SELECT and FROM.
+    /// The tokens between SELECT and FROM.
     list: &'t [Token],
-    /// Tokens behind WHERE.
+    /// The tokens after WHERE.
     condition: &'t [Token],
 }
 
@@ -167,22 +166,22 @@ impl<'t> OneTable<'t> {
     }
 }
 
-/// True if an UPDATE or DELETE of one table, without subqueries, finds its row by a whole unique key.
+/// True if a single-table UPDATE or DELETE without subqueries finds its row by a whole unique key.
 pub(crate) fn changes_one_row(table: &Table, text: &[u8], tokens: &[Token]) -> bool {
     let at = sql::parse::top_level(tokens).find(|at| is_word(text, tokens[*at], b"WHERE"));
     at.is_some_and(|at| unique::has_whole_key(table, &equalities(text, &tokens[at + 1..])))
 }
 
-/// Columns that must equal a value, and that value's token, if the condition is `column = value AND ...`
-/// and no more.
+/// The columns and value tokens of a condition of the form `column = value AND ...`; empty for any other
+/// form.
 fn equalities(text: &[u8], mut rest: &[Token]) -> Vec<(String, Token)> {
     let mut out = Vec::new();
     loop {
-        let Some((column, value, behind)) = equality(text, rest) else {
+        let Some((column, value, remaining)) = equality(text, rest) else {
             return Vec::new();
         };
         out.push((column, value));
-        match behind.split_first() {
+        match remaining.split_first() {
             Some((t, more)) if is_word(text, *t, b"AND") => rest = more,
             Some((t, _)) if any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
             Some((t, _)) if t.kind == TokenKind::Op(Op::Semicolon) => return out,
@@ -192,7 +191,7 @@ fn equalities(text: &[u8], mut rest: &[Token]) -> Vec<(String, Token)> {
     }
 }
 
-/// `[[database.]table.]column = value` at the front: the column, the value, and the tokens behind it.
+/// Parses a leading `[[database.]table.]column = value` into the column, the value and the remaining tokens.
 fn equality<'t>(text: &[u8], mut tokens: &'t [Token]) -> Option<(String, Token, &'t [Token])> {
     while let [_, dot, ..] = tokens
         && dot.kind == TokenKind::Op(Op::Dot)
@@ -203,13 +202,13 @@ fn equality<'t>(text: &[u8], mut tokens: &'t [Token]) -> Option<(String, Token, 
         return None;
     };
     let column = name_of(text, *column)?;
-    let (value, behind) = match rest {
-        [minus, value, behind @ ..] if minus.kind == TokenKind::Op(Op::Minus) => (value, behind),
-        [value, behind @ ..] => (value, behind),
+    let (value, remaining) = match rest {
+        [minus, value, remaining @ ..] if minus.kind == TokenKind::Op(Op::Minus) => (value, remaining),
+        [value, remaining @ ..] => (value, remaining),
         [] => return None,
     };
     let is_value = value.is_literal() || value.kind == TokenKind::Param;
-    (equals.kind == TokenKind::Op(Op::Eq) && is_value).then_some((column, *value, behind))
+    (equals.kind == TokenKind::Op(Op::Eq) && is_value).then_some((column, *value, remaining))
 }
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
-//! What a routine, trigger, event or compound statement must not have in it, since it runs inside one server.
+//! Token-level checks of routines, triggers, events and compound statements. They run inside one server,
+//! which restricts what they may contain.
 
 use crate::traits::is_word;
 use errors::DdlError;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
-/// Words that begin a change of structure; all but the last are reserved.
-const CHANGES: [&[u8]; 5] = [b"CREATE", b"ALTER", b"DROP", b"RENAME", b"TRUNCATE"];
+/// Keywords that start a DDL statement; all but the last are reserved.
+const DDL_VERBS: [&[u8]; 5] = [b"CREATE", b"ALTER", b"DROP", b"RENAME", b"TRUNCATE"];
 
-/// Looks at all tokens behind the first, which may be the CREATE or ALTER of the routine itself.
+/// Refuses dynamic SQL, DDL and connection-level statements. Skips the first token, which may be the CREATE
+/// or ALTER of the routine itself.
 pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
@@ -17,16 +19,16 @@ pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
         let executes =
             is(i, b"EXECUTE") && (is(i + 1, b"IMMEDIATE") || may_be_verb(text, tokens, i));
         if prepares || executes {
-            return Err(DdlError::DynamicRoutine);
+            return Err(DdlError::DynamicSqlInRoutine);
         }
-        if let Some(what) = of_connection(text, tokens, i) {
+        if let Some(what) = connection_statement(text, tokens, i) {
             return Err(DdlError::ConnectionInRoutine { what });
         }
-        let Some(word) = CHANGES.iter().find(|w| is(i, w)) else {
+        let Some(word) = DDL_VERBS.iter().find(|w| is(i, w)) else {
             continue;
         };
         let harmless = match *word {
-            // CREATE OR REPLACE TEMPORARY TABLE; a prepared statement is none of the catalog's.
+            // CREATE OR REPLACE TEMPORARY TABLE; DROP PREPARE does not affect the catalog either.
             b"CREATE" => is(i + 1, b"TEMPORARY") || is(i + 1, b"OR") && is(i + 3, b"TEMPORARY"),
             b"DROP" => is(i + 1, b"TEMPORARY") || is(i + 1, b"PREPARE"),
             // ALTER EVENT ... RENAME TO.
@@ -43,9 +45,9 @@ pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
     Ok(())
 }
 
-/// What a statement at an index would do to the proxy's connections and accounts, or learn of others that use
-/// them. The words are reserved, but for XA and LASTVAL.
-fn of_connection(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static str> {
+/// Names the statement at `at` if it would affect the proxy's connections or accounts, or expose other
+/// sessions that share them. The keywords are reserved, except XA and LASTVAL.
+fn connection_statement(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static str> {
     let is = |i: usize, w: &str| {
         let t = tokens.get(i);
         t.is_some_and(|t| is_word(text, *t, w.as_bytes()))
@@ -64,7 +66,7 @@ fn of_connection(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static st
     if is(at, "KILL") {
         Some("KILL")
     } else if is(at, "FOR") && is(at + 1, "CONNECTION") && !is(at + 2, "IN") {
-        // EXPLAIN and its synonyms show what another session runs.
+        // EXPLAIN and its synonyms reveal what another session is running.
         Some("EXPLAIN FOR CONNECTION")
     } else if is(at, "GRANT") || is(at, "REVOKE") {
         Some("GRANT")
@@ -85,8 +87,7 @@ fn of_connection(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static st
     }
 }
 
-/// True for the SET of an UPDATE, an INSERT or LOAD DATA: their verb stands between the statement's beginning
-/// and it.
+/// True for the SET clause of UPDATE, INSERT or LOAD DATA: one of these verbs precedes it in the statement.
 fn sets_columns(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let any = |i: usize, words: &[&str]| {
         let t = tokens.get(i);
@@ -97,7 +98,7 @@ fn sets_columns(text: &[u8], tokens: &[Token], at: usize) -> bool {
         if tokens[i].kind == TokenKind::Op(Op::Semicolon) || any(i, &begins) {
             return false;
         }
-        // A trigger's event, or a function: REPLACE(a, b, c).
+        // A trigger event, or a function such as REPLACE(a, b, c).
         let is_call = tokens[i + 1].kind == TokenKind::Op(Op::LParen);
         let is_column = i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
         let of_event = i > 0 && any(i - 1, &["BEFORE", "AFTER", "OR", "FOR", "KEY"]);
@@ -109,7 +110,7 @@ fn sets_columns(text: &[u8], tokens: &[Token], at: usize) -> bool {
     false
 }
 
-/// What a SET statement changes of the account that runs it.
+/// Names the SET statement at `at` if it changes the password or role of the executing account.
 fn sets_account(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static str> {
     let mut depth = 0usize;
     for i in at + 1..tokens.len() {
@@ -135,8 +136,7 @@ fn sets_account(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static str
     None
 }
 
-/// True if a statement of the text may change the table of this name: it is named behind the verb of a
-/// change, and not in a query.
+/// True if a statement in the text may modify `table`: the name follows a DML verb and is not in a query.
 pub fn changes(text: &[u8], tokens: &[Token], table: &str) -> bool {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     let any = |i: usize, words: &[&[u8]]| words.iter().any(|w| is(i, w));
@@ -154,7 +154,7 @@ pub fn changes(text: &[u8], tokens: &[Token], table: &str) -> bool {
             b"LOAD",
             b"TRUNCATE",
         ];
-        // What stands in parentheses that are closed by then is another query.
+        // Parentheses that close before the name belong to another query.
         let mut closed = 0usize;
         let verb = (0..at).rev().find(|i| {
             match tokens[*i].kind {
@@ -166,7 +166,7 @@ pub fn changes(text: &[u8], tokens: &[Token], table: &str) -> bool {
             let is_name = *i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
             closed == 0 && !is_name && any(*i, &verbs)
         });
-        // ON one FOR EACH ROW: what happens to the trigger's own table.
+        // `AFTER INSERT ON t`: the event on the trigger's own table.
         let of_trigger =
             |i: usize| any(i + 1, &[b"ON"]) && any(i.wrapping_sub(1), &[b"BEFORE", b"AFTER"]);
         verb.is_some_and(|i| {
@@ -175,7 +175,7 @@ pub fn changes(text: &[u8], tokens: &[Token], table: &str) -> bool {
     })
 }
 
-/// True if the text may end the transaction that it runs in.
+/// True if the text may commit or roll back the transaction that it runs in.
 pub fn may_end_transaction(text: &[u8], tokens: &[Token]) -> bool {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     (0..tokens.len()).any(|i| {
@@ -191,7 +191,7 @@ pub fn may_end_transaction(text: &[u8], tokens: &[Token]) -> bool {
     })
 }
 
-/// Procedures that the text calls: database, if one is given, and name.
+/// The procedures that the text calls, as (database if given, name).
 pub fn called(text: &[u8], tokens: &[Token]) -> Vec<(Option<String>, String)> {
     let name = |i: usize| tokens.get(i).and_then(|t| name_of(text, *t));
     let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
@@ -203,15 +203,15 @@ pub fn called(text: &[u8], tokens: &[Token]) -> Vec<(Option<String>, String)> {
     calls.collect()
 }
 
-/// False if a word that is not reserved is a name, by what stands around it. A statement can begin behind
-/// nearly anything: the header of a routine, or the conditions of a handler.
+/// False if the context shows that a non-reserved word is an identifier. A statement can start after almost
+/// anything, such as a routine header or the conditions of a handler.
 fn may_be_verb(text: &[u8], tokens: &[Token], at: usize) -> bool {
     const BEFORE_NAME: [&str; 22] = [
         "IN", "OUT", "INOUT", "WHILE", "UNTIL", "CASE", "WHEN", "IF", "RETURN", "SELECT",
         "DISTINCT", "BY", "FROM", "JOIN", "INTO", "UPDATE", "DECLARE", "WHERE", "AND", "OR", "ON",
         "CALL",
     ];
-    const BEHIND_NAME: [&str; 14] = [
+    const AFTER_NAME: [&str; 14] = [
         "FROM", "AS", "IS", "IN", "INTO", "THEN", "ELSE", "WHEN", "AND", "OR", "WHERE", "LIKE",
         "BETWEEN", "NOT",
     ];
@@ -223,7 +223,7 @@ fn may_be_verb(text: &[u8], tokens: &[Token], at: usize) -> bool {
     });
     let has_object = tokens.get(at + 1).is_some_and(|t| match t.kind {
         TokenKind::Op(op) => op == Op::Dot,
-        _ => !is_one_of(*t, &BEHIND_NAME),
+        _ => !is_one_of(*t, &AFTER_NAME),
     });
     may_begin && has_object
 }
@@ -234,7 +234,7 @@ mod tests {
     use sql::{Flavor, LexMode, Lexed};
 
     #[test]
-    fn changes_are_told_from_reads() {
+    fn writes_are_distinguished_from_reads() {
         let changes = |sql: &str| {
             let l = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
             super::changes(sql.as_bytes(), &l.tokens, "ref")
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_of_structure_and_texts_are_found() {
+    fn ddl_and_dynamic_sql_are_refused() {
         for (sql, word) in [
             ("create procedure p() create table x (a int)", "CREATE"),
             ("create procedure p() begin drop table x; end", "DROP"),
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn what_concerns_the_account_or_others_is_found() {
+    fn account_and_connection_statements_are_refused() {
         for (sql, what) in [
             (
                 "create procedure p() set password = password('x')",
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_of_transactions_and_calls_are_found() {
+    fn transaction_ends_and_calls_are_detected() {
         let read = |sql: &str| {
             let l = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
             let ends = may_end_transaction(sql.as_bytes(), &l.tokens);
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_inside_a_session_may_be() {
+    fn session_local_statements_are_allowed() {
         for sql in [
             "create procedure p() begin create temporary table x (a int); drop temporary table x; end",
             "create or replace procedure p() create or replace temporary table x (a int)",

@@ -1,5 +1,5 @@
-//! Sizes in information_schema.TABLES: a shard knows those of its part of a sharded table, so a query that
-//! shows them reads a derived table in which they are the sums over all shards.
+//! Table sizes in information_schema.TABLES. A shard knows only its part of a sharded table, so queries that
+//! show sizes are rewritten to read a derived table with the totals across all shards.
 
 use crate::own_triggers::in_place_of;
 use crate::traits::is_word;
@@ -10,7 +10,7 @@ use sql::{Flavor, Op, Token, TokenKind};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// The columns of sizes, as information_schema.TABLES and as SHOW TABLE STATUS call them.
+/// The size columns, as named in information_schema.TABLES and in SHOW TABLE STATUS.
 pub const SIZE_COLUMNS: [(&str, &str); 4] = [
     ("TABLE_ROWS", "Rows"),
     ("DATA_LENGTH", "Data_length"),
@@ -18,10 +18,10 @@ pub const SIZE_COLUMNS: [(&str, &str); 4] = [
     ("DATA_FREE", "Data_free"),
 ];
 
-/// Sums over all shards, in the order of [`SIZE_COLUMNS`].
+/// Totals across all shards for each table, in the order of [`SIZE_COLUMNS`].
 pub type TotalSizes = BTreeMap<TableName, [u64; SIZE_COLUMNS.len()]>;
 
-/// True if a query may show a size: it names one, or has a star that is not that of COUNT(*).
+/// True if a query may show a size: it names a size column, or has a `*` outside of `COUNT(*)`.
 pub(crate) fn may_be_shown(text: &[u8], tokens: &[Token]) -> bool {
     let is_size = |name: String| SIZE_COLUMNS.iter().any(|c| name.eq_ignore_ascii_case(c.0));
     has_star(text, tokens) || tokens.iter().filter_map(|t| name_of(text, *t)).any(is_size)
@@ -30,7 +30,7 @@ pub(crate) fn may_be_shown(text: &[u8], tokens: &[Token]) -> bool {
 fn has_star(text: &[u8], tokens: &[Token]) -> bool {
     let is = |t: &Token, op| t.kind == TokenKind::Op(op);
     let pairs = tokens.windows(2);
-    // EXISTS (SELECT * shows nothing.
+    // `EXISTS (SELECT *` returns no columns.
     let exists = tokens
         .windows(4)
         .filter(|w| is_word(text, w[0], b"EXISTS") && is(&w[3], Op::Star));
@@ -40,14 +40,14 @@ fn has_star(text: &[u8], tokens: &[Token]) -> bool {
         > exists.count()
 }
 
-/// The query with the sums in it. `columns` are all those of information_schema.TABLES.
+/// Rewrites a query to read `totals`. `columns` lists all columns of information_schema.TABLES.
 pub fn with_totals(
     (database, flavor): (Option<&str>, Flavor),
     (text, tokens): (&[u8], &[Token]),
     columns: &[String],
     totals: &TotalSizes,
 ) -> Vec<u8> {
-    // MariaDB shows the name of a column as the query writes it, but not that of a derived table.
+    // MariaDB names a result column as the query spells it, except for columns of a derived table.
     let names = tokens.iter().filter_map(|t| spelling_of(text, *t));
     let keeps_spelling = flavor.mariadb && !has_star(text, tokens);
     let written: Vec<String> = names.filter(|_| keeps_spelling).collect();
@@ -70,7 +70,8 @@ pub fn with_totals(
     splices.apply(text)
 }
 
-/// Names are compared as bytes: their case counts, and no character set of a client can change them.
+/// Builds the expression for one size column. Names are compared as bytes, so that case matters and the
+/// client's character set does not.
 fn total(size: usize, totals: &TotalSizes) -> String {
     let mut out = "CAST(CASE CONCAT(HEX(TABLE_SCHEMA), '00', HEX(TABLE_NAME))".to_string();
     for (name, sizes) in totals {

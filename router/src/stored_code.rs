@@ -1,51 +1,51 @@
-//! Whether a statement may run code that its text does not show: a procedure, a function, a trigger, a text
-//! that was prepared before.
+//! Detects whether a statement may run code that its text does not show: a procedure, function, trigger or
+//! prepared statement.
 //!
-//! What views call counts too: their queries are in the catalog.
+//! Functions called by views count too; view definitions are in the catalog.
 
 use crate::analyze::unknown_call::{stored_call, unknown_call};
-use crate::names::{Named, has_column_list, named};
+use crate::names::{ReferencedTables, has_column_list, referenced_tables};
 use crate::plan::PlanContext;
 use crate::stored_function::StoredCalls;
 use catalog::TableId;
 use sql::ident::name_of;
 use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
 
-/// True if a view among the tables calls a stored function, itself or through other views.
-fn calls_by_view(ctx: PlanContext<'_>, names: &Named, seen: &mut Vec<TableId>) -> bool {
+/// True if a referenced view calls a stored function, directly or through other views.
+fn calls_by_view(ctx: PlanContext<'_>, names: &ReferencedTables, seen: &mut Vec<TableId>) -> bool {
     names.tables.iter().any(|t| {
         let query = t.definition.view.as_deref();
         let Some(query) = query.filter(|_| !seen.contains(&t.id)) else {
             return false;
         };
         seen.push(t.id);
-        // Servers keep it as it reads without any sql_mode.
+        // Servers store view definitions in a form that parses with an empty sql_mode.
         let Ok(lexed) = Lexed::new(query.as_bytes(), LexMode::default(), ctx.flavor) else {
             return true;
         };
-        let others = named(ctx.catalog, None, query.as_bytes(), &lexed.tokens);
+        let others = referenced_tables(ctx.catalog, None, query.as_bytes(), &lexed.tokens);
         stored_call(query.as_bytes(), &lexed.tokens, ctx.flavor).is_some()
             || calls_by_view(ctx, &others, seen)
     })
 }
 
-/// True if a view that a statement reads calls a stored function.
-pub(crate) fn views_call(ctx: PlanContext<'_>, names: &Named) -> bool {
+/// True if a view that the statement reads calls a stored function.
+pub(crate) fn views_call(ctx: PlanContext<'_>, names: &ReferencedTables) -> bool {
     calls_by_view(ctx, names, &mut Vec::new())
 }
 
-/// True if it may, functions aside that are known to use their arguments alone. Everything here errs to that
-/// side.
+/// True if the statement may run stored code, except functions known to depend only on their arguments.
+/// Returns true when in doubt.
 pub(crate) fn may_run(
     ctx: PlanContext<'_>,
     (text, tokens): (&[u8], &[Token]),
     statement: &Statement,
-    names: &Named,
+    names: &ReferencedTables,
     calls: StoredCalls,
 ) -> bool {
     let (writes, from) = match statement {
         Statement::Call | Statement::SqlExecute => return true,
-        // SET TRANSACTION and GET DIAGNOSTICS are in there too, whose effects no server reports.
+        // This also covers SET TRANSACTION and GET DIAGNOSTICS, whose effects servers do not report.
         Statement::Other
             if is_compound(text, tokens)
                 || [&b"CALL"[..], b"EXECUTE", b"TRANSACTION", b"DIAGNOSTICS"]
@@ -54,10 +54,10 @@ pub(crate) fn may_run(
         {
             return true;
         }
-        Statement::Insert(_) | Statement::Load(_) => (true, behind_target(text, tokens, names)),
+        Statement::Insert(_) | Statement::Load(_) => (true, column_list_start(text, tokens, names)),
         Statement::Update | Statement::Delete => (true, 0),
         Statement::Query | Statement::Do | Statement::Set(_) => (false, 0),
-        // A server runs constant calls to explain a query, and everything to analyze one.
+        // A server evaluates constant calls for EXPLAIN, and everything for ANALYZE.
         Statement::Other | Statement::Explain(_) => (true, 0),
         _ => return false,
     };
@@ -69,8 +69,8 @@ pub(crate) fn may_run(
             && unknown_call(text, tokens.get(from..).unwrap_or_default(), ctx.flavor).is_some()
 }
 
-/// True for BEGIN NOT ATOMIC and statements of routines that MariaDB runs outside of them, with a label or
-/// not: code of their own.
+/// True for a compound statement, with or without a label: BEGIN NOT ATOMIC, and the flow control statements
+/// that MariaDB allows outside routines.
 pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
     let words = [
         &b"BEGIN"[..],
@@ -93,14 +93,14 @@ pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
     first.is_some_and(|t| words.iter().any(|w| crate::traits::is_word(text, *t, w)))
 }
 
-/// True if rows may come from somewhere.
+/// True if the statement may have a row source other than DUAL.
 pub(crate) fn has_from(text: &[u8], tokens: &[Token]) -> bool {
     let word = |t: &Token, w| crate::traits::is_word(text, *t, w);
     let mut pairs = tokens.iter().zip(tokens.iter().skip(1));
     pairs.any(|(t, next)| word(t, b"FROM") && !word(next, b"DUAL") || word(t, b"TABLE"))
 }
 
-/// True for a statement that reads or changes a table.
+/// True if the statement reads or modifies a table.
 pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
     let changes = |t: &Token| {
         [&b"INSERT"[..], b"REPLACE", b"UPDATE"]
@@ -113,14 +113,14 @@ pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
     tokens.first().is_some_and(changes) && !is_call || has_from(text, tokens)
 }
 
-/// Of any table, since a trigger may write a table that has others.
+/// Checks all tables, since a trigger may write to a table that has triggers of its own.
 fn has_harmful_trigger(catalog: &catalog::Catalog) -> bool {
     let mut tables = catalog.tables.values();
-    tables.any(|t| t.definition.triggers.iter().any(|t| !t.is_harmless))
+    tables.any(|t| t.definition.triggers.iter().any(|t| !t.preserves_session))
 }
 
-/// Where the list of columns of an INSERT begins: the table's name in front of it calls nothing.
-fn behind_target(text: &[u8], tokens: &[Token], names: &Named) -> usize {
+/// The token index of an INSERT's column list, or 0. The table name before it is not a function call.
+fn column_list_start(text: &[u8], tokens: &[Token], names: &ReferencedTables) -> usize {
     let first = tokens
         .iter()
         .position(|t| t.kind == TokenKind::Op(Op::LParen));
@@ -129,7 +129,7 @@ fn behind_target(text: &[u8], tokens: &[Token], names: &Named) -> usize {
         let mut tables = names.tables.iter();
         tables.any(|t| t.name.table.eq_ignore_ascii_case(&name))
     });
-    // A function may be named like the table: `INSERT INTO t SET a = t(1)`.
+    // A function may have the same name as the table: `INSERT INTO t SET a = t(1)`.
     let is_target = |open: usize| {
         let is_qualified = open > 2 && tokens[open - 2].kind == TokenKind::Op(Op::Dot);
         has_column_list(text, tokens, open - if is_qualified { 3 } else { 1 })
@@ -146,19 +146,19 @@ mod tests {
     use sql::Flavor;
 
     #[test]
-    fn the_target_of_an_insert_is_not_called() {
+    fn calls_of_stored_code_are_detected() {
         let catalog = catalog::Catalog::default();
         let may = |text: &str| {
             let ctx = PlanContext {
-                in_own: false,
+                in_virtual_database: false,
                 catalog: &catalog,
                 database: None,
                 mode: LexMode::default(),
                 flavor: Flavor::default(),
             };
             let lexed = Lexed::new(text.as_bytes(), ctx.mode, ctx.flavor).unwrap();
-            crate::Planned::of(ctx, text.as_bytes(), &lexed)
-                .traits
+            crate::PlannedStatement::of(ctx, text.as_bytes(), &lexed)
+                .flags
                 .stored_code
         };
         assert!(may("CALL p()") && may("SELECT f(1)") && may("SELECT d.now()"));

@@ -1,17 +1,17 @@
-//! Stored functions in statements on several shards: what their definitions allow.
+//! Classifies stored functions by their definitions, to decide whether cross-shard statements may call them.
 //!
-//! One that uses nothing but its arguments gives the same on every shard, and on copies of rows. Everything
-//! here errs to the side of refusing.
+//! A function that depends only on its arguments returns the same value on every shard and in a gather. When
+//! in doubt, a function is refused.
 
 use crate::analyze::unknown_call::stored_calls;
 use crate::functions;
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use catalog::{SameName, TableName};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 
-/// Words by which a body reaches tables, sequences, the transaction or the session.
-const REACHING: [&str; 18] = [
+/// Keywords with which a body accesses tables, sequences, the transaction or the session.
+const STATEFUL_KEYWORDS: [&str; 18] = [
     "UPDATE",
     "DELETE",
     "INSERT",
@@ -31,40 +31,41 @@ const REACHING: [&str; 18] = [
     "STATEMENT",
     "FROM",
 ];
-/// Built-in functions with FROM among their arguments.
+/// Built-in functions whose argument syntax includes FROM.
 const WITH_FROM: [&str; 4] = ["EXTRACT", "TRIM", "SUBSTRING", "SUBSTR"];
-/// Words of routines and their types that stand in front of a parenthesis without calling anything.
+/// Routine keywords and types that precede a parenthesis without being a function call.
 const NO_CALLS: [&str; 10] = [
     "RETURN", "IF", "ELSEIF", "WHILE", "UNTIL", "DEFAULT", "ENUM", "SET", "TEXT", "BLOB",
 ];
-/// What SIGNAL sets.
-const OF_SIGNAL: [&str; 2] = ["MESSAGE_TEXT", "MYSQL_ERRNO"];
+/// Condition items that SIGNAL sets.
+const SIGNAL_ITEMS: [&str; 2] = ["MESSAGE_TEXT", "MYSQL_ERRNO"];
 
-/// What is known of all stored functions that a statement calls; the later, the more is allowed.
+/// What is known about all stored functions that a statement calls. Later variants allow more.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredCalls {
-    /// They may use tables or the session.
+    /// The functions may use tables or session state.
     #[default]
     Unknown,
-    /// They are exact where one server has all rows: aggregates, and those with RAND() and the like.
-    OnCopies,
-    /// Their values follow from their arguments and the time of the statement.
-    ByRow,
+    /// The functions are exact only where one server has all rows: aggregates, and those that use RAND() or
+    /// similar.
+    GatherOnly,
+    /// The functions depend only on their arguments and the statement's timestamp.
+    PerRow,
 }
 
-/// What the definition of a function says.
+/// The result of analyzing a function definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredFunction {
-    /// What it allows by itself.
+    /// The classification of the function's own body, ignoring what it calls.
     pub allows: StoredCalls,
-    /// Stored functions that it calls.
+    /// The stored functions that the body calls.
     pub calls: Vec<TableName>,
-    /// Procedures that it calls, which are judged the same way.
+    /// The procedures that the body calls, which are classified in the same way.
     pub procedures: Vec<TableName>,
 }
 
-/// The stored functions that a statement may call; `None` if the database of one is not known, or one has
-/// the name of a built-in function, for which the planner could take it.
+/// The stored functions that a statement may call. `None` if the database of one is unknown, or if one has
+/// the name of a built-in function, with which the planner could confuse it.
 pub fn called(
     (text, tokens): (&[u8], &[Token]),
     database: Option<&str>,
@@ -78,25 +79,25 @@ pub fn called(
 }
 
 impl StoredFunction {
-    /// Reads what SHOW CREATE FUNCTION says of a function of this database, or the same of a procedure;
-    /// `None` if it may use more than its arguments.
+    /// Analyzes the SHOW CREATE FUNCTION or SHOW CREATE PROCEDURE output of a routine in `database`. `None`
+    /// if the routine may depend on more than its arguments.
     pub fn read((create, sql_mode): (&str, &str), database: &str, flavor: Flavor) -> Option<Self> {
         let (text, mode) = (create.as_bytes(), LexMode::from_sql_mode(sql_mode));
-        // There a function can be called without parentheses.
-        (!mode.foreign_grammar).then_some(())?;
+        // Under sql_mode ORACLE a function can be called without parentheses.
+        (!mode.oracle_grammar).then_some(())?;
         let lexed = Lexed::new(text, mode, flavor).ok()?;
         let head = lexed
             .tokens
             .iter()
             .position(|t| is_word(text, *t, b"FUNCTION") || is_word(text, *t, b"PROCEDURE"))?;
         let is_aggregate = is_word(text, *lexed.tokens.get(head.checked_sub(1)?)?, b"AGGREGATE");
-        // From the parenthesis behind its name on.
+        // Start at the parenthesis after the routine name.
         let tokens = lexed.tokens.get(head + 2..)?;
-        let (words, t) = (Words { text, tokens }, Traits::of(text, tokens));
-        let of_session =
-            t.of_session() || t.last_insert_id || t.reads_user_variables || t.last_value;
-        let of_server = t.of_server || t.named_locks || t.into_file || t.reads_file;
-        if of_session || of_server || words.reaches_out() || !words.sets_own_variables() {
+        let (words, t) = (Words { text, tokens }, StatementFlags::of(text, tokens));
+        let uses_session =
+            t.uses_session_values() || t.last_insert_id || t.reads_user_variables || t.last_value;
+        let server_specific = t.server_specific || t.named_locks || t.into_file || t.reads_file;
+        if uses_session || server_specific || words.accesses_state() || !words.sets_own_variables() {
             return None;
         }
         let calls = stored_calls(text, tokens, flavor);
@@ -117,8 +118,8 @@ impl StoredFunction {
         (procedures.len() == named).then_some(Self {
             procedures,
             allows: match is_aggregate || t.non_deterministic {
-                true => StoredCalls::OnCopies,
-                false => StoredCalls::ByRow,
+                true => StoredCalls::GatherOnly,
+                false => StoredCalls::PerRow,
             },
             calls: calls
                 .map(|at| words.function(at, Some(database)))
@@ -147,7 +148,7 @@ impl Words<'_> {
         name_of(self.text, *self.tokens.get(at)?)
     }
 
-    /// True for a name behind CALL.
+    /// True for a name after CALL.
     fn is_procedure(self, at: usize) -> bool {
         let back = if self.is_op(at.wrapping_sub(1), Op::Dot) {
             3
@@ -157,7 +158,7 @@ impl Words<'_> {
         self.is(at.wrapping_sub(back), &["CALL"])
     }
 
-    /// The function whose name stands here.
+    /// The qualified name of the function called at `at`.
     fn function(self, at: usize, database: Option<&str>) -> Option<TableName> {
         let database = match self.is_op(at.wrapping_sub(1), Op::Dot) {
             true => self.name(at.checked_sub(2)?)?,
@@ -166,8 +167,8 @@ impl Words<'_> {
         Some(TableName::new(database, self.name(at)?))
     }
 
-    fn reaches_out(self) -> bool {
-        // Where the open parentheses stand.
+    fn accesses_state(self) -> bool {
+        // Indexes of the currently open parentheses.
         let mut open: Vec<usize> = Vec::new();
         (0..self.tokens.len()).any(|at| {
             match self.tokens[at].kind {
@@ -181,11 +182,12 @@ impl Words<'_> {
             let is_harmless = self.is(at, &["FROM"]) && is_argument
                 || self.is(at, &["INSERT", "REPLACE"]) && self.is_op(at + 1, Op::LParen)
                 || self.is(at, &["NEXT"]) && self.is(at + 1, &["ROW"]);
-            self.is(at, &REACHING) && !is_harmless
+            self.is(at, &STATEFUL_KEYWORDS) && !is_harmless
         })
     }
 
-    /// The first tokens of the items of a list that begins here and ends with its statement or parenthesis.
+    /// The first token of each item in the list that starts at `from` and ends with its statement or
+    /// parenthesis.
     fn items(self, from: usize) -> Vec<usize> {
         let (mut out, mut depth) = (vec![from], 0usize);
         for at in from..self.tokens.len() {
@@ -200,8 +202,8 @@ impl Words<'_> {
         out
     }
 
-    /// Parameters, and the variables of the outermost block: others are not known in all of the body, and
-    /// their name means a system variable elsewhere.
+    /// The parameters, and the variables of the outermost block. Other variables are not in scope in the
+    /// whole body, and elsewhere their names would refer to system variables.
     fn declared(self) -> Vec<String> {
         let parameters = self.items(1).into_iter();
         let mut places: Vec<usize> = parameters
@@ -226,16 +228,16 @@ impl Words<'_> {
         places.into_iter().filter_map(|at| self.name(at)).collect()
     }
 
-    /// False if a SET may be one of a system variable.
+    /// False if a SET may assign a system variable.
     fn sets_own_variables(self) -> bool {
-        let behind = |word: &'static str| {
+        let after = |word: &'static str| {
             let places = (0..self.tokens.len()).filter(move |at| self.is(*at, &[word]));
             places.map(|at| at + 1)
         };
         let declared = self.declared();
         let is_type =
             |at: usize| self.is_op(at, Op::LParen) || self.is(at - 2, &["CHARACTER", "CHAR"]);
-        let mut assigned = behind("SET")
+        let mut assigned = after("SET")
             .filter(|at| !is_type(*at))
             .flat_map(|at| self.items(at));
         assigned.all(|at| {
@@ -243,7 +245,7 @@ impl Words<'_> {
                 .name(at)
                 .is_some_and(|name| declared.iter().any(|d| d.is_name(&name)));
             let assigns = self.is_op(at + 1, Op::Eq) || self.is_op(at + 1, Op::Assign);
-            assigns && (is_own || self.is(at, &OF_SIGNAL))
+            assigns && (is_own || self.is(at, &SIGNAL_ITEMS))
         })
     }
 }
@@ -260,23 +262,23 @@ mod tests {
     }
 
     #[test]
-    fn what_uses_its_arguments_alone_runs_anywhere() {
+    fn pure_functions_run_on_any_shard() {
         let allows = |kind, body| read(kind, body).map(|f| f.allows);
         for body in [
             "RETURN (x + EXTRACT(YEAR FROM NOW()))",
             "BEGIN DECLARE a, b INT DEFAULT (1); SET a = IF(x, 1, 2), y = 2; RETURN REPLACE(a, 1, 2); END",
             "BEGIN IF (x < 0) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'a'; END IF; RETURN 1; END",
         ] {
-            assert_eq!(allows("FUNCTION", body), Some(StoredCalls::ByRow), "{body}");
+            assert_eq!(allows("FUNCTION", body), Some(StoredCalls::PerRow), "{body}");
         }
         let sums = "BEGIN LOOP FETCH GROUP NEXT ROW; END LOOP; END";
         assert_eq!(
             allows("AGGREGATE FUNCTION", sums),
-            Some(StoredCalls::OnCopies)
+            Some(StoredCalls::GatherOnly)
         );
         assert_eq!(
             allows("FUNCTION", "RETURN RAND()"),
-            Some(StoredCalls::OnCopies)
+            Some(StoredCalls::GatherOnly)
         );
         let calls = read("FUNCTION", "RETURN (g(x) + e.h(y))").unwrap().calls;
         assert_eq!(calls, [TableName::new("d", "g"), TableName::new("e", "h")]);
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_and_the_session_keep_it_on_one_shard() {
+    fn functions_that_use_tables_or_session_state_are_refused() {
         for body in [
             "RETURN (SELECT COUNT(*) FROM t)",
             "RETURN TRIM((SELECT a FROM t))",

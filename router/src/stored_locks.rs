@@ -1,14 +1,14 @@
-//! FOR UPDATE inside of a routine, a trigger, an event or a view. It runs inside one server, and would lock
-//! reference rows there alone.
+//! Refuses FOR UPDATE on reference tables inside a routine, trigger, event or view. Such code runs inside one
+//! server and would lock the rows on that shard only.
 
-use crate::names::{named, stands_for_table};
+use crate::names::{referenced_tables, is_table_position};
 use crate::traits::is_word;
-use crate::views::shows_reference;
+use crate::views::reads_reference_table;
 use catalog::Catalog;
 use errors::{DdlError, ReadError};
 use sql::{Op, Token, TokenKind};
 
-/// Refuses a definition with a FOR UPDATE that may be for a reference table, or for a view of one.
+/// Refuses a definition with a FOR UPDATE that may apply to a reference table, or to a view of one.
 pub fn check(
     catalog: &Catalog,
     database: Option<&str>,
@@ -18,7 +18,8 @@ pub fn check(
     table.map_or(Ok(()), |table| Err(DdlError::StoredReferenceLock { table }))
 }
 
-/// The same for CREATE TEMPORARY TABLE ... SELECT, whose locks last as long as the transaction.
+/// Makes the same check for CREATE TEMPORARY TABLE ... SELECT, whose locks are held until the transaction
+/// ends.
 pub fn check_temporary(
     catalog: &Catalog,
     database: Option<&str>,
@@ -27,7 +28,7 @@ pub fn check_temporary(
     let Some(table) = locked_reference(catalog, database, statement) else {
         return Ok(());
     };
-    let block = "it makes a temporary table".to_string();
+    let block = "it creates a temporary table".to_string();
     Err(ReadError::ReferenceLock { table, block })
 }
 
@@ -40,13 +41,13 @@ fn locked_reference(
     let mut clauses = (1..tokens.len()).filter(|at| is(at - 1, b"FOR") && is(*at, b"UPDATE"));
     clauses.find_map(|at| {
         let part = locked_part(text, &tokens[..at - 1]);
-        let names = named(catalog, database, text, &table_names(text, &part));
-        let table = names.tables.iter().find(|t| shows_reference(catalog, t))?;
+        let names = referenced_tables(catalog, database, text, &table_names(text, &part));
+        let table = names.tables.iter().find(|t| reads_reference_table(catalog, t))?;
         Some(table.name.to_string())
     })
 }
 
-/// The names that stand where a table may: columns and variables are often called as reference tables are.
+/// The identifiers in table positions. Columns and variables often share the names of reference tables.
 fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
     let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
     let is_op = |at: usize, op| tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op));
@@ -62,10 +63,10 @@ fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
         } else if is(before, b"WHERE") || is(before, b"SELECT") {
             is_in_from = false;
         }
-        // A list of tables goes on behind any condition or index hint.
+        // A table list continues after any join condition or index hint.
         let may_be_table = is_in_from && is_op(before, Op::Comma)
             || is(before, b"OJ")
-            || stands_for_table(text, tokens, at) && !is(before, b"INTO");
+            || is_table_position(text, tokens, at) && !is(before, b"INTO");
         if may_be_table {
             let length = if is_op(at + 1, Op::Dot) { 3 } else { 1 };
             names.extend(tokens[at..].iter().take(length));
@@ -74,14 +75,15 @@ fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
     names
 }
 
-/// The tokens of the SELECT that ends with these, without its subqueries in conditions and values, which its
-/// clause does not lock. Behind a UNION or a parenthesis they are those of the whole query.
+/// The tokens of the SELECT that ends at the end of `tokens`, without the subqueries in conditions and
+/// values, which its locking clause does not cover. After a UNION or a parenthesis, the tokens of the whole
+/// query.
 fn locked_part(text: &[u8], tokens: &[Token]) -> Vec<Token> {
     let is = |at: usize, words: &[&str]| {
         let token = tokens.get(at);
         token.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w.as_bytes())))
     };
-    // For each open parenthesis from the right, how many tokens were taken in front of it.
+    // For each parenthesis still open when scanning from the right, the number of tokens taken before it.
     let (mut part, mut open, mut is_union) = (Vec::new(), Vec::new(), false);
     for (at, token) in tokens.iter().enumerate().rev() {
         part.push(*token);
@@ -100,7 +102,7 @@ fn locked_part(text: &[u8], tokens: &[Token]) -> Vec<Token> {
             }
             _ if open.is_empty() && is(at, &["SELECT"]) => {
                 is_union |= is(before, &["UNION", "EXCEPT", "INTERSECT", "ALL", "DISTINCT"]);
-                // Behind a parenthesis it may read the queries of a WITH.
+                // A SELECT after a parenthesis may read CTEs.
                 let has_with =
                     tokens.get(before).map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
                 if !is_union && !has_with {

@@ -1,4 +1,4 @@
-//! What a statement asks of its session and its connection, read off its tokens.
+//! Statement flags: what a statement requires of its session and connection, derived from its tokens.
 
 use crate::functions;
 use crate::names::has_column_list;
@@ -7,15 +7,15 @@ use sql::hint::set_vars;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 
-/// Properties that decide which connection may run a statement, and how.
+/// The properties of a statement that decide which connection may run it, and how.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Traits {
-    /// LAST_INSERT_ID() or @@last_insert_id: the connection must be told the session's value.
+pub struct StatementFlags {
+    /// Uses LAST_INSERT_ID() or `@@last_insert_id`, so the session's value must be set on the connection.
     pub last_insert_id: bool,
-    /// LAST_INSERT_ID(expression): sets the session's value.
+    /// Calls LAST_INSERT_ID(expression), which sets the session's value.
     pub sets_last_insert_id: bool,
-    /// It may give an AUTO_INCREMENT column a value of its own: only the server knows whether
-    /// LAST_INSERT_ID() changes.
+    /// May supply an explicit AUTO_INCREMENT value, so only the server knows whether LAST_INSERT_ID()
+    /// changes.
     pub gives_id: bool,
     /// INSERT, REPLACE, UPDATE or DELETE.
     pub changes_rows: bool,
@@ -23,14 +23,14 @@ pub struct Traits {
     pub runs_statements: bool,
     /// LOAD DATA or LOAD XML.
     pub loads: bool,
-    /// The same of a file that the client sends.
+    /// LOAD DATA LOCAL or LOAD XML LOCAL: the client sends the file.
     pub loads_local_file: bool,
-    /// A query on information_schema.
+    /// A query on information_schema, which may show table sizes.
     pub may_show_sizes: bool,
-    /// FOUND_ROWS(), ROW_COUNT(), CONNECTION_ID(), USER() and the like: values of the session that a
-    /// shard does not know.
+    /// Uses session values that a shard does not know: FOUND_ROWS(), ROW_COUNT(), CONNECTION_ID(), USER() and
+    /// similar.
     pub session_values: bool,
-    /// NOW() and the like: shards of one statement are told one time.
+    /// Uses NOW() or similar, so all shards of the statement are given the same timestamp.
     pub clock: bool,
     /// SQL_CALC_FOUND_ROWS.
     pub calc_found_rows: bool,
@@ -40,48 +40,48 @@ pub struct Traits {
     pub writes_user_variables: bool,
     /// SELECT ... INTO @variable.
     pub into_variables: bool,
-    /// GET_LOCK and its relatives: the connection stays with the session.
+    /// Uses GET_LOCK or a related function, which pins the connection to the session.
     pub named_locks: bool,
-    /// SLEEP, BENCHMARK: never on a shared connection.
+    /// Uses SLEEP or BENCHMARK, so it must not run on a shared connection.
     pub may_block: bool,
     /// FOR UPDATE, LOCK IN SHARE MODE.
     pub locking: bool,
     /// SKIP LOCKED.
     pub skips_locked: bool,
-    /// INTO OUTFILE, INTO DUMPFILE: a file on the shard's machine.
+    /// INTO OUTFILE or INTO DUMPFILE: writes a file on the shard's host.
     pub into_file: bool,
-    /// LOAD_FILE: it reads a file on the shard's machine.
+    /// LOAD_FILE: reads a file on the shard's host.
     pub reads_file: bool,
     /// @@warning_count, @@error_count.
     pub diagnostics: bool,
-    /// RAND, UUID, VERSION, NEXTVAL and the like: differs from shard to shard. (NOW does not: all shards of a
-    /// statement are told one time.)
+    /// Uses a value that differs between shards: RAND, UUID, VERSION, NEXTVAL and similar. NOW does not
+    /// count, because all shards of a statement are given the same timestamp.
     pub non_deterministic: bool,
-    /// NEXTVAL and the like.
+    /// Uses NEXTVAL or another sequence function.
     pub sequences: bool,
-    /// A procedure, a function or a trigger may run, and change more of the session than the text shows.
+    /// A procedure, function or trigger may run, and change more session state than the text shows.
     pub stored_code: bool,
-    /// It changes no row, whatever happens: a query without stored code.
+    /// Can never modify a row: a query without stored code.
     pub changes_nothing: bool,
-    /// ANALYZE of an UPDATE and the like: it does what it explains.
-    pub analyzes_change: bool,
-    /// It opens no table, and so leaves the conditions of the statement before it, unless it has its own.
+    /// ANALYZE of an UPDATE or other DML, which executes the statement.
+    pub analyzes_dml: bool,
+    /// Opens no table, and so preserves the previous statement's diagnostics unless it raises its own.
     pub keeps_conditions: bool,
-    /// @@port, VERSION() and the like: each server has its own.
-    pub of_server: bool,
-    /// LASTVAL(), PREVIOUS VALUE FOR, @@last_gtid: what a server connection did last.
+    /// Uses a value that is specific to each server, such as `@@port` or VERSION().
+    pub server_specific: bool,
+    /// Depends on what the server connection last did: LASTVAL(), PREVIOUS VALUE FOR, `@@last_gtid`.
     pub last_value: bool,
-    /// A session value called by its name in quotes, where the proxy does not put it in.
+    /// Calls a session function by its quoted name, for which the proxy does not substitute the value.
     pub quoted_session_value: bool,
-    /// A SET_VAR hint that may change what it answers or does.
+    /// Has a SET_VAR hint that may change its result or effect.
     pub hints_variables: bool,
-    /// What is known of the stored functions that it calls.
+    /// What is known about the stored functions that the statement calls.
     pub stored_calls: StoredCalls,
 }
 
-/// System variables that have the session's value on every shard. Any other may be a server's own: its port,
-/// its name, the seed of its RAND.
-const SAME_EVERYWHERE: [&str; 21] = [
+/// System variables that have the session's value on every shard. Any other may be server-specific, such as
+/// the port, the host name or the RAND seed.
+const SAME_ON_ALL_SHARDS: [&str; 21] = [
     "auto_increment_increment",
     "auto_increment_offset",
     "autocommit",
@@ -105,7 +105,7 @@ const SAME_EVERYWHERE: [&str; 21] = [
     "unique_checks",
 ];
 
-/// Words that tell the time without parentheses.
+/// Keywords that return the current time without parentheses.
 const CLOCKS: [&[u8]; 8] = [
     b"CURRENT_TIMESTAMP",
     b"CURRENT_DATE",
@@ -117,16 +117,16 @@ const CLOCKS: [&[u8]; 8] = [
     b"UTC_TIME",
 ];
 
-/// True for a name before a parenthesis that is no built-in function: a table with its columns, or a stored
-/// function of a database.
+/// True for a name before a parenthesis that is not a built-in function: a table with its column list, or a
+/// qualified stored function.
 fn is_other_name(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let is = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     let qualified = at > 0 && is(at - 1, Op::Dot);
     is(at + 1, Op::LParen) && (qualified || has_column_list(text, tokens, at))
 }
 
-impl Traits {
-    /// Reads them off a statement.
+impl StatementFlags {
+    /// Derives the flags that follow from a statement's tokens alone.
     pub fn of(text: &[u8], tokens: &[Token]) -> Self {
         let mut out = Self::default();
         for (i, t) in tokens.iter().enumerate() {
@@ -163,7 +163,7 @@ impl Traits {
         out
     }
 
-    /// A call of `name`; `arguments` are the tokens behind the parenthesis.
+    /// Records a call of `name`; `arguments` are the tokens after the opening parenthesis.
     fn function(&mut self, name: &[u8], arguments: &[Token], quoted: bool) {
         let effects = functions::effects(name, quoted);
         let empty = arguments.first().map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
@@ -175,7 +175,7 @@ impl Traits {
         self.may_block |= effects.waits;
         self.reads_file |= effects.file;
         self.non_deterministic |= effects.differs_between_shards();
-        self.of_server |= effects.server;
+        self.server_specific |= effects.server;
         self.clock |= effects.clock;
         self.last_value |= name.eq_ignore_ascii_case(b"LASTVAL");
     }
@@ -205,11 +205,11 @@ impl Traits {
     fn system_variable(&mut self, raw: &[u8]) {
         let name = String::from_utf8_lossy(raw).to_ascii_lowercase();
         match variable_name(&name) {
-            // The name stands apart: `@@session/**/.x`, `@@session.`x``.
+            // The name is a separate token: it follows a comment, as in `@@session/**/.x`, or is quoted.
             "session" | "local" | "global" | "" => {
                 (self.last_insert_id, self.diagnostics) = (true, true);
                 (self.session_values, self.last_value) = (true, true);
-                (self.non_deterministic, self.of_server) = (true, true);
+                (self.non_deterministic, self.server_specific) = (true, true);
             }
             "last_insert_id" | "identity" => self.last_insert_id = true,
             "warning_count" | "error_count" => self.diagnostics = true,
@@ -219,15 +219,15 @@ impl Traits {
                 self.session_values = true;
             }
             other => {
-                let own = !SAME_EVERYWHERE.contains(&other);
+                let own = !SAME_ON_ALL_SHARDS.contains(&other);
                 self.non_deterministic |= own;
-                self.of_server |= own;
+                self.server_specific |= own;
             }
         }
     }
 
-    /// True if it has functions or variables whose values only the session knows.
-    pub fn of_session(self) -> bool {
+    /// True if the statement uses functions or variables whose values only the proxy session knows.
+    pub fn uses_session_values(self) -> bool {
         self.session_values || self.diagnostics
     }
 
@@ -248,18 +248,18 @@ impl Traits {
     }
 }
 
-/// The name of a system variable without its at signs, its scope and its quotes.
+/// Strips the at signs, scope and quotes from the name of a system variable.
 pub fn variable_name(written: &str) -> &str {
     let last = written.rsplit(['.', '@']).next().unwrap_or_default();
     last.trim_matches('`')
 }
 
-/// True with NEXT VALUE FOR and the like.
+/// True if the statement uses NEXT VALUE FOR or another sequence function.
 pub(crate) fn uses_sequences(text: &[u8], tokens: &[Token]) -> bool {
     sequence_uses(text, tokens).next().is_some()
 }
 
-/// The first token of each of these.
+/// The index of the first token of each use of a sequence.
 pub(crate) fn sequence_uses(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = usize> {
     let is = move |i: usize, words: [&str; 2]| {
         let name = tokens.get(i).and_then(|t| sql::ident::name_of(text, *t));
@@ -282,7 +282,7 @@ pub(crate) fn has_currval(text: &[u8], tokens: &[Token]) -> bool {
         .any(|p| p[0].kind == TokenKind::Op(Op::Dot) && is_it(p[1]))
 }
 
-/// True if the token is this word (upper case), in any case.
+/// True if the token is the keyword `upper`, ignoring case.
 pub fn is_word(text: &[u8], t: Token, upper: &[u8]) -> bool {
     t.kind == TokenKind::Word && text[t.range()].eq_ignore_ascii_case(upper)
 }
@@ -292,13 +292,13 @@ mod tests {
     use super::*;
     use sql::{Flavor, LexMode, Lexed};
 
-    fn of(s: &str) -> Traits {
+    fn of(s: &str) -> StatementFlags {
         let l = Lexed::new(s.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
-        Traits::of(s.as_bytes(), &l.tokens)
+        StatementFlags::of(s.as_bytes(), &l.tokens)
     }
 
     #[test]
-    fn seen_and_not_seen() {
+    fn flags_are_detected() {
         assert!(of("select last_insert_id()").last_insert_id);
         assert!(!of("select last_insert_id()").sets_last_insert_id);
         assert!(of("update t set a = last_insert_id(a + 1)").sets_last_insert_id);
@@ -315,7 +315,7 @@ mod tests {
             "insert ignore uuid (id) values (1)",
             "select shop.sleep(1)",
         ] {
-            assert_eq!(of(sql), Traits::default(), "{sql}");
+            assert_eq!(of(sql), StatementFlags::default(), "{sql}");
         }
         assert!(of("insert into t (a) values (user())").session_values);
         assert!(of("update r set a = @@port").non_deterministic);

@@ -1,79 +1,80 @@
-//! Views over tables with rows on several shards.
+//! Views over sharded and reference tables.
 //!
-//! If the rows of a view are those of its parts, shard by shard, it is a table to the planner: sharded like
-//! its tables, or the same everywhere. Each shard has the view, with its definer, and reads its own part.
-//! A view that needs rows together (groups, an order, a join off the key) is on one shard only by its
-//! definition; what it shows is computed from copies, wherever a statement names it.
+//! If a view's rows are the union of its rows on each shard, the planner treats it as a table: sharded like
+//! its base tables, or the same on all shards. Each shard then has the view, with its definer, and reads its
+//! own part. A view that combines rows of several shards (grouping, ordering, a join that is not on the
+//! sharding key) is defined on one shard only, and is computed by a gather whenever a statement references
+//! it.
 
 mod lost;
 pub(crate) mod updatable;
 
-pub(crate) use lost::Lost;
+pub(crate) use lost::TypeLoss;
 
 use self::updatable::UpdatableView;
 use crate::Refusal;
-use crate::analyze::block::{Body, ItemKind, Meaning};
+use crate::analyze::block::{Body, ItemKind, Binding};
 use crate::analyze::calls::Call;
 use crate::analyze::dml::changed_instances;
 use crate::analyze::{Analysis, merging_clause};
-use crate::names::{Common, Named, named};
-use crate::plan::{Plan, PlanContext, Planned, Read, Target};
+use crate::names::{CommonPlacement, ReferencedTables, referenced_tables};
+use crate::plan::{Plan, PlanContext, PlannedStatement, Planner, Target};
 use catalog::SameName;
 use catalog::{Catalog, KeyColumn, Placement, Sharding, Table, TableDefinition, TableName};
 use errors::DdlError;
 use sql::{Flavor, LexMode, Lexed, Statement};
 use std::sync::Arc;
 
-/// Where the rows of a query are that is to become a view.
+/// How the rows of a view's query are distributed.
 #[derive(Debug, Clone)]
 pub enum ViewRows {
-    /// Each shard has a part of them, like this table.
-    Parts(Arc<Table>),
-    /// Each shard has all.
-    Anywhere,
-    /// They have to be computed from the rows of several shards.
-    Together,
+    /// Sharded like this table.
+    Sharded(Arc<Table>),
+    /// Every shard has all rows.
+    Reference,
+    /// Computed by a gather from the rows of several shards.
+    Gathered,
 }
 
 impl ViewRows {
-    /// Those of a query on tables that are not all on one shard, or why it can be no view.
+    /// Classifies a view query whose tables are not all on one shard, or returns why it cannot be a view.
     pub fn of(ctx: PlanContext<'_>, query: &[u8]) -> Result<Self, Refusal> {
         let lexed = Lexed::new(query, ctx.mode, ctx.flavor).map_err(Refusal::syntax)?;
-        let planned = Planned::of(ctx, query, &lexed);
+        let planned = PlannedStatement::of(ctx, query, &lexed);
         let table = planned.tables.first().map(ToString::to_string);
-        let unfit = || DdlError::ViewOfSeveral {
+        let unsupported = || DdlError::UnsupportedView {
             table: table.unwrap_or_default(),
         };
         let f = match planned.plan {
-            Plan::Forward(f) if !f.traits.of_session() => f,
+            Plan::Query(f) if !f.flags.uses_session_values() => f,
             Plan::Temporary(t) => return Err(t.refusal),
             Plan::Refuse(refusal) => return Err(refusal),
-            _ => return Err(unfit().into()),
+            _ => return Err(unsupported().into()),
         };
-        match (f.target, f.together) {
-            // Each shard would have its own UUID().
-            (Target::Any, _) if f.traits.non_deterministic => Ok(Self::Together),
-            (Target::Any, _) => Ok(Self::Anywhere),
+        match (f.target, f.cross_shard) {
+            // Each shard would compute a different UUID().
+            (Target::Any, _) if f.flags.non_deterministic => Ok(Self::Gathered),
+            (Target::Any, _) => Ok(Self::Reference),
             (
                 Target::Keyed {
                     tables,
-                    home: None,
+                    unsharded_on: None,
                     obstacle: None,
                     ..
                 },
                 _,
             ) => {
-                let like = tables.into_iter().next().ok_or_else(unfit)?;
-                Ok(Self::Parts(like.table))
+                let like = tables.into_iter().next().ok_or_else(unsupported)?;
+                Ok(Self::Sharded(like.table))
             }
-            (_, Some(together)) => together.gather.map(|_| Self::Together),
-            _ => Err(unfit().into()),
+            (_, Some(cross_shard)) => cross_shard.gather.map(|_| Self::Gathered),
+            _ => Err(unsupported().into()),
         }
     }
 }
 
-/// How a view is sharded whose rows are parted like those of a table: by the columns that show the key of
-/// one of its tables. If it shows none, no condition can name a shard.
+/// The sharding of a view that is distributed like the table `like`. Its key is the view columns that expose
+/// the sharding key of one base table. If there are none, no condition can prune shards.
 pub fn sharding(ctx: PlanContext<'_>, view: &TableDefinition, like: &Table) -> Option<Sharding> {
     let own = like.sharding()?;
     let key = analyzed(ctx, view, |a| shown_key(a, view, own)).unwrap_or_else(|| {
@@ -86,14 +87,14 @@ pub fn sharding(ctx: PlanContext<'_>, view: &TableDefinition, like: &Table) -> O
     Sharding::in_group(key, own.group.clone()).ok()
 }
 
-/// What `read` finds in the query of a view, if that is one SELECT with an item for each column.
+/// Analyzes a view's query and applies `read`, if the query is one SELECT with one item per view column.
 fn analyzed<T>(
     ctx: PlanContext<'_>,
     view: &TableDefinition,
     read: impl FnOnce(&Analysis<'_>) -> Option<T>,
 ) -> Option<T> {
     let text = view.view.as_ref()?.as_bytes();
-    // It has the whole names of all tables.
+    // The stored query has fully qualified table names.
     let ctx = PlanContext {
         database: None,
         mode: LexMode::default(),
@@ -116,17 +117,17 @@ fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Optio
     let shown = |i: usize, column: &str| {
         let items = block.items.iter().zip(&view.columns);
         let mut items = items.filter_map(|(item, shown)| match &item.kind {
-            ItemKind::Value(piece) => Some((piece.plain_column()?, shown)),
+            ItemKind::Value(expression) => Some((expression.plain_column()?, shown)),
             _ => None,
         });
         items.find_map(|(c, shown)| {
             let same = c.name.last()?.value.is_name(column);
-            (same && c.meaning == Meaning::Instance(i)).then_some(&shown.name)
+            (same && c.binding == Binding::Instance(i)).then_some(&shown.name)
         })
     };
     a.sharded().into_iter().find_map(|i| {
         let own = a.instances[i].sharding()?;
-        if own.group.id != like.group.id || a.instances[i].block != 0 || a.may_be_missing(i) {
+        if own.group.id != like.group.id || a.instances[i].block != 0 || a.is_on_nullable_side(i) {
             return None;
         }
         let key = own.key.iter().map(|k| {
@@ -139,32 +140,32 @@ fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Optio
     })
 }
 
-/// Tables that the query of a view names, and where its servers' names are read.
-fn named_in(catalog: &Catalog, view: &Table) -> Option<(Named, Lexed)> {
+/// The tables that a view's query references, and the query's tokens.
+fn view_references(catalog: &Catalog, view: &Table) -> Option<(ReferencedTables, Lexed)> {
     let text = view.definition.view.as_ref()?.as_bytes();
     let flavor = Flavor::default().with_lower_case_names(catalog.lower_case_names);
     let lexed = Lexed::new(text, LexMode::default(), flavor).ok()?;
-    let names = named(catalog, None, text, &lexed.tokens);
+    let names = referenced_tables(catalog, None, text, &lexed.tokens);
     Some((names, lexed))
 }
 
-/// The views of a catalog with the tables that they name: read once, and asked for many tables.
+/// The views of a catalog, each with the tables that it references. Built once and queried for many tables.
 #[derive(Debug)]
 pub struct Views(Vec<(TableName, Vec<TableName>)>);
 
 impl Views {
-    /// Those of a catalog.
+    /// Collects the views of a catalog.
     pub fn of(catalog: &Catalog) -> Views {
         let views = catalog.tables.values().filter(|t| t.is_view());
         let views = views.filter_map(|v| {
-            let tables = named_in(catalog, v)?.0.tables;
+            let tables = view_references(catalog, v)?.0.tables;
             let tables = tables.iter().map(|t| t.name.clone());
             Some((v.name.clone(), tables.collect()))
         });
         Views(views.collect())
     }
 
-    /// Views that show rows of any of these tables, through other views too; each behind those that it names.
+    /// The views that depend on any of `tables`, directly or through other views, in dependency order.
     pub fn over(&self, tables: &[TableName]) -> Vec<TableName> {
         type View = (TableName, Vec<TableName>);
         let (mut over, mut left): (Vec<&View>, Vec<&View>) = (Vec::new(), self.0.iter().collect());
@@ -190,35 +191,36 @@ impl Views {
     }
 }
 
-/// True for a view that is defined on one shard and needs rows of others.
-pub(crate) fn is_of_several(catalog: &Catalog, table: &Table) -> bool {
-    let Placement::View(home) = table.placement else {
+/// True for a view that is defined on one shard but needs rows of other shards.
+pub(crate) fn needs_gather(catalog: &Catalog, table: &Table) -> bool {
+    let Placement::View(defined_on) = table.placement else {
         return false;
     };
-    let Some((names, _)) = named_in(catalog, table) else {
+    let Some((names, _)) = view_references(catalog, table) else {
         return false;
     };
-    match names.common() {
-        Common::OneShard(shard) => shard != home,
-        Common::Nothing | Common::Reference => false,
-        Common::Sharded(_) | Common::Apart(..) => true,
+    match names.common_placement() {
+        CommonPlacement::OneShard(shard) => shard != defined_on,
+        CommonPlacement::NoTables | CommonPlacement::Reference => false,
+        CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..) => true,
     }
 }
 
-/// A table that a view needs, and the names in the view's query: any of them may be a column of it.
-pub(crate) struct Needed {
+/// A table that a view depends on, with the identifiers of the view's query, any of which may be one of its
+/// columns.
+pub(crate) struct ViewDependency {
     pub table: Arc<Table>,
     pub columns: Vec<String>,
 }
 
-/// Everything that a view needs which is computed from copies; what depends on others stands behind them.
-pub(crate) fn needed(
+/// Collects all dependencies of a view that is computed by a gather, in dependency order.
+pub(crate) fn dependencies(
     catalog: &Catalog,
     view: &Table,
     is_computed: &dyn Fn(&Table) -> bool,
-    out: &mut Vec<Needed>,
+    out: &mut Vec<ViewDependency>,
 ) {
-    let (Some((names, lexed)), Some(text)) = (named_in(catalog, view), &view.definition.view)
+    let (Some((names, lexed)), Some(text)) = (view_references(catalog, view), &view.definition.view)
     else {
         return;
     };
@@ -227,22 +229,22 @@ pub(crate) fn needed(
     let columns: Vec<String> = columns.map(|c| c.to_lowercase()).collect();
     for table in names.tables {
         if table.id != view.id && is_computed(&table) {
-            needed(catalog, &table, is_computed, out);
+            dependencies(catalog, &table, is_computed, out);
         }
         let columns = columns.clone();
-        out.push(Needed { table, columns });
+        out.push(ViewDependency { table, columns });
     }
 }
 
-/// The tables and views that a view reads, through other views too; none for a table.
+/// The tables and views that a view reads, directly or through other views; empty for a base table.
 pub(crate) fn read_by(catalog: &Catalog, view: &Table) -> Vec<Arc<Table>> {
     let mut all = Vec::new();
-    needed(catalog, view, &Table::is_view, &mut all);
+    dependencies(catalog, view, &Table::is_view, &mut all);
     all.into_iter().map(|n| n.table).collect()
 }
 
-/// True for a view of one SELECT that joins and filters tables: a server reads these in its place, unless it
-/// was made with ALGORITHM = TEMPTABLE.
+/// True for a view of one SELECT that only joins and filters tables. A server merges such a view into the
+/// statement, unless it was created with ALGORITHM = TEMPTABLE.
 pub(crate) fn is_mergeable(ctx: PlanContext<'_>, view: &Table) -> bool {
     let judged = analyzed(ctx, &view.definition, |a| {
         let mut tables = a.instances.iter().map(|i| i.table());
@@ -260,53 +262,54 @@ pub(crate) fn is_mergeable(ctx: PlanContext<'_>, view: &Table) -> bool {
     judged == Some(true)
 }
 
-/// True for a view that no server merges into a statement: its rows are computed first.
+/// True for a view that servers never merge into a statement, but always materialize.
 pub(crate) fn is_materialized(ctx: PlanContext<'_>, view: &Table) -> bool {
     let judged = analyzed(ctx, &view.definition, |a| {
         let (query, block) = (a.queries.first()?, a.blocks.first()?);
-        let aggregates = block.pieces().iter().any(|p| a.class(p).has_aggregate);
+        let aggregates = block.expressions().iter().any(|p| a.properties(p).has_aggregate);
         let is_limited = query.ast.limit_clause.is_some();
         Some(aggregates || is_limited || block.is_distinct() || !block.group_by.is_empty())
     });
     judged == Some(true)
 }
 
-/// True for a view over a table that is on several shards.
-pub(crate) fn is_spread(catalog: &Catalog, table: &Table) -> bool {
+/// True for a view over a sharded or reference table.
+pub(crate) fn is_cross_shard_view(catalog: &Catalog, table: &Table) -> bool {
     match table.placement {
         _ if table.definition.view.is_none() => false,
         Placement::Single(_) => false,
         Placement::Reference | Placement::Sharded(_) => true,
-        // A reference table changes on every shard or on none.
-        Placement::View(_) => shows_spread(catalog, table),
+        // A reference table must be modified on all shards or on none.
+        Placement::View(_) => reads_distributed_table(catalog, table),
     }
 }
 
-/// True if a view shows a table that is on several shards, itself or by others.
-fn shows_spread(catalog: &Catalog, view: &Table) -> bool {
-    named_in(catalog, view).is_some_and(|(names, _)| {
+/// True if a view reads a sharded or reference table, directly or through other views.
+fn reads_distributed_table(catalog: &Catalog, view: &Table) -> bool {
+    view_references(catalog, view).is_some_and(|(names, _)| {
         names.tables.iter().any(|t| match t.placement {
             Placement::Single(_) => false,
-            Placement::View(_) => t.id != view.id && shows_spread(catalog, t),
+            Placement::View(_) => t.id != view.id && reads_distributed_table(catalog, t),
             Placement::Reference | Placement::Sharded(_) => true,
         })
     })
 }
 
-/// True for a reference table, and for a view that shows one, itself or by others.
-pub(crate) fn shows_reference(catalog: &Catalog, table: &Table) -> bool {
+/// True for a reference table, and for a view that reads one directly or through other views.
+pub(crate) fn reads_reference_table(catalog: &Catalog, table: &Table) -> bool {
     table.placement == Placement::Reference
-        || named_in(catalog, table).is_some_and(|(names, _)| {
+        || view_references(catalog, table).is_some_and(|(names, _)| {
             let mut others = names.tables.iter().filter(|t| t.id != table.id);
-            others.any(|t| shows_reference(catalog, t))
+            others.any(|t| reads_reference_table(catalog, t))
         })
 }
 
-/// True if a view divides, itself or by others: its columns have more digits than they show.
+/// True if a view uses division, directly or through other views. Its columns then have more digits than they
+/// display.
 pub(crate) fn divides(catalog: &Catalog, view: &Table) -> bool {
     let query = view.definition.view.as_deref().unwrap_or_default();
     let own = query.contains('/') || query.contains("avg(");
-    own || named_in(catalog, view).is_some_and(|(names, _)| {
+    own || view_references(catalog, view).is_some_and(|(names, _)| {
         let mut views = names
             .tables
             .iter()
@@ -315,24 +318,24 @@ pub(crate) fn divides(catalog: &Catalog, view: &Table) -> bool {
     })
 }
 
-/// The view over tables of several shards that a statement may change rows through, if there is one.
+/// The cross-shard view through which a statement may modify rows, if any.
 pub(crate) fn changed_through(
-    read: Read<'_>,
+    planner: Planner<'_>,
     statement: &Statement,
 ) -> Result<Option<UpdatableView>, Refusal> {
-    let (ctx, named) = (read.ctx, &read.names.tables);
-    let is_it = |t: &&Arc<Table>| is_spread(ctx.catalog, t);
+    let (ctx, named) = (planner.ctx, &planner.names.tables);
+    let is_it = |t: &&Arc<Table>| is_cross_shard_view(ctx.catalog, t);
     let is_known = |name: &sql::ObjectName| {
         let database = name.database.as_deref().or(ctx.database);
         database.is_some_and(|d| ctx.catalog.table(d, &name.name).is_some())
     };
     let view = match statement {
-        // A temporary table is not among the named ones.
+        // A temporary table is not among the referenced catalog tables.
         Statement::Insert(Some(insert)) if !is_known(&insert.table) => None,
-        // What it fills is named first; others are read.
+        // The target is named first; other tables are only read.
         Statement::Insert(_) | Statement::Load(_) => named.first().filter(is_it).cloned(),
         Statement::Update | Statement::Delete if named.iter().any(|t| is_it(&t)) => {
-            let changed = changed_tables(read).unwrap_or_else(|| named.to_vec());
+            let changed = changed_tables(planner).unwrap_or_else(|| named.to_vec());
             changed.iter().find(is_it).cloned()
         }
         _ => None,
@@ -340,10 +343,10 @@ pub(crate) fn changed_through(
     view.map(|view| UpdatableView::of(ctx, &view)).transpose()
 }
 
-/// Those of an UPDATE or DELETE; `None` if any that it names may be among them.
-fn changed_tables(read: Read<'_>) -> Option<Vec<Arc<Table>>> {
-    let parsed = sql::parse::parse(read.text, read.tokens, read.ctx.mode).ok()?;
-    let a = Analysis::of(read.ctx, read.text, read.tokens, &parsed);
+/// The tables that an UPDATE or DELETE modifies; `None` if it may modify any table that it references.
+fn changed_tables(planner: Planner<'_>) -> Option<Vec<Arc<Table>>> {
+    let parsed = sql::parse::parse(planner.text, planner.tokens, planner.ctx.mode).ok()?;
+    let a = Analysis::of(planner.ctx, planner.text, planner.tokens, &parsed);
     let changed = changed_instances(&a)?.into_iter();
     changed.map(|i| i.table().cloned()).collect()
 }

@@ -1,4 +1,5 @@
-//! Tables of the database `shardwright` in a query: what the proxies know stands in for them.
+//! Finds the virtual tables of the database `shardwright` in a query. They are served from the proxies'
+//! state.
 
 use crate::account_tables::{NameRole, find_names};
 use crate::traits::is_word;
@@ -7,37 +8,37 @@ use catalog::user::VIRTUAL_DATABASE;
 use sql::lexer::Token;
 use std::ops::Range;
 
-/// A table of what proxies know.
+/// A virtual table of the database `shardwright`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VirtualTable {
-    /// Statements without their values, and what they took.
+    /// Statistics per statement digest.
     Digests,
-    /// Slow statements.
+    /// The slow query log.
     SlowLog,
-    /// Clients' sessions.
+    /// Client sessions.
     Sessions,
-    /// Shards and how they are.
+    /// Shards and their health.
     Shards,
-    /// Servers of the shards.
+    /// The servers of each shard.
     Instances,
-    /// Connections of each proxy to each shard.
+    /// The connection pools from each proxy to each shard.
     Pools,
-    /// Partitions and where they are.
+    /// Partitions and their shards.
     Partitions,
-    /// Branches of transactions over several shards that wait for their end.
+    /// Unresolved branches of distributed transactions.
     GlobalTransactions,
-    /// Changes on their way.
+    /// Jobs in progress.
     Jobs,
-    /// Settings of the cluster.
+    /// Cluster settings.
     Settings,
-    /// Who changed what.
+    /// The audit log.
     Audit,
-    /// Statements that are refused or limited.
+    /// Rules that block or throttle statements.
     TrafficRules,
 }
 
 impl VirtualTable {
-    /// All of them.
+    /// All virtual tables.
     pub const ALL: [VirtualTable; 12] = [
         VirtualTable::Digests,
         VirtualTable::SlowLog,
@@ -53,7 +54,7 @@ impl VirtualTable {
         VirtualTable::TrafficRules,
     ];
 
-    /// Its name without the database.
+    /// The unqualified table name.
     pub fn name(self) -> &'static str {
         match self {
             VirtualTable::Digests => "digests",
@@ -72,46 +73,48 @@ impl VirtualTable {
     }
 }
 
-/// SHOW TABLES, SHOW COLUMNS or DESCRIBE there.
+/// SHOW TABLES, SHOW COLUMNS or DESCRIBE in the virtual database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VirtualListing {
     /// The table whose columns are listed; `None` for the list of tables.
     pub columns_of: Option<VirtualTable>,
-    /// FULL: more columns.
+    /// FULL: show additional columns.
     pub full: bool,
-    /// Token index of LIKE or WHERE, or the end.
+    /// Token index of LIKE or WHERE, or the token count if there is neither.
     pub condition: usize,
 }
 
-/// Where such a name stands.
+/// A reference to a virtual table in a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VirtualName {
-    /// Its tokens.
+    /// Token range of the name.
     pub tokens: Range<usize>,
-    /// What it names.
+    /// The table that is referenced.
     pub table: VirtualTable,
-    /// What takes its place.
+    /// How the name is used, which decides its replacement text.
     pub role: NameRole,
 }
 
-/// True for the name of the database. One of that name from before it was the proxies' comes first.
+/// True if `database` is the virtual database. A real database of that name, created before the name was
+/// reserved, takes precedence.
 pub fn is_own(catalog: &Catalog, database: &str) -> bool {
     database.eq_ignore_ascii_case(VIRTUAL_DATABASE)
         && !catalog.databases.contains_key(VIRTUAL_DATABASE)
 }
 
-/// True if a statement may ask for the current database.
-pub(crate) fn asks_for_current(text: &[u8], tokens: &[Token]) -> bool {
+/// True if a statement may call DATABASE() or SCHEMA().
+pub(crate) fn reads_current_database(text: &[u8], tokens: &[Token]) -> bool {
     let asks = |t: &Token| is_word(text, *t, b"DATABASE") || is_word(text, *t, b"SCHEMA");
     tokens.iter().any(asks)
 }
 
-/// The table of a name.
+/// Looks up a virtual table by name.
 pub(crate) fn table(name: &str) -> Option<VirtualTable> {
     VirtualTable::ALL.into_iter().find(|t| name == t.name())
 }
 
-/// All such names in a query, where the database is the current one or not; empty unless rows come from one.
+/// All references to virtual tables in a query; empty unless at least one is a row source. `is_current` says
+/// whether `shardwright` is the current database.
 pub(crate) fn find(
     (catalog, is_current): (&Catalog, bool),
     text: &[u8],

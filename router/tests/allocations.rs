@@ -1,14 +1,14 @@
-//! A cached statement allocates nothing between its text and its shard.
+//! Checks that routing a cached statement, from its text to its shard, does not allocate.
 #![allow(unsafe_code, clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use catalog::*;
-use router::{Args, Operator, Plan, PlanCache, PlanContext, Planned, RouteContext, SessionFacts};
+use router::{Args, Operator, Plan, PlanCache, PlanContext, PlannedStatement, RouteContext, SessionFacts};
 use sql::{Flavor, LexMode, Lexed};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// The system's allocator, counting by thread.
+/// The system allocator with a per-thread allocation counter.
 struct Counting;
 
 thread_local!(static COUNT: Cell<u64> = const { Cell::new(0) });
@@ -18,7 +18,7 @@ thread_local!(static COUNT: Cell<u64> = const { Cell::new(0) });
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let _ = COUNT.try_with(|c| c.set(c.get() + 1));
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::alloc`.
         unsafe { System.alloc(layout) }
     }
 
@@ -62,7 +62,7 @@ fn catalog() -> Catalog {
 }
 
 #[test]
-fn from_the_text_to_the_shard_without_an_allocation() {
+fn routing_a_cached_plan_does_not_allocate() {
     let catalog = catalog();
     let mode = LexMode::default();
     let texts: [&[u8]; 4] = [
@@ -81,15 +81,15 @@ fn from_the_text_to_the_shard_without_an_allocation() {
             lexed.read(text, mode, Flavor::default()).unwrap();
             let known = cache.get(&lexed.key);
             let Some(plan) = known else {
-                assert_eq!(round, 0, "a plan is made once");
+                assert_eq!(round, 0, "each plan is built only once");
                 let ctx = PlanContext {
-                    in_own: false,
+                    in_virtual_database: false,
                     catalog: &catalog,
                     database: Some("shop"),
                     mode,
                     flavor: Flavor::default(),
                 };
-                let plan = Rc::new(Planned::of(ctx, text, &lexed));
+                let plan = Rc::new(PlannedStatement::of(ctx, text, &lexed));
                 cache.put(&lexed.key, plan, 1000);
                 continue;
             };
@@ -97,7 +97,7 @@ fn from_the_text_to_the_shard_without_an_allocation() {
                 text,
                 tokens: &lexed.tokens,
                 mode,
-                strings: router::args::Strings::Utf8mb4,
+                strings: router::args::StringEncoding::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
             };
@@ -106,7 +106,7 @@ fn from_the_text_to_the_shard_without_an_allocation() {
                 args,
                 session: SessionFacts::default(),
             };
-            let Plan::Forward(forward) = &plan.plan else {
+            let Plan::Query(forward) = &plan.plan else {
                 panic!("{plan:?}");
             };
             match forward.route(&cx) {

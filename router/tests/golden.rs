@@ -1,19 +1,19 @@
-//! Golden plans: each case of tests/golden/*.txt is a comment, a statement and the plan expected.
+//! Golden plan tests. Each case in `tests/golden/*.txt` is a comment, a statement and the expected plan.
 //!
-//! `UPDATE_GOLDEN=1 cargo test -p shardwright-router` writes what the planner says now.
+//! `UPDATE_GOLDEN=1 cargo test -p shardwright-router` regenerates the expected plans.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod sql_page;
 
 use catalog::definition::Column;
-use catalog::function::{ListPartition, RangePartition, Upper};
+use catalog::function::{ListPartition, RangePartition, BoundLiteral};
 use catalog::*;
 use router::analyze::Analysis;
 use router::analyze::block::BlockKind;
 use router::analyze::outline_text::outline_text;
 use router::args::{Args, ParamRef};
 use router::plan::explain::explain;
-use router::{PlanContext, Planned, RouteContext, SessionFacts};
+use router::{PlanContext, PlannedStatement, RouteContext, SessionFacts};
 use sql::{Flavor, LexMode, Lexed};
 use std::fmt::Write;
 
@@ -76,12 +76,12 @@ impl Build {
 }
 
 impl Build {
-    /// A table like `users`, whose types are known.
+    /// Adds a table that is sharded like `users` and has column types.
     fn typed(&mut self, name: &str, columns: &[(&str, &str)]) {
         self.with_id(name, columns, "id");
     }
 
-    /// A table whose primary key is `id`, with AUTO_INCREMENT if it has another sharding key.
+    /// Adds a table with the primary key `id`, which is AUTO_INCREMENT if it is not the sharding key.
     fn with_id(&mut self, name: &str, columns: &[(&str, &str)], key: &str) {
         let hash = Function::even_hash(&[ShardId(1), ShardId(2)]);
         let sharding = Sharding::new(vec![int(key)], hash, GroupId(1)).unwrap();
@@ -144,19 +144,19 @@ fn shop() -> Catalog {
         hash(),
         2,
     );
-    let range = |n: &str, u: Upper, s| RangePartition {
+    let range = |n: &str, u: BoundLiteral, s| RangePartition {
         name: n.into(),
         upper: vec![u],
         shard: ShardId(s),
     };
     let days = Function::Range(vec![
-        range("old", Upper::Number("100".into()), 1),
-        range("new", Upper::MaxValue, 2),
+        range("old", BoundLiteral::Number("100".into()), 1),
+        range("new", BoundLiteral::MaxValue, 2),
     ]);
     b.sharded("events", &["day", "x"], vec![int("day")], days, 3);
     let list = |n: &str, v: &str, s| ListPartition {
         name: n.into(),
-        values: Some(vec![vec![Upper::Text(v.into())]]),
+        values: Some(vec![vec![BoundLiteral::Text(v.into())]]),
         shard: ShardId(s),
     };
     let regions = Function::List(vec![list("n", "north", 1), list("s", "south", 2)]);
@@ -205,13 +205,13 @@ fn show(catalog: &Catalog, sql: &str) -> String {
     let mode = LexMode::default();
     let l = Lexed::new(sql.as_bytes(), mode, Flavor::default()).unwrap();
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog,
         database: Some("shop"),
         mode,
         flavor: Flavor::default(),
     };
-    let planned = Planned::of(ctx, sql.as_bytes(), &l);
+    let planned = PlannedStatement::of(ctx, sql.as_bytes(), &l);
     let params = [
         ParamRef::Int(1),
         ParamRef::Int(2),
@@ -221,7 +221,7 @@ fn show(catalog: &Catalog, sql: &str) -> String {
         text: sql.as_bytes(),
         tokens: &l.tokens,
         mode,
-        strings: router::args::Strings::Utf8mb4,
+        strings: router::args::StringEncoding::Utf8mb4,
         params: &params,
         text_keys: &Default::default(),
     };
@@ -238,13 +238,13 @@ fn show(catalog: &Catalog, sql: &str) -> String {
     out
 }
 
-/// The blocks of a statement, for files whose names begin with "blocks".
+/// Formats the query blocks of a statement, for files whose names start with "blocks".
 fn show_blocks(catalog: &Catalog, sql: &str) -> String {
     let mode = LexMode::default();
     let flavor = Flavor::default();
     let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog,
         database: Some("shop"),
         mode,
@@ -260,7 +260,7 @@ fn show_blocks(catalog: &Catalog, sql: &str) -> String {
 }
 
 #[test]
-fn plans_are_as_written() {
+fn plans_match_golden_files() {
     let catalog = shop();
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
     let mut cases = 0;
@@ -291,7 +291,7 @@ fn plans_are_as_written() {
 }
 
 #[test]
-fn the_page_on_sql_is_current() {
+fn sql_examples_page_is_current() {
     let catalog = shop();
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/examples.txt");
     let examples = std::fs::read_to_string(examples).unwrap();
@@ -303,14 +303,14 @@ fn the_page_on_sql_is_current() {
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(path, &now).unwrap();
     }
-    let kept = std::fs::read_to_string(path).unwrap_or_default();
+    let committed = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
-        kept == now,
+        committed == now,
         "docs/reference/sql-examples.md is stale: UPDATE_GOLDEN=1 cargo test -p shardwright-router"
     );
 }
 
-/// The statements of all golden files, and some whose text is odd.
+/// The statements of all golden files, plus those of `odd_texts.sql`.
 fn statements() -> Vec<String> {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
     let files = std::fs::read_dir(dir).unwrap();
@@ -329,9 +329,9 @@ fn statements() -> Vec<String> {
     out
 }
 
-/// What is cut out of a statement says the same by itself: the places of pieces and queries are exact.
+/// The token ranges of expressions and queries are exact: each excerpt parses to the same tree on its own.
 #[test]
-fn texts_of_parts_parse_to_the_parts() {
+fn excerpts_parse_to_the_same_tree() {
     let catalog = shop();
     let (mode, flavor) = (LexMode::default(), Flavor::default());
     let parse = |text: &str| {
@@ -348,7 +348,7 @@ fn texts_of_parts_parse_to_the_parts() {
             continue;
         };
         let ctx = PlanContext {
-            in_own: false,
+            in_virtual_database: false,
             catalog: &catalog,
             database: Some("shop"),
             mode,
@@ -359,8 +359,8 @@ fn texts_of_parts_parse_to_the_parts() {
             let bytes = sql::splice::excerpt(sql.as_bytes(), &l.tokens, range);
             String::from_utf8(bytes.into_owned()).unwrap()
         };
-        let pieces = a.blocks.iter().flat_map(|b| b.pieces());
-        for piece in pieces.chain(a.queries.iter().flat_map(|q| q.pieces())) {
+        let pieces = a.blocks.iter().flat_map(|b| b.expressions());
+        for piece in pieces.chain(a.queries.iter().flat_map(|q| q.expressions())) {
             let Some(range) = piece.tokens else {
                 lost.push(format!("{} in {sql}", piece.expr));
                 continue;
@@ -371,7 +371,7 @@ fn texts_of_parts_parse_to_the_parts() {
                 .as_select()
                 .and_then(|s| s.projection.first().cloned())
             else {
-                panic!("{} is no expression in {sql}", text(range));
+                panic!("{} is not an expression in {sql}", text(range));
             };
             assert_eq!(e, *piece.expr, "{sql}");
             places += 1;
@@ -391,7 +391,7 @@ fn texts_of_parts_parse_to_the_parts() {
             places += 1;
         }
     }
-    assert!(places > 650, "only {places} places");
-    // Named windows, and ONs that do not follow their tables.
+    assert!(places > 650, "only {places} token ranges checked");
+    // Only named windows, and ON clauses that do not follow their tables, have no range.
     assert!(lost.len() < 5, "{lost:#?}");
 }

@@ -1,9 +1,9 @@
-//! The accounts of one proxy process on a shard, made and taken away through a management account.
+//! Creates and drops the accounts of a proxy process on a shard, through a management account.
 //!
-//! They belong to an incarnation of a proxy, whose number is never given twice: to lock them and to end their
-//! connections stops that process for good, even one that was frozen and wakes up later. One is the process's
-//! own; there is another for each set of rights that its users have, which holds exactly those: what the
-//! proxy overlooks in a statement, the server refuses.
+//! The accounts belong to one proxy incarnation, whose number is never reused. Locking them and killing their
+//! connections fences that process permanently, even if it was frozen and resumes later. There is one
+//! internal account, plus one account per distinct privilege set of the users. Each holds exactly those
+//! privileges, so the server rejects whatever the proxy's own checks miss.
 
 mod book;
 mod definer;
@@ -14,9 +14,9 @@ mod own_variables;
 mod privileges;
 mod system;
 
-pub use book::{AccountBook, AccountsOnShard, Credentials};
+pub use book::{AccountRegistry, AccountsOnShard, Credentials};
 pub use definer::Definer;
-pub use ending::end_other_sessions;
+pub use ending::kill_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
 pub use system::{lock_name, prepare_system};
@@ -24,21 +24,21 @@ pub use system::{lock_name, prepare_system};
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
-use catalog::{Right, Rights};
+use catalog::{Privilege, PrivilegeSet};
 use name::PREFIX;
 use std::rc::Rc;
 use wire::auth::native_verifier;
 use wire::reply::ErrPacket;
 
-/// A connection of the management account.
-pub struct Manager {
+/// A connection of the management account, with the operations that administer a server.
+pub struct ManagementConn {
     conn: ServerConn,
     mariadb: bool,
     with_tls: bool,
 }
 
-impl Manager {
-    /// Logs in.
+impl ManagementConn {
+    /// Connects and logs in with the management account.
     pub async fn connect(login: &Login) -> Result<Self, ShardError> {
         let conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
         let mariadb = conn.version.contains("MariaDB");
@@ -55,17 +55,18 @@ impl Manager {
         self.conn.require_writable().await
     }
 
-    /// Names are CHAR in the server's tables: under PAD_CHAR_TO_FULL_LENGTH they come with spaces behind.
+    /// Returns the first column of a query, without trailing spaces: account names are CHAR columns, which
+    /// PAD_CHAR_TO_FULL_LENGTH pads.
     async fn column(&mut self, sql: &str) -> Result<Vec<String>, ShardError> {
-        let answer = self.conn.run(sql).await?;
-        let rows = answer.text_rows().map_err(|e| self.conn.broken(e))?;
+        let response = self.conn.run(sql).await?;
+        let rows = response.text_rows().map_err(|e| self.conn.broken(e))?;
         Ok(rows
             .into_iter()
             .filter_map(|r| Some(r.first()?.trim_end_matches(' ').to_string()))
             .collect())
     }
 
-    /// All accounts of proxies.
+    /// Lists the accounts of all proxies on the server.
     pub async fn list(&mut self) -> Result<Vec<AccountName>, ShardError> {
         let sql = format!(
             "SELECT User FROM mysql.user WHERE Host = '%' AND User LIKE '{}%'",
@@ -75,7 +76,7 @@ impl Manager {
         Ok(names.iter().filter_map(|n| AccountName::read(n)).collect())
     }
 
-    /// Makes an account without rights in any database, or gives it this password.
+    /// Creates an account without database privileges, or resets its password if it exists.
     pub async fn create(&mut self, name: AccountName, password: &str) -> Result<(), ShardError> {
         let account = account(name);
         let tls = if self.with_tls { "SSL" } else { "NONE" };
@@ -85,40 +86,40 @@ impl Manager {
             self.conn.run_write(&sql).await?;
         }
         if name.id == AccountId::OWN {
-            // A lock wait across shards is found in the list of transactions.
+            // Cross-shard deadlock detection reads the server's transaction list.
             self.conn
                 .run_write(&format!("GRANT PROCESS ON *.* TO {account}"))
                 .await?;
-            self.see_lock_waits(&account).await?;
-            self.see_routines(&account).await?;
+            self.grant_lock_wait_access(&account).await?;
+            self.grant_routine_access(&account).await?;
         }
         if name.id.is_definitions() {
-            self.may_name_definers(&account).await?;
+            self.grant_set_definer(&account).await?;
         }
-        if name.everywhere.allow(Right::Admin) {
-            // Tools begin in the database mysql. What is said of users there comes from the proxy; what is
-            // open to everybody lets the account in.
-            self.grant_if_known("SELECT ON mysql.help_topic", &account)
+        if name.everywhere.allow(Privilege::Admin) {
+            // Admin tools connect to the `mysql` database. The proxy serves the user tables there; this
+            // harmless grant only lets the account select the database.
+            self.grant_if_supported("SELECT ON mysql.help_topic", &account)
                 .await?;
         }
-        self.may_commit(name).await
+        self.grant_commit_privileges(name).await
     }
 
-    /// The privilege has a name of its own in each kind of server and, in MySQL, since 8.2.
-    async fn may_name_definers(&mut self, account: &str) -> Result<(), ShardError> {
+    /// Grants the privilege to set DEFINER. Its name differs between MariaDB, MySQL and MySQL 8.2+.
+    async fn grant_set_definer(&mut self, account: &str) -> Result<(), ShardError> {
         let names: &[&str] = match self.mariadb {
             true => &["SET USER"],
             false => &["SET_ANY_DEFINER", "SET_USER_ID"],
         };
         for name in names {
-            self.grant_if_known(&format!("{name} ON *.*"), account)
+            self.grant_if_supported(&format!("{name} ON *.*"), account)
                 .await?;
         }
         Ok(())
     }
 
-    /// Grants something that not every version of a server has.
-    async fn grant_if_known(&mut self, what: &str, account: &str) -> Result<(), ShardError> {
+    /// Grants a privilege that some server versions lack; server errors are ignored.
+    async fn grant_if_supported(&mut self, what: &str, account: &str) -> Result<(), ShardError> {
         match self
             .conn
             .run_write(&format!("GRANT {what} TO {account}"))
@@ -129,28 +130,28 @@ impl Manager {
         }
     }
 
-    /// MySQL does not show with PROCESS alone who waits for whom.
-    async fn see_lock_waits(&mut self, account: &str) -> Result<(), ShardError> {
+    /// Grants access to lock waits, for which PROCESS is not enough on MySQL.
+    async fn grant_lock_wait_access(&mut self, account: &str) -> Result<(), ShardError> {
         if self.mariadb {
             return Ok(());
         }
-        // MySQL before 8.0 has no such table: deadlocks over several shards end by its own limit.
-        self.grant_if_known("SELECT ON performance_schema.data_lock_waits", account)
+        // MySQL before 8.0 lacks this table: cross-shard deadlocks then end by lock wait timeout.
+        self.grant_if_supported("SELECT ON performance_schema.data_lock_waits", account)
             .await
     }
 
-    /// SHOW CREATE PROCEDURE tells the body to those who may see it.
-    async fn see_routines(&mut self, account: &str) -> Result<(), ShardError> {
+    /// Grants the privilege that SHOW CREATE PROCEDURE requires to show the routine body.
+    async fn grant_routine_access(&mut self, account: &str) -> Result<(), ShardError> {
         let what = match self.mariadb {
             true => "SELECT ON mysql.proc",
-            // MySQL before 8.0.20 has no such privilege: the body stays hidden.
+            // MySQL before 8.0.20 lacks this privilege, so the body stays hidden.
             false => "SHOW_ROUTINE ON *.*",
         };
-        self.grant_if_known(what, account).await
+        self.grant_if_supported(what, account).await
     }
 
-    /// MariaDB is sent a hash, since it writes statements to its log as they are; MySQL hides the
-    /// password in its logs itself, and has no hash that every version of it takes.
+    /// Builds the IDENTIFIED clause. MariaDB gets a hash because it logs statements verbatim. MySQL masks
+    /// passwords in its logs and has no hash format that all versions accept.
     fn identified(&self, password: &str) -> String {
         if !self.mariadb {
             return format!("IDENTIFIED BY '{password}'");
@@ -160,14 +161,14 @@ impl Manager {
         format!("IDENTIFIED VIA mysql_native_password USING '*{hex}'")
     }
 
-    /// Lets an account do in a database, which need not be there yet, what these rights stand for.
+    /// Grants an account the server privileges for `allowed` on a database, which need not exist yet.
     pub async fn grant(
         &mut self,
         name: AccountName,
         database: &str,
-        rights: Rights,
+        allowed: PrivilegeSet,
     ) -> Result<(), ShardError> {
-        let privileges = privileges::in_database(name.id, rights);
+        let privileges = privileges::in_database(name.id, allowed);
         if privileges.is_empty() {
             return Ok(());
         }
@@ -176,24 +177,24 @@ impl Manager {
         self.conn.run_write(&sql).await.map(|_| ())
     }
 
-    /// Lets every account there is do in a new database what it may do in every one.
+    /// Grants every proxy account its all-database privileges on a new database.
     pub async fn grant_all(&mut self, database: &str) -> Result<(), ShardError> {
         for name in self.list().await? {
             match self.grant(name, database, name.everywhere).await {
-                // Ended in the meantime.
+                // The account was dropped concurrently.
                 Err(ShardError::Server { err, .. }) if [1133, 1410].contains(&err.code) => {}
                 other => other?,
             }
         }
-        // Under the lock, or who brings definers to the catalog of a moment ago takes it away again.
+        // Take the lock, or a concurrent definer sync from an older catalog would revoke these grants.
         if !self.lock_definers().await? {
             tracing::warn!(
                 database,
-                "definers may get their rights in it a moment later"
+                "timed out waiting for the definer lock; definer grants on this database may be delayed"
             );
         }
-        let everything = Rights::of(&Right::ALL);
-        for definer in self.definers().await?.iter().filter(|d| d.of_file) {
+        let everything = PrivilegeSet::of(&Privilege::ALL);
+        for definer in self.definers().await?.iter().filter(|d| d.from_config) {
             let privileges = privileges::of_rows(everything).join(", ");
             let on = pattern(database);
             let sql = format!("GRANT {privileges} ON {on}.* TO {definer}");
@@ -202,13 +203,13 @@ impl Manager {
         Ok(())
     }
 
-    /// No rights in a database any more, for any account.
+    /// Revokes the privileges of every proxy account on a database.
     pub async fn revoke_all(&mut self, database: &str) -> Result<(), ShardError> {
         for name in self.list().await? {
             let (on, from) = (pattern(database), account(name));
             let sql = format!("REVOKE ALL PRIVILEGES ON {on}.* FROM {from}");
             match self.conn.run_write(&sql).await {
-                // There was none, or the account is gone.
+                // The grant or the account does not exist.
                 Err(ShardError::Server { .. }) => {}
                 other => drop(other?),
             }
@@ -217,21 +218,20 @@ impl Manager {
     }
 }
 
-/// What stands for an account in an error of a server.
-const HIDDEN: &str = "the proxy's account";
+/// Placeholder for the proxy's account name in a server error.
+const ACCOUNT_PLACEHOLDER: &str = "the proxy's account";
 
-/// Takes the proxy's own account out of a server's refusal: clients know themselves by another name. True if
-/// there was one.
-pub fn hide(err: &mut ErrPacket) -> bool {
-    if !is_denial(err) {
+/// Masks the proxy's account name in an access-denied error, since clients log in under another name. Returns
+/// true if the message contained one.
+pub fn mask_account(err: &mut ErrPacket) -> bool {
+    if !is_access_denied(err) {
         return false;
     }
     let quoted = format!("'{PREFIX}");
     let Some(start) = err.message.find(&quoted) else {
         return false;
     };
-    // 'name'@'host'
-    // The host of a definer, whose name is the client's.
+    // In 'name'@'host', the match is a definer's host; the user name is already the client's.
     if err.message[..start].ends_with('@') {
         let host = err.message[start + 1..].find('\'');
         let end = host.map_or(err.message.len(), |at| start + at + 2);
@@ -242,20 +242,20 @@ pub fn hide(err: &mut ErrPacket) -> bool {
     let Some(end) = quotes.nth(3) else {
         return false;
     };
-    err.message.replace_range(start..=start + end, HIDDEN);
+    err.message.replace_range(start..=start + end, ACCOUNT_PLACEHOLDER);
     true
 }
 
-/// True if a server says that the account lacks a right.
-pub fn is_denial(err: &ErrPacket) -> bool {
+/// Returns true for a server's access-denied errors.
+pub fn is_access_denied(err: &ErrPacket) -> bool {
     [1044, 1045, 1142, 1143, 1227, 1370].contains(&err.code)
 }
 
-/// Puts the client's name where [`hide`] took the account's out.
-pub fn show_client(err: &mut ErrPacket, user: &str) {
-    if err.message.contains(HIDDEN) {
+/// Replaces the placeholder left by [`mask_account`] with the client's user name.
+pub fn insert_client_name(err: &mut ErrPacket, user: &str) {
+    if err.message.contains(ACCOUNT_PLACEHOLDER) {
         let client = format!("'{user}'@'%'");
-        err.message = err.message.replacen(HIDDEN, &client, 1);
+        err.message = err.message.replacen(ACCOUNT_PLACEHOLDER, &client, 1);
     }
 }
 
@@ -263,12 +263,12 @@ fn account(name: AccountName) -> String {
     format!("'{name}'@'%'")
 }
 
-/// Characters that GRANT takes for a database.
+/// Maximum length of a database pattern in GRANT, in characters.
 const PATTERN_CHARS_MAX: usize = 64;
 
-/// A database's name as GRANT reads it: with `_` and `%` as they are. In a long name there may be no room to
-/// say it of every `_`: the last ones then stand for any character, which the proxy's own look at rights
-/// makes up for.
+/// Quotes a database name for GRANT, escaping the wildcards `_` and `%`. A long name may leave no room to
+/// escape every `_`. The last ones then match any character, and the proxy's own privilege check covers the
+/// difference.
 fn pattern(database: &str) -> String {
     let is_special = |c: char| ['\\', '_', '%'].contains(&c);
     let mut room = PATTERN_CHARS_MAX.saturating_sub(database.chars().count());
@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_name_fits_into_a_grant() {
+    fn long_database_name_fits_grant_pattern() {
         assert_eq!(pattern("a_b%c"), "`a\\_b\\%c`");
         let long = format!("a_b_{}", "x".repeat(59));
         assert_eq!(pattern(&long), format!("`a\\_b_{}`", "x".repeat(59)));
@@ -296,38 +296,38 @@ mod tests {
     }
 
     #[test]
-    fn clients_do_not_see_the_account() {
+    fn account_name_is_masked() {
         let text = "SELECT command denied to user 'shardwright_1'@'127.0.0.1' for table `a`.`b`";
         let mut err = ErrPacket::new(1142, "42000", text);
-        hide(&mut err);
+        mask_account(&mut err);
         let hidden = "SELECT command denied to user the proxy's account for table `a`.`b`";
         assert_eq!(err.message, hidden);
-        hide(&mut err);
+        mask_account(&mut err);
         assert_eq!(err.message, hidden);
     }
 
     #[test]
-    fn clients_are_named_as_they_know_themselves() {
+    fn client_name_replaces_account_name() {
         let text = "DROP command denied to user 'shardwright_1_2rw'@'127.0.0.1' for table `a`.`b`";
         let mut err = ErrPacket::new(1142, "42000", text);
-        hide(&mut err);
-        show_client(&mut err, "app");
+        mask_account(&mut err);
+        insert_client_name(&mut err, "app");
         let shown = "DROP command denied to user 'app'@'%' for table `a`.`b`";
         assert_eq!(err.message, shown);
     }
 
     #[test]
-    fn definers_are_users() {
+    fn definer_host_is_masked() {
         let text = "execute command denied to user 'app'@'shardwright_user' for routine 'a.b'";
         let mut err = ErrPacket::new(1370, "42000", text);
-        hide(&mut err);
-        show_client(&mut err, "other");
+        mask_account(&mut err);
+        insert_client_name(&mut err, "other");
         let shown = "execute command denied to user 'app'@'%' for routine 'a.b'";
         assert_eq!(err.message, shown);
     }
 
     #[test]
-    fn names_are_no_patterns() {
+    fn wildcards_are_escaped() {
         assert_eq!(pattern("my_db%"), "`my\\_db\\%`");
     }
 }

@@ -1,4 +1,5 @@
-//! Rows of one statement, of an INSERT or the list of an IN. While the server takes it, the next are read.
+//! Batches rows into one statement: a multi-row INSERT or an IN list. The next batch is read while the server
+//! executes the previous one.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
@@ -13,27 +14,27 @@ use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
 use wire::resultset::RowFormat;
 
-/// Parameters of one INSERT, of at most 65,535.
+/// Maximum parameters per INSERT; the protocol limit is 65,535.
 const PARAMS_MAX: usize = 16_384;
-/// Conditions of one statement with OR between them: a server looks at each pair when it plans.
+/// Maximum ORed conditions per statement; the server's optimizer compares every pair.
 const CONDITIONS_MAX: usize = 256;
-/// Bytes of one INSERT, well below max_allowed_packet's default of 16 MiB.
+/// Maximum bytes per INSERT, well below the 16 MiB default of max_allowed_packet.
 const INSERT_BYTES_MAX: usize = 1 << 20;
-/// A batch is full at one such part of max_allowed_packet: the rest is room for its last row.
+/// A batch is full at max_allowed_packet divided by this, which leaves room for its last row.
 const PACKET_PARTS: usize = 4;
-/// What a server takes whatever its max_allowed_packet is: the default of net_buffer_length.
+/// Packet size that a server accepts under any max_allowed_packet: the default net_buffer_length.
 const PACKET_BYTES_MIN: usize = 16 << 10;
-/// What a request has for a value besides its bytes: type, length and the bit for NULL.
+/// Protocol overhead per parameter: type, length and NULL bit.
 const PARAM_BYTES: usize = 6;
 
-/// Rows of one statement, put together from those that another server sent by the binary protocol.
+/// Builds multi-row statements from binary-protocol rows received from another server.
 pub struct Batch {
-    /// What stands in front of the rows.
+    /// SQL text before the rows.
     head: Vec<u8>,
-    /// What stands behind them.
+    /// SQL text after the rows.
     tail: Vec<u8>,
     width: usize,
-    /// How a row is written, if not as a list of its values; these stand with OR between them.
+    /// Condition to emit per row instead of a value list; the conditions are joined with OR.
     row: Option<String>,
     /// See [`Self::assigning`].
     assigned: Vec<String>,
@@ -43,29 +44,29 @@ pub struct Batch {
     rows_max: usize,
     params: ParamList,
     bytes: usize,
-    /// Values so far, of all rows.
+    /// Number of values added so far, over all rows.
     values: usize,
-    /// What stands for some of them instead of `?`, by their numbers.
+    /// Expressions that replace `?` for some values, by value index.
     expressions: Vec<(usize, String)>,
     /// See [`Self::inexact`].
     inexact: Option<&'static str>,
-    /// The server's max_allowed_packet; small batches do not ask for it.
+    /// The server's max_allowed_packet; not queried for small batches.
     packet_bytes_max: Option<usize>,
-    /// The statement for a full batch, prepared once.
+    /// Id of the statement for a full batch, which is prepared once.
     full: Option<u32>,
-    /// An INSERT is on its way.
+    /// True while a statement is in flight.
     is_sent: bool,
 }
 
 impl Batch {
-    /// An INSERT of these columns.
+    /// Creates a batch that inserts `columns` into table `name`.
     pub fn new(name: &TableName, columns: &[String]) -> Self {
         let head = InsertVerb::Insert.text(&name.quoted(), &quote_names(columns), "VALUES ");
-        Self::around(head.into_bytes(), Vec::new(), columns.len())
+        Self::from_parts(head.into_bytes(), Vec::new(), columns.len())
     }
 
-    /// Of a statement with `width` values a row between `head` and `tail`.
-    pub fn around(head: Vec<u8>, tail: Vec<u8>, width: usize) -> Self {
+    /// Creates a batch with `width` values per row between the SQL texts `head` and `tail`.
+    pub fn from_parts(head: Vec<u8>, tail: Vec<u8>, width: usize) -> Self {
         Self {
             head,
             tail,
@@ -86,44 +87,43 @@ impl Batch {
         }
     }
 
-    /// Each row is a condition with its values, and any of them may hold.
+    /// Emits each row as `condition`, joined with OR, instead of as a value list.
     pub fn of_conditions(mut self, condition: &str) -> Self {
         self.row = Some(condition.to_string());
         self.rows_max = self.rows_max.min(CONDITIONS_MAX);
         self
     }
 
-    /// A single row has this statement instead, with the same parameters.
+    /// Uses `statement`, with the same parameters, when the batch has exactly one row.
     pub fn with_one_row_as(mut self, statement: Option<String>) -> Self {
         self.for_one_row = statement;
         self
     }
 
-    /// The first values are assigned to these quoted columns, in front of the condition. It is full with one
-    /// row.
+    /// Assigns the first values to these quoted columns, before the condition. Limits the batch to one row.
     pub fn assigning(mut self, columns: &[String]) -> Self {
         self.assigned = columns.to_vec();
         self.rows_max = 1;
         self
     }
 
-    /// True if [`Batch::is_full_for`] is to be asked before another row comes.
+    /// Returns true if [`Batch::is_full_for`] must be called before adding another row.
     pub fn may_be_full(&self) -> bool {
-        // Of the statement's text and of its execution, neither is longer than this.
+        // Upper bound for both the statement text and the execute request.
         let of_row = self.width * PARAM_BYTES + self.row.as_ref().map_or(0, String::len);
         let request = self.head.len() + self.tail.len() + self.rows * of_row + self.bytes;
         let room = self.packet_bytes_max.unwrap_or(PACKET_BYTES_MIN) / PACKET_PARTS;
         self.rows >= self.rows_max || self.bytes >= INSERT_BYTES_MAX || request >= room
     }
 
-    /// True if it should be sent over this connection before another row comes. The first time, no answer
-    /// may be due there.
+    /// Returns true if the batch must be sent on `conn` before another row is added. On the first call,
+    /// `conn` must have no response pending.
     pub async fn is_full_for(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
         self.packet_bytes_max = Some(conn.packet_bytes_max().await?);
         Ok(self.may_be_full())
     }
 
-    /// Adds a row as the other server sent it.
+    /// Adds a binary-protocol row received from another server.
     pub fn add(&mut self, columns: &[ResultColumn], row: &[u8]) -> Result<(), wire::Malformed> {
         let shape = RowShape {
             columns,
@@ -134,13 +134,13 @@ impl Batch {
         Ok(())
     }
 
-    /// Adds a value to the row that comes next, or behind the last one.
+    /// Adds a value to the row being built, or a trailing parameter after the last row.
     pub fn push(&mut self, column: &ResultColumn, cell: Option<&[u8]>) {
         let kind = param_kind(column);
         let cell = match cell {
             Some(value) if column.name == json_document::COLUMN => Some(self.document(value)),
             Some(_) if column.kind == column_type::JSON => {
-                self.inexact = Some("the catalog does not have its column as JSON");
+                self.inexact = Some("the column is not of type JSON in the catalog");
                 cell
             }
             _ => cell,
@@ -156,7 +156,7 @@ impl Batch {
         }
     }
 
-    /// The text of a JSON document that came with its types.
+    /// Returns the text of a typed JSON document, and records how it must be sent.
     fn document<'v>(&mut self, value: &'v [u8]) -> &'v [u8] {
         let Document { text, form } = Document::read(value);
         match form {
@@ -170,12 +170,12 @@ impl Batch {
         text
     }
 
-    /// Why a JSON document that was added may arrive otherwise than it was, if one may.
+    /// Returns the reason if an added JSON document may not be copied exactly.
     pub fn inexact(&self) -> Option<&'static str> {
         self.inexact
     }
 
-    /// The rows as a statement has them.
+    /// Renders the rows as SQL with placeholders.
     fn rows_text(&self) -> String {
         if let Some(condition) = self.row.as_ref().filter(|_| self.assigned.is_empty()) {
             return vec![&**condition; self.rows].join(" OR ");
@@ -196,27 +196,27 @@ impl Batch {
         Vec::from_iter(rows.map(|row| format!("({})", row.join(",")))).join(",")
     }
 
-    /// The row has all its values, of so many bytes.
+    /// Completes the current row, whose values total `bytes`.
     pub fn end_row(&mut self, bytes: usize) {
         (self.rows, self.bytes) = (self.rows + 1, self.bytes + bytes);
     }
 
-    /// The parameters so far, for those behind the rows.
+    /// Returns the parameter list, for appending parameters that follow the rows.
     pub fn params(&mut self) -> &mut ParamList {
         &mut self.params
     }
 
-    /// A statement was sent whose answer is due.
-    pub fn is_on_its_way(&self) -> bool {
+    /// Returns true if a statement was sent and its response is pending.
+    pub fn is_in_flight(&self) -> bool {
         self.is_sent
     }
 
-    /// Rows that are not sent yet.
+    /// Returns the number of unsent rows.
     pub fn rows(&self) -> usize {
         self.rows
     }
 
-    /// Sends the rows, once the server has taken those before them.
+    /// Waits for the previous statement to finish, then sends the buffered rows.
     pub async fn send(&mut self, conn: &mut ServerConn) -> Result<(), ShardError> {
         self.finish(conn).await?;
         if self.rows == 0 {
@@ -250,19 +250,19 @@ impl Batch {
         Ok(())
     }
 
-    /// Waits for the statement that is on its way; `None` if none is.
+    /// Waits for the in-flight statement and returns its OK packet; `None` if there is none.
     pub async fn finish(&mut self, conn: &mut ServerConn) -> Result<Option<OkPacket>, ShardError> {
         if !std::mem::take(&mut self.is_sent) {
             return Ok(None);
         }
-        let answer = conn.own_answer(Expect::Result).await?;
-        match answer.err {
+        let response = conn.read_response(Expect::Result).await?;
+        match response.err {
             Some(err) => Err(refused(conn, err)),
-            None => Ok(answer.ok),
+            None => Ok(response.ok),
         }
     }
 
-    /// Closes what was prepared, on a connection that others will use.
+    /// Closes the batch's prepared statement, for a connection that will be reused.
     pub fn close(&mut self, conn: &mut ServerConn) {
         if let Some(id) = self.full.take() {
             conn.queue_close(id);

@@ -1,100 +1,100 @@
-//! The binary log of a server, event by event, from a position on.
+//! Streams a server's binlog events from a given position.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use std::future::poll_fn;
 use std::time::Duration;
 use wire::binlog::put_dump;
-use wire::packet::{Front, front};
+use wire::packet::{NextPayload, next_payload};
 use wire::reply::ErrPacket;
 
-/// The server sends a sign of life this often when nothing is written.
+/// Heartbeat interval requested from the server while the binlog is idle.
 const HEARTBEAT: Duration = Duration::from_millis(500);
-/// A server that is silent for so long does not send the log any more.
+/// The stream fails if the server sends nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
-/// An event longer than this cannot be read; servers send none above 1 GiB.
+/// Maximum event size; servers send none above 1 GiB.
 const EVENT_BYTES_MAX: usize = 1 << 30;
 
-/// A place in a server's binary log.
+/// A binlog position: file and offset.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LogPosition {
-    /// Number of digits and name of the file: later files are greater.
+pub struct BinlogPosition {
+    /// Length and name of the file, so that later files compare as greater.
     pub file: (usize, String),
-    /// Bytes into it.
+    /// Byte offset in the file.
     pub offset: u64,
 }
 
-impl LogPosition {
-    /// In a file of this name.
+impl BinlogPosition {
+    /// Creates a position from a file name and byte offset.
     pub fn new(file: &str, offset: u64) -> Self {
         let file = (file.len(), file.to_string());
         Self { file, offset }
     }
 }
 
-impl std::fmt::Display for LogPosition {
+impl std::fmt::Display for BinlogPosition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}", self.file.1, self.offset)
     }
 }
 
-/// The log, as it comes.
-pub struct LogStream {
+/// A stream of binlog events.
+pub struct BinlogStream {
     conn: ServerConn,
     buf: Vec<u8>,
-    /// Bytes of the buffer that were taken.
+    /// Bytes of the buffer already consumed.
     at: usize,
     seq: u8,
-    /// Events have a checksum behind them.
+    /// True if each event ends with a checksum.
     pub checksummed: bool,
 }
 
 impl ServerConn {
-    /// The server's number among those that replicate from each other: a position is one in its log alone.
+    /// Returns the server_id. A binlog position is valid only on the server that it came from.
     pub async fn server_id(&mut self) -> Result<u64, ShardError> {
         let id = self.run("SELECT @@server_id").await?.number();
-        id.ok_or_else(|| self.broken("the number of a server"))
+        id.ok_or_else(|| self.broken("server_id is not a number"))
     }
 
-    /// The file, the position, and the filters; nothing if the server writes no log.
-    async fn log_status(&mut self) -> Result<Vec<String>, ShardError> {
+    /// Returns binlog file, position and filters; empty if binary logging is off.
+    async fn binlog_status(&mut self) -> Result<Vec<String>, ShardError> {
         let new_words = match self.version.contains("MariaDB") {
             true => None,
-            // MySQL before 8.2 has the old words alone, and 8.4 the new ones.
+            // MySQL before 8.2 has only the old syntax, 8.4 only the new one.
             false => self.run("SHOW BINARY LOG STATUS").await.ok(),
         };
-        let answer = match new_words {
-            Some(answer) => answer,
+        let response = match new_words {
+            Some(response) => response,
             None => self.run("SHOW MASTER STATUS").await?,
         };
-        let rows = answer.text_rows().map_err(|e| self.broken(e))?;
+        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         Ok(rows.into_iter().next().unwrap_or_default())
     }
 
-    /// The databases of `--binlog-do-db` and of `--binlog-ignore-db`, each with commas between them.
-    pub async fn log_filters(&mut self) -> Result<(String, String), ShardError> {
-        let mut lists = self.log_status().await?.into_iter().skip(2);
+    /// Returns the comma-separated database lists of `--binlog-do-db` and `--binlog-ignore-db`.
+    pub async fn binlog_filters(&mut self) -> Result<(String, String), ShardError> {
+        let mut lists = self.binlog_status().await?.into_iter().skip(2);
         Ok((
             lists.next().unwrap_or_default(),
             lists.next().unwrap_or_default(),
         ))
     }
 
-    /// Where the next change will stand in the log; `None` if the server writes none.
-    pub async fn log_position(&mut self) -> Result<Option<LogPosition>, ShardError> {
-        let [file, offset, ..] = &self.log_status().await?[..] else {
+    /// Returns the position of the next binlog event, or `None` if binary logging is off.
+    pub async fn binlog_position(&mut self) -> Result<Option<BinlogPosition>, ShardError> {
+        let [file, offset, ..] = &self.binlog_status().await?[..] else {
             return Ok(None);
         };
-        let offset = offset.parse().map_err(|_| self.broken("a log position"))?;
-        Ok(Some(LogPosition::new(file, offset)))
+        let offset = offset.parse().map_err(|_| self.broken("invalid binlog position"))?;
+        Ok(Some(BinlogPosition::new(file, offset)))
     }
 
-    /// Reads the log from a position on, as the replica with this number. The connection does nothing else.
-    pub async fn read_log(
+    /// Starts a binlog dump at `from`, acting as a replica with `server_id`. Consumes the connection.
+    pub async fn read_binlog(
         mut self,
         server_id: u32,
-        from: &LogPosition,
-    ) -> Result<LogStream, ShardError> {
+        from: &BinlogPosition,
+    ) -> Result<BinlogStream, ShardError> {
         let checksum = self.run("SELECT @@global.binlog_checksum").await?;
         let rows = checksum.text_rows().map_err(|e| self.broken(e))?;
         let checksummed = rows
@@ -108,17 +108,17 @@ impl ServerConn {
             "SET @master_binlog_checksum = @@global.binlog_checksum".to_string(),
             "SET @source_binlog_checksum = @@global.binlog_checksum".to_string(),
             format!("SET @{word}_heartbeat_period = {heartbeat}"),
-            // Without it MariaDB shows its own events as others.
+            // Without this, MariaDB replaces its own event types with others.
             "SET @mariadb_slave_capability = 4".to_string(),
         ] {
             self.run(&set).await?;
         }
         let mut request = Vec::new();
-        let offset = u32::try_from(from.offset).map_err(|_| self.broken("a log above 4 GiB"))?;
+        let offset = u32::try_from(from.offset).map_err(|_| self.broken("binlog position exceeds 4 GiB"))?;
         put_dump(&mut request, server_id, from.file.1.as_bytes(), offset);
         self.queue_raw(&request);
         self.flush().await?;
-        Ok(LogStream {
+        Ok(BinlogStream {
             conn: self,
             buf: Vec::new(),
             at: 0,
@@ -128,23 +128,23 @@ impl ServerConn {
     }
 }
 
-impl LogStream {
-    /// The next event.
+impl BinlogStream {
+    /// Waits for the next event and returns its bytes.
     pub async fn next(&mut self) -> Result<Vec<u8>, ShardError> {
         loop {
-            let found = front(&self.buf[self.at..], self.seq, EVENT_BYTES_MAX);
+            let found = next_payload(&self.buf[self.at..], self.seq, EVENT_BYTES_MAX);
             let found = found.map_err(|e| self.conn.broken(e))?;
             let (payload, consumed, seq) = match &found {
-                Front::Need(_) => {
+                NextPayload::Need(_) => {
                     self.fill().await?;
                     continue;
                 }
-                Front::Whole {
+                NextPayload::Whole {
                     payload,
                     consumed,
                     seq,
                 } => (&self.buf[self.at..][payload.clone()], consumed, seq),
-                Front::Joined {
+                NextPayload::Joined {
                     payload,
                     consumed,
                     seq,
@@ -153,7 +153,7 @@ impl LogStream {
             let event = match payload.split_first() {
                 Some((0, event)) => Ok(event.to_vec()),
                 Some((0xff, _)) => Err(ErrPacket::decode(payload)),
-                _ => return Err(self.conn.broken("the binary log ended")),
+                _ => return Err(self.conn.broken("the binlog stream ended")),
             };
             self.at += consumed;
             self.seq = seq.wrapping_add(1);
@@ -179,7 +179,7 @@ impl LogStream {
         });
         match tokio::time::timeout(SILENCE_MAX, read).await {
             Ok(read) => read,
-            Err(_) => Err(self.conn.broken("no sign of life from the binary log")),
+            Err(_) => Err(self.conn.broken("timed out waiting for a binlog event or heartbeat")),
         }
     }
 }

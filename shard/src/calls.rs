@@ -1,30 +1,30 @@
-//! How long a statement waits for which shard: what tells a slow one from the others when several take part.
+//! Per-shard wait times of a statement, which identify the slow shard in a cross-shard statement.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// Calls that are kept of a statement; those that were waited for the least give way.
+/// Maximum calls recorded per statement; those with the shortest waits are evicted.
 const CALLS_MAX: usize = 64;
 
-/// What a shard is asked for.
+/// The phase of a statement or commit that a shard call belongs to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum CallStep {
-    /// Something that the statement needs.
+    /// Executing the statement.
     #[default]
     Statement,
-    /// To prepare its part of a transaction.
+    /// Preparing the shard's transaction branch.
     Prepare,
-    /// To commit, and to note that with it all have.
+    /// Committing on the coordinator, together with the commit decision.
     Decide,
-    /// To commit its part.
+    /// Committing the shard's branch.
     Commit,
-    /// To roll its part back.
+    /// Rolling back the shard's branch.
     RollBack,
 }
 
 impl CallStep {
-    /// Its name, for people; a statement's own has none.
+    /// Returns the display name; empty for `Statement`.
     pub fn name(self) -> &'static str {
         match self {
             CallStep::Statement => "",
@@ -36,23 +36,23 @@ impl CallStep {
     }
 }
 
-/// A shard's part in one step of a statement, all requests to it together.
+/// Timing of all requests to one shard in one phase of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardCall {
     /// The shard's number.
     pub shard: u32,
-    /// What it was asked for.
+    /// The phase that the requests belong to.
     pub step: CallStep,
-    /// When the first request was made.
-    pub asked: Instant,
-    /// When its last answer was read.
-    pub answered: Instant,
-    /// How long nothing had come when it was looked for. A shard that has answered by the time that the
-    /// statement comes to it counts as quick.
+    /// When the first request was queued.
+    pub started: Instant,
+    /// When the last response was read.
+    pub finished: Instant,
+    /// Time spent blocked on the shard. A response that has already arrived when the statement first polls
+    /// for it adds nothing.
     pub waited: Duration,
 }
 
-/// The calls of the statement that a session runs.
+/// The shard calls of a session's current statement.
 #[derive(Debug, Default)]
 pub struct ShardCalls {
     step: Cell<CallStep>,
@@ -60,17 +60,17 @@ pub struct ShardCalls {
 }
 
 impl ShardCalls {
-    /// What follows is for this step.
+    /// Attributes subsequent calls to `step`.
     pub fn begin_step(&self, step: CallStep) {
         self.step.set(step);
     }
 
-    /// The calls so far.
+    /// Returns the calls recorded so far.
     pub fn all(&self) -> Ref<'_, Vec<ShardCall>> {
         self.all.borrow()
     }
 
-    /// What follows is another statement's.
+    /// Resets the list for the next statement.
     pub fn clear(&self) {
         self.all.borrow_mut().clear();
         self.step.set(CallStep::Statement);
@@ -80,7 +80,7 @@ impl ShardCalls {
         let mut all = self.all.borrow_mut();
         let same = |c: &&mut ShardCall| (c.shard, c.step) == (call.shard, call.step);
         if let Some(known) = all.iter_mut().find(same) {
-            known.answered = call.answered;
+            known.finished = call.finished;
             known.waited += call.waited;
         } else if all.len() < CALLS_MAX {
             all.push(call);
@@ -94,59 +94,59 @@ impl ShardCalls {
 
 /// Times the calls on one connection.
 #[derive(Debug)]
-pub(crate) struct CallClock {
+pub(crate) struct CallTimer {
     calls: Rc<ShardCalls>,
     shard: u32,
-    /// When the request was made whose answer has not begun yet.
-    asked: Option<Instant>,
-    /// Since when nothing has come.
+    /// When the request was queued, until its response starts to arrive.
+    started: Option<Instant>,
+    /// Start of the current wait for data.
     pending: Option<Instant>,
 }
 
-impl CallClock {
+impl CallTimer {
     pub(crate) fn new(calls: Rc<ShardCalls>, shard: u32) -> Self {
         Self {
             calls,
             shard,
-            asked: None,
+            started: None,
             pending: None,
         }
     }
 
-    /// A request is queued.
-    pub(crate) fn asks(&mut self) {
-        self.asked.get_or_insert_with(Instant::now);
+    /// Records that a request was queued.
+    pub(crate) fn on_request(&mut self) {
+        self.started.get_or_insert_with(Instant::now);
     }
 
-    /// Somebody has looked for the answer, and nothing had come.
-    pub(crate) fn pends(&mut self) {
+    /// Records that a poll found no data.
+    pub(crate) fn on_pending(&mut self) {
         if self.pending.is_none() {
-            self.pending = Some(self.asked.unwrap_or_else(Instant::now));
+            self.pending = Some(self.started.unwrap_or_else(Instant::now));
         }
     }
 
-    /// Something of the answer has come.
-    pub(crate) fn answers(&mut self) {
-        let (asked, pending) = (self.asked.take(), self.pending.take());
-        let Some(asked) = asked.or(pending) else {
+    /// Records that response data arrived.
+    pub(crate) fn on_data(&mut self) {
+        let (started, pending) = (self.started.take(), self.pending.take());
+        let Some(started) = started.or(pending) else {
             return;
         };
         let now = Instant::now();
         self.calls.note(ShardCall {
             shard: self.shard,
             step: self.calls.step.get(),
-            asked,
-            answered: now,
+            started,
+            finished: now,
             waited: pending.map_or(Duration::ZERO, |since| now - since),
         });
     }
 }
 
-impl Drop for CallClock {
-    /// An answer that is not waited for any more took until now at least.
+impl Drop for CallTimer {
+    /// Records an abandoned wait as lasting until now.
     fn drop(&mut self) {
         if self.pending.is_some() {
-            self.answers();
+            self.on_data();
         }
     }
 }
@@ -156,18 +156,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_are_kept_by_shard_and_step_and_the_longest_stay() {
+    fn waits_are_summed_by_shard_and_step_and_longest_are_retained() {
         let calls = ShardCalls::default();
-        let asked = Instant::now();
+        let started = Instant::now();
         let call = |shard, ms| {
             let waited = Duration::from_millis(ms);
-            let answered = asked + waited;
+            let finished = started + waited;
             let step = calls.step.get();
             calls.note(ShardCall {
                 shard,
                 step,
-                asked,
-                answered,
+                started,
+                finished,
                 waited,
             });
         };
@@ -183,23 +183,23 @@ mod tests {
         };
         assert_eq!(waited(CallStep::Statement), Some(105));
         assert_eq!(waited(CallStep::Commit), Some(200));
-        assert!(all.iter().all(|c| c.shard > 37), "the shortest gave way");
+        assert!(all.iter().all(|c| c.shard > 37), "the shortest waits are evicted");
     }
 
     #[test]
-    fn an_answer_that_is_there_already_was_not_waited_for() {
+    fn ready_response_adds_no_wait_time() {
         let calls = Rc::new(ShardCalls::default());
-        let mut clock = CallClock::new(calls.clone(), 1);
-        clock.asks();
-        clock.answers();
+        let mut clock = CallTimer::new(calls.clone(), 1);
+        clock.on_request();
+        clock.on_data();
         assert_eq!(calls.all()[0].waited, Duration::ZERO);
-        // The rest of the same answer is no call of its own.
-        clock.answers();
-        clock.asks();
-        clock.pends();
+        // More data of the same response is not a new call.
+        clock.on_data();
+        clock.on_request();
+        clock.on_pending();
         drop(clock);
         let all = calls.all();
         assert_eq!(all.len(), 1);
-        assert!(all[0].waited > Duration::ZERO && all[0].answered > all[0].asked);
+        assert!(all[0].waited > Duration::ZERO && all[0].finished > all[0].started);
     }
 }

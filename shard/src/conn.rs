@@ -1,4 +1,4 @@
-//! A server connection for one user at a time: what is sent, what is due, and the state that it is in.
+//! A server connection used by one caller at a time: its send queue, pending responses and session state.
 
 mod answer;
 mod class;
@@ -7,10 +7,10 @@ mod prefix;
 mod requests;
 mod waiting;
 
-pub use answer::{ServerAnswer, TextRow};
+pub use answer::{ServerResponse, TextRow};
 pub use class::ConnClass;
 
-use crate::calls::{CallClock, ShardCalls};
+use crate::calls::{CallTimer, ShardCalls};
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
 use crate::login::{Challenge, LoggedIn, Login};
@@ -22,11 +22,11 @@ use crate::term::PrimaryTerm;
 use crate::threads::OpenThread;
 use crate::timeouts::Timeouts;
 use crate::tracked;
-use crate::verbs::transaction::Begun;
+use crate::verbs::transaction::TransactionKind;
 use errors::AvailabilityError;
-use planned::Planned;
+use planned::PrefixQueue;
 pub(crate) use planned::{Effect, Section};
-use prefix::Due;
+use prefix::PendingPrefixes;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -39,76 +39,76 @@ use wire::framer::Expect;
 pub struct ServerConn {
     /// The shard's name.
     pub shard: Arc<str>,
-    /// The stream.
+    /// The network stream.
     pub stream: NetStream,
     /// Thread id on the server.
     pub thread_id: u32,
     /// The server's version.
     pub version: Arc<str>,
-    /// Its server is a guest: applications use it past the proxies, and no hold keeps them back.
-    pub is_guest: bool,
+    /// True for an external server: applications bypass the proxies, so buffering cannot pause them.
+    pub is_external: bool,
     capabilities: u64,
     challenge: Challenge,
     open: OpenThread,
-    /// Its class.
+    /// The capabilities and account fixed at login.
     pub class: ConnClass,
-    /// Settings that it has now.
+    /// Current session settings.
     pub settings: Rc<Settings>,
-    /// Database that is current.
+    /// Current database.
     pub database: Option<Rc<str>>,
     /// See [`Effect::PrivilegesLost`].
     pub(crate) needs_use: bool,
-    /// Statements prepared on it.
+    /// Statements prepared on this connection.
     pub prepared: PreparedStatements,
-    /// Bytes read that no step took yet.
+    /// Bytes read but not yet consumed.
     pub carry: Vec<u8>,
     out: Vec<u8>,
     out_at: usize,
-    /// What goes ahead of the next request; nothing of it is sent yet.
-    planned: Planned,
-    /// What was sent ahead of the last request and is not answered yet.
-    due: Due,
-    /// Number of the first packet of the last request's answer.
-    answer_seq: u8,
-    /// One COM_QUERY may hold several statements, as far as the server is concerned.
+    /// Prefix statements for the next request, not sent yet.
+    planned: PrefixQueue,
+    /// Prefixes sent with the last request whose responses are pending.
+    due: PendingPrefixes,
+    /// Sequence id of the first packet of the last request's response.
+    response_seq: u8,
+    /// True while the server's multi-statement option is on.
     multi_statements: bool,
-    /// SET timestamp was sent, and not taken back.
+    /// True while SET timestamp is in effect.
     clock_is_set: bool,
-    /// How the transaction on it was begun.
-    pub(crate) begun: Begun,
-    /// The images of its changes are noted as those of changes by an amount.
-    pub(crate) amounts: bool,
-    /// Clients have accounts of their own there, which reach the proxy's tables by a role alone.
+    /// How the current transaction was started.
+    pub(crate) begun: TransactionKind,
+    /// True while the undo log records changes as relative updates (deltas).
+    pub(crate) relative_updates: bool,
+    /// True if clients have separate shard accounts, which reach the system tables only through a role.
     pub(crate) has_roles: bool,
-    /// An answer is due, or the connection is in a state that nobody else may have.
+    /// True if a response is pending, or the connection is in a state that forbids reuse.
     pub dirty: bool,
-    /// What the server last said: a transaction is open. An ERR packet says nothing about it.
+    /// True if the server last reported an open transaction. ERR packets do not carry this flag.
     pub in_transaction: bool,
-    /// Something of the session changed in a way that nobody has accounted for.
+    /// True if the session state changed in an untracked way.
     state_changed: bool,
-    /// The request that is due runs nothing that clients have stored on the server.
+    /// True if the pending request runs no user-defined stored programs.
     runs_no_code: bool,
-    /// The request that is due is known to leave the session as it is.
+    /// True if the pending request is known not to change session state.
     leaves_session: bool,
-    /// The server names every variable that changes.
-    names_all_changes: bool,
-    /// Statements so far that made something which lives as long as the connection.
-    objects_made: u64,
-    /// Statements so far whose effect a server may keep to itself.
-    pub(crate) may_be_untold: u64,
-    /// Its max_allowed_packet, once that was asked; it stays as it was at the login.
+    /// True if session tracking reports every changed variable by name.
+    tracks_all_variables: bool,
+    /// Count of statements that created connection-scoped objects.
+    objects_created: u64,
+    /// Count of statements whose session changes the server may not report.
+    pub(crate) unreported_statements: u64,
+    /// Cached max_allowed_packet, which is fixed at login.
     pub(crate) packet_bytes_max: Option<usize>,
-    /// When it was last given back.
+    /// When the connection was last returned to the pool.
     pub idle_since: Instant,
-    /// What was left over came behind answers of prefixes: nobody has seen it.
-    carry_is_news: bool,
+    /// True if `carry` holds bytes that followed prefix responses and that no reader has seen yet.
+    carry_is_unread: bool,
     timeouts: Timeouts,
     /// Nothing is sent or awaited once this term has ended.
     pub term: PrimaryTerm,
-    /// What the checks of its instance say, if somebody checks it.
+    /// Health of the instance, if it is monitored.
     health: Option<Arc<InstanceHealth>>,
-    /// Times what the session asks for that has the connection.
-    calls: Option<CallClock>,
+    /// Times the requests of the session that leases the connection.
+    calls: Option<CallTimer>,
 }
 
 impl ServerConn {
@@ -121,9 +121,9 @@ impl ServerConn {
     ) -> Result<Self, ShardError> {
         let l = login.connect(class).await?;
         if class.deprecate_eof && l.capabilities & CLIENT_DEPRECATE_EOF == 0 {
-            let what = "it is too old: CLIENT_DEPRECATE_EOF is needed".to_string();
+            let what = "the server is too old: CLIENT_DEPRECATE_EOF is required".to_string();
             let shard = login.shard.to_string();
-            return Err(AvailabilityError::ProtocolBroken { shard, what }.into());
+            return Err(AvailabilityError::ProtocolViolation { shard, what }.into());
         }
         let shard = login.shard.clone();
         let mut conn = Self::of(shard, l, class, fresh, prepared_max);
@@ -131,9 +131,9 @@ impl ServerConn {
         conn.term = login.term.clone();
         conn.has_roles = login.accounts.is_some();
         let (host, port, version) = (&login.host, login.port, conn.version.clone());
-        if conn.names_all_changes && tracked::list_of(host, port, &version).is_none() {
+        if conn.tracks_all_variables && tracked::list_of(host, port, &version).is_none() {
             let list = conn
-                .run_own("SELECT @@session_track_system_variables")
+                .run_internal("SELECT @@session_track_system_variables")
                 .await?;
             let rows = list.text_rows().map_err(|e| conn.broken(e))?;
             if let Some(list) = rows.first().and_then(|r| r.first()) {
@@ -143,8 +143,8 @@ impl ServerConn {
         Ok(conn)
     }
 
-    /// The same stream as a fresh connection of the login's account: no TCP or TLS handshake, and no new
-    /// thread on the server.
+    /// Reuses the stream as a fresh connection of `login`'s account (COM_CHANGE_USER). This avoids the TCP
+    /// and TLS handshakes and a new server thread.
     pub(crate) async fn for_account(
         self,
         login: &Login,
@@ -156,7 +156,7 @@ impl ServerConn {
             thread_id: self.thread_id,
             version: self.version.to_string(),
             capabilities: self.capabilities,
-            names_all_changes: self.names_all_changes,
+            tracks_all_variables: self.tracks_all_variables,
             challenge: self.challenge,
             open: self.open,
         };
@@ -164,9 +164,9 @@ impl ServerConn {
             account: login.account,
             ..self.class
         };
-        let l = login.take_over(earlier).await?;
+        let l = login.change_account(earlier).await?;
         Ok(Self {
-            // An option of the connection, which a login leaves as it is.
+            // A connection option, which COM_CHANGE_USER does not reset.
             multi_statements: self.multi_statements,
             timeouts: self.timeouts,
             term: self.term,
@@ -175,7 +175,7 @@ impl ServerConn {
         })
     }
 
-    /// Over a stream that is logged in.
+    /// Wraps an authenticated stream.
     fn of(
         shard: Arc<str>,
         l: LoggedIn,
@@ -199,73 +199,74 @@ impl ServerConn {
             carry: Vec::new(),
             out: Vec::new(),
             out_at: 0,
-            planned: Planned::default(),
-            due: Due::default(),
-            answer_seq: 1,
+            planned: PrefixQueue::default(),
+            due: PendingPrefixes::default(),
+            response_seq: 1,
             multi_statements: l.capabilities & wire::caps::CLIENT_MULTI_STATEMENTS != 0,
             clock_is_set: false,
-            begun: Begun::default(),
-            amounts: false,
+            begun: TransactionKind::default(),
+            relative_updates: false,
             has_roles: false,
             dirty: false,
             in_transaction: false,
             state_changed: false,
             runs_no_code: false,
             leaves_session: false,
-            names_all_changes: l.names_all_changes,
-            objects_made: 0,
-            may_be_untold: 0,
+            tracks_all_variables: l.tracks_all_variables,
+            objects_created: 0,
+            unreported_statements: 0,
             packet_bytes_max: None,
             idle_since: Instant::now(),
-            carry_is_news: false,
+            carry_is_unread: false,
             timeouts: Timeouts::default(),
             term: PrimaryTerm::default(),
             health: None,
-            is_guest: false,
+            is_external: false,
             calls: None,
         }
     }
 
-    /// The error of a broken connection.
+    /// Marks the connection dirty and returns a connection-lost error.
     pub fn lost(&mut self) -> ShardError {
         self.dirty = true;
         let shard = self.shard.to_string();
         AvailabilityError::ConnectionLost { shard }.into()
     }
 
-    /// The error of a server that breaks the protocol.
+    /// Marks the connection dirty and returns a protocol-violation error.
     pub fn broken(&mut self, what: impl std::fmt::Display) -> ShardError {
         self.dirty = true;
         let (shard, what) = (self.shard.to_string(), what.to_string());
-        AvailabilityError::ProtocolBroken { shard, what }.into()
+        AvailabilityError::ProtocolViolation { shard, what }.into()
     }
 
-    /// True if the server has closed it.
+    /// Returns true if the server has closed the connection.
     pub fn is_closed(&self) -> bool {
         let mut cx = Context::from_waker(std::task::Waker::noop());
-        self.stream.poll_news(&mut cx).is_ready()
+        self.stream.poll_event(&mut cx).is_ready()
             && matches!(self.stream.peek(), Some(crate::net::Peek::Closed))
     }
 
-    /// True if the server closed it while it was idle, sent something unasked, or is no longer the primary.
+    /// Returns true if the server closed the idle connection, sent unsolicited data, or is no longer the
+    /// primary.
     pub fn is_stale(&self) -> bool {
         let mut cx = Context::from_waker(std::task::Waker::noop());
         !self.carry.is_empty()
             || self.term.has_ended()
-            || self.stream.poll_news(&mut cx).is_ready() && self.stream.peek().is_some()
+            || self.stream.poll_event(&mut cx).is_ready() && self.stream.peek().is_some()
     }
 
-    /// Queues bytes of a client's file that the server asked for.
+    /// Queues raw packets, such as the file contents for LOAD DATA LOCAL.
     pub fn queue_raw(&mut self, packets: &[u8]) {
         self.out.extend_from_slice(packets);
         self.dirty = true;
     }
 
-    /// Sends what is queued.
+    /// Writes the queued bytes.
     pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ShardError>> {
         while self.out_at < self.out.len() {
             if self.term.has_ended() {
-                return Poll::Ready(Err(self.given_up(waiting::GivenUp::replaced())));
+                return Poll::Ready(Err(self.aborted(waiting::WaitAborted::replaced())));
             }
             match self.stream.poll_write(cx, &self.out[self.out_at..]) {
                 Poll::Ready(Ok(n)) if n > 0 => self.out_at += n,
@@ -287,14 +288,14 @@ impl ServerConn {
         }
     }
 
-    /// Reads what is there and hands it to `f` as one buffer, together with bytes left over from
-    /// before; `f` says how many it took. Answers to what went ahead of the request are taken off first.
+    /// Reads available data and passes it to `f` as one buffer, together with earlier unconsumed bytes. `f`
+    /// returns how many bytes it consumed. Prefix responses are removed first.
     pub fn poll_read_with<R>(
         &mut self,
         cx: &mut Context<'_>,
         f: impl FnOnce(&mut [u8]) -> (usize, R),
     ) -> Poll<Result<R, ShardError>> {
-        if std::mem::take(&mut self.carry_is_news) {
+        if std::mem::take(&mut self.carry_is_unread) {
             let (taken, r) = f(&mut self.carry);
             self.carry.drain(..taken);
             return Poll::Ready(Ok(r));
@@ -305,11 +306,11 @@ impl ServerConn {
                     Poll::Ready(Ok(n)) if n > 0 => n,
                     Poll::Ready(_) => return Poll::Ready(Err(self.lost())),
                     Poll::Pending => {
-                        self.calls.iter_mut().for_each(CallClock::pends);
+                        self.calls.iter_mut().for_each(CallTimer::on_pending);
                         return Poll::Pending;
                     }
                 };
-                self.calls.iter_mut().for_each(CallClock::answers);
+                self.calls.iter_mut().for_each(CallTimer::on_data);
                 if !self.due.is_empty() {
                     self.carry.extend_from_slice(&buf[..n]);
                     self.take_due()?;
@@ -330,31 +331,31 @@ impl ServerConn {
         })
     }
 
-    /// Notes in `calls` from now on how long the shard of this number takes; until [`ServerConn::untimed`].
-    pub(crate) fn timed(&mut self, calls: &Rc<ShardCalls>, shard: u32) {
-        self.calls = Some(CallClock::new(calls.clone(), shard));
+    /// Records the wait times of this connection in `calls` under `shard`, until [`ServerConn::stop_timing`].
+    pub(crate) fn start_timing(&mut self, calls: &Rc<ShardCalls>, shard: u32) {
+        self.calls = Some(CallTimer::new(calls.clone(), shard));
     }
 
-    /// Nobody's statement is served here any more.
-    pub(crate) fn untimed(&mut self) {
+    /// Stops recording wait times.
+    pub(crate) fn stop_timing(&mut self) {
         self.calls = None;
     }
 
-    /// Notes the status flags of an answer that was no error; not every kind of answer has them.
+    /// Records the status flags of a successful response, if its kind carries them.
     pub fn note_status(&mut self, expect: Expect, status: u16) {
         if matches!(expect, Expect::Result | Expect::Cursor | Expect::Rows) {
             self.in_transaction = status & wire::caps::SERVER_STATUS_IN_TRANS != 0;
         }
     }
 
-    /// Notes if an answer says that something of the session changed; `state` is what its packet says of it.
-    /// The flag alone may mean the database, or the transaction on MySQL.
+    /// Records whether a response reports a session state change; `state` is its session tracking data. The
+    /// flag alone may refer only to the database or, on MySQL, the transaction.
     pub fn note_changes(&mut self, status: u16, state: &[u8]) {
         let runs_no_code = std::mem::take(&mut self.runs_no_code);
         let leaves_session = std::mem::take(&mut self.leaves_session);
         if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 && !leaves_session {
             if runs_no_code
-                && wire::session_state::is_there_and_back(state, self.database.as_deref())
+                && wire::session_state::is_trigger_side_effect(state, self.database.as_deref())
             {
                 return;
             }
@@ -362,78 +363,79 @@ impl ServerConn {
         }
     }
 
-    /// Notes whether the request that was queued last may run what clients have stored. The proxies' own
-    /// triggers change nothing of a session, but a server says that it was in their database meanwhile.
+    /// Declares whether the last queued request may run user-defined stored programs. The proxy's own
+    /// triggers change no session state, but the server reports the temporary switch to their database.
     pub fn expect_code(&mut self, may_run: bool) {
         self.runs_no_code = !may_run;
     }
 
-    /// Notes that the request that was queued last changes nothing of the session. Behind rows, a server
-    /// reports a change without saying which, also if a function was only in another database meanwhile.
+    /// Declares that the last queued request changes no session state. After a result set, a server flags a
+    /// change without details, even if a function only switched databases temporarily.
     pub fn expect_no_changes(&mut self) {
         self.leaves_session = true;
     }
 
-    /// For requests that only read, and run no stored code. MariaDB reports a change of the session whenever
-    /// it opens a view of another database than the connection's, because it is in that one meanwhile.
-    pub async fn only_reading<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
+    /// Runs `work`, which must only read and run no stored programs, and ignores reported session changes.
+    /// MariaDB reports one whenever it opens a view in another database, because it switches to it
+    /// temporarily.
+    pub async fn ignoring_state_changes<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
         let before = self.state_changed;
         let done = work(self).await;
         self.state_changed = before;
         done
     }
 
-    /// True if a statement changed something of the session, and nobody has said what: stored code did, or
-    /// the statement itself. Nobody else may have the connection then.
+    /// Returns true if a statement or stored program changed the session state in an untracked way. The
+    /// connection must then not be given to another session.
     pub fn state_is_unknown(&self) -> bool {
         self.state_changed
     }
 
-    /// True if the server names every variable that changes.
-    pub fn names_all_changes(&self) -> bool {
-        self.names_all_changes
+    /// Returns true if session tracking reports every changed variable by name.
+    pub fn tracks_all_variables(&self) -> bool {
+        self.tracks_all_variables
     }
 
-    /// Notes how many statements have made something; how many it was before.
-    pub(crate) fn note_objects_made(&mut self, made: u64) -> u64 {
-        std::mem::replace(&mut self.objects_made, made)
+    /// Stores the count of statements that created connection-scoped objects; returns the previous count.
+    pub(crate) fn note_objects_created(&mut self, made: u64) -> u64 {
+        std::mem::replace(&mut self.objects_created, made)
     }
 
-    /// Something may have changed that nobody knows.
-    pub fn state_is_doubtful(&mut self) {
+    /// Marks the session state as possibly changed in an untracked way.
+    pub fn mark_state_unknown(&mut self) {
         self.state_changed = true;
     }
 
-    /// Whoever ran the last statement knows what it changed.
-    pub fn state_is_known(&mut self) {
+    /// Marks the session state as known: the caller has accounted for the last statement's changes.
+    pub fn mark_state_known(&mut self) {
         self.state_changed = false;
     }
 
-    /// Number of the first packet of the last request's answer: not 1 if the request shared its packet with
-    /// what went ahead of it.
-    pub fn answer_seq(&self) -> u8 {
-        self.answer_seq
+    /// Returns the sequence id of the first packet of the last request's response. It is not 1 if the request
+    /// shared its packet with prefixes.
+    pub fn response_seq(&self) -> u8 {
+        self.response_seq
     }
 
     pub(crate) fn timeouts(&self) -> Timeouts {
         self.timeouts
     }
 
-    /// True if SET timestamp was sent, and not taken back.
+    /// Returns true while SET timestamp is in effect.
     pub(crate) fn clock_is_set(&self) -> bool {
         self.clock_is_set
     }
 
-    /// True if another session may have it next.
-    pub(crate) fn is_anybodys(&self) -> bool {
+    /// Returns true if another session may use the connection next.
+    pub(crate) fn is_reusable(&self) -> bool {
         !self.dirty
             && !self.in_transaction
             && !self.state_changed
-            && !self.begun.is_of_several()
+            && !self.begun.is_distributed()
             && self.carry.is_empty()
     }
 
-    /// True if it is as the session wants it.
+    /// Returns true if the connection already has these settings and this database, and no fixed timestamp.
     pub(crate) fn is_ready_for(&self, settings: &Rc<Settings>, database: Option<&Rc<str>>) -> bool {
         self.database.as_ref() == database
             && Rc::ptr_eq(&self.settings, settings)

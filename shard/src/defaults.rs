@@ -1,45 +1,45 @@
-//! What a server's configuration makes of new sessions. The proxies compute with some of it, cannot work
-//! under some, and need some to be the same on all shards.
+//! Global server variables that new sessions inherit. The proxy uses some in its own computations, requires
+//! specific values for some, and requires others to match on all shards.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::isolation::Isolation;
 use sql::{Flavor, LexMode};
 
-/// max_sort_length of a server that was left alone.
-pub const USUAL_SORT_BYTES: usize = 1024;
+/// The server default of max_sort_length.
+pub const DEFAULT_SORT_BYTES: usize = 1024;
 
-/// Global variables that must have one of these values, and why.
+/// Global variables with required values: name, accepted values, reason.
 const REQUIRED: [(&str, &[&str], &str); 5] = [
     (
         "autocommit",
         &["1", "ON"],
-        "the proxies begin transactions themselves",
+        "the proxy starts transactions itself",
     ),
     (
         "completion_type",
         &["NO_CHAIN"],
-        "the proxies end transactions themselves",
+        "the proxy ends transactions itself",
     ),
     (
         "sql_select_limit",
         &["18446744073709551615"],
-        "it would cut what the proxies read",
+        "a limit would truncate the results that the proxy reads",
     ),
     (
         "sql_auto_is_null",
         &["0", "OFF"],
-        "no shard knows the last id",
+        "no shard knows the session's last insert id",
     ),
     (
         "lower_case_table_names",
         &["0", "1"],
-        "the proxies keep names as they are written, or with 1 in lower case",
+        "the proxy stores names either as written (0) or in lower case (1)",
     ),
 ];
 
-/// Global variables by which shards would compute different values for one statement.
-const ALIKE: [&str; 5] = [
+/// Global variables that must match on all shards, because they affect statement results.
+const MUST_MATCH: [&str; 5] = [
     "sql_mode",
     "max_sort_length",
     "div_precision_increment",
@@ -47,7 +47,7 @@ const ALIKE: [&str; 5] = [
     "lc_time_names",
 ];
 
-/// Further ones that are asked for.
+/// Other global variables that the proxy reads.
 const OTHERS: [&str; 7] = [
     "max_connections",
     "max_prepared_stmt_count",
@@ -58,10 +58,10 @@ const OTHERS: [&str; 7] = [
     "init_connect",
 ];
 
-/// MySQL has it since 8.0.30. Without it, an AUTO_INCREMENT key that a server makes up is seen nowhere.
-const SHOWS_MADE_KEYS: &str = "show_gipk_in_create_table_and_information_schema";
+/// Exists since MySQL 8.0.30. When off, generated invisible primary keys are hidden everywhere.
+const SHOW_GIPK: &str = "show_gipk_in_create_table_and_information_schema";
 
-/// Zones are compared by what they make of a day in each half of the year: SYSTEM may be +00:00.
+/// Compares time zones by converting one day in each half of the year, since SYSTEM may equal +00:00.
 const ZONE: &str = "CONCAT(CONVERT_TZ('2026-01-15', @@GLOBAL.time_zone, '+00:00'), \
      CONVERT_TZ('2026-07-15', @@GLOBAL.time_zone, '+00:00'))";
 
@@ -75,24 +75,24 @@ pub struct ServerDefaults {
 }
 
 impl ServerDefaults {
-    /// Asks a server.
+    /// Reads the variables from a server.
     pub async fn of(conn: &mut ServerConn) -> Result<Self, ShardError> {
         let isolation = Flavor::from_version(&conn.version).isolation_variable();
         let required = REQUIRED.iter().map(|(name, ..)| *name);
-        let names = Vec::from_iter(required.chain(ALIKE).chain(OTHERS).chain([isolation]));
+        let names = Vec::from_iter(required.chain(MUST_MATCH).chain(OTHERS).chain([isolation]));
         let list = String::from_iter(names.iter().map(|name| format!(", @@GLOBAL.{name}")));
-        // Without LIMIT, sql_select_limit would count.
-        let last = format!("/*!80030 , @@GLOBAL.{SHOWS_MADE_KEYS} */");
-        let answer = conn
+        // An explicit LIMIT overrides sql_select_limit.
+        let last = format!("/*!80030 , @@GLOBAL.{SHOW_GIPK} */");
+        let response = conn
             .run(&format!("SELECT VERSION(), {ZONE}{list} {last} LIMIT 1"))
             .await?;
-        let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+        let rows = response.text_rows().map_err(|e| conn.broken(e))?;
         let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
         let version = row.next().unwrap_or_default();
         let zone = row.next().unwrap_or_default();
         let values = names
             .into_iter()
-            .chain([SHOWS_MADE_KEYS])
+            .chain([SHOW_GIPK])
             .zip(row)
             .collect();
         Ok(Self {
@@ -107,12 +107,12 @@ impl ServerDefaults {
         found.map_or("", |(_, value)| value)
     }
 
-    /// Empty before a server has answered.
+    /// Returns sql_mode; empty before a server has responded.
     pub fn sql_mode(&self) -> &str {
         self.get("sql_mode")
     }
 
-    /// The level of transactions.
+    /// Returns the default transaction isolation level.
     pub fn isolation(&self) -> Isolation {
         let mut levels = self
             .values
@@ -132,7 +132,7 @@ impl ServerDefaults {
         )
     }
 
-    /// True if a lock wait timeout ends the whole transaction.
+    /// Returns true if a lock wait timeout rolls back the whole transaction.
     pub fn rolls_back_on_timeout(&self) -> bool {
         ["1", "ON"].contains(&self.get("innodb_rollback_on_timeout"))
     }
@@ -158,10 +158,10 @@ impl ServerDefaults {
     pub fn sort_bytes(&self) -> usize {
         self.get("max_sort_length")
             .parse()
-            .unwrap_or(USUAL_SORT_BYTES)
+            .unwrap_or(DEFAULT_SORT_BYTES)
     }
 
-    /// Why no proxy can use such a server, and what to change; `None` if they can.
+    /// Returns the reason and the fix if the proxy cannot use a server with these settings.
     pub fn obstacle(&self) -> Option<String> {
         for (name, good, why) in REQUIRED {
             let value = self.get(name);
@@ -172,32 +172,34 @@ impl ServerDefaults {
                 ));
             }
         }
-        if ["0", "OFF"].contains(&self.get(SHOWS_MADE_KEYS)) {
+        if ["0", "OFF"].contains(&self.get(SHOW_GIPK)) {
             return Some(format!(
-                "its {SHOWS_MADE_KEYS} is 0 and must be 1: shards would give the same my_row_id unseen"
+                "its {SHOW_GIPK} is 0 and must be 1: otherwise shards could generate duplicate \
+                 my_row_id values undetected"
             ));
         }
         if LexMode::has_bracket_quotes(self.sql_mode()) {
-            return Some("its sql_mode has MSSQL, whose names the proxies do not read".to_string());
+            return Some("its sql_mode includes MSSQL, whose identifier quoting the proxy does not \
+                support".to_string());
         }
-        // It runs for the accounts of sessions, and not for the one that asks here.
+        // init_connect runs for client accounts, but not for the account that reads these variables.
         let text = self.get("init_connect").to_ascii_lowercase();
         let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let is_asked =
             |word: &&str| word.ends_with("isolation") || self.values.iter().any(|(n, _)| n == word);
         let set = words.find(is_asked)?;
         Some(format!(
-            "its init_connect sets {set}, unseen by the proxies; make that a global setting"
+            "its init_connect sets {set}, which the proxy cannot track; set it as a global variable instead"
         ))
     }
 
-    /// In what statements would mean something else than on another shard, which is called `name`.
+    /// Describes the first setting that would make statements behave differently than on shard `name`.
     pub(crate) fn difference(&self, other: &Self, name: &str) -> Option<String> {
         let zone = (self.zone != other.zone).then_some("time_zone");
-        let variable = zone.or_else(|| ALIKE.into_iter().find(|v| self.get(v) != other.get(v)))?;
+        let variable = zone.or_else(|| MUST_MATCH.into_iter().find(|v| self.get(v) != other.get(v)))?;
         Some(format!(
-            "its {variable} ('{}') does not mean the same as that of shard {name} ('{}'); \
-             give all shards the same",
+            "its {variable} ('{}') differs from that of shard {name} ('{}'); use the same value on all \
+             shards",
             self.get(variable),
             other.get(variable)
         ))

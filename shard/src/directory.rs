@@ -1,31 +1,31 @@
-//! The shards of a process by name: how each is reached and how it is.
+//! The shard directory of a process: login and health of each shard, by name.
 
-use crate::account::AccountBook;
-use crate::health::Detail;
+use crate::account::AccountRegistry;
+use crate::health::ServerInfo;
 use crate::{InstanceHealth, Login, ServerKind};
 use sql::Flavor;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// A shard: how to reach it and how it is.
+/// The logins and health of one shard.
 #[derive(Debug, Clone)]
 pub struct ShardHandle {
-    /// How to reach it with the process's own account; [`Login::with_account`] gives those of clients.
+    /// Login of the internal account; [`Login::with_account`] derives those of client accounts.
     pub login: Login,
-    /// How to reach it to change structure, if another account does that.
+    /// Login of the management account, which runs DDL, if it is a separate account.
     pub manager: Option<Login>,
-    /// What the last check of it saw; shared by everybody who holds the handle.
+    /// Latest health check results, shared by all clones of the handle.
     pub health: Arc<InstanceHealth>,
 }
 
 impl ShardHandle {
-    /// The account that may do most there: the manager's, or the only one.
-    pub fn strongest(&self) -> &Login {
+    /// Returns the most privileged login: the management account, or else the only account.
+    pub fn privileged_login(&self) -> &Login {
         self.manager.as_ref().unwrap_or(&self.login)
     }
 
-    /// True if the handle leads to the primary that the catalog names.
+    /// Returns true if the handle points to the primary that the catalog names.
     pub fn is_current(&self, shard: &catalog::Shard) -> bool {
         let login = &self.login;
         (&*login.host, login.port) == shard.primary().address() && login.term.number() == shard.term
@@ -38,40 +38,40 @@ impl ShardHandle {
     }
 }
 
-/// Shards by name, as they were at one moment.
+/// An immutable snapshot of the shards, by name.
 pub type ShardMap = Arc<HashMap<String, ShardHandle>>;
 
-/// The shards by name, as they are now. Written when one is added, moves, or is reached with another
-/// account; read by every worker.
+/// The current shards, by name. Updated when a shard is added, moves or changes accounts; read by every
+/// worker.
 #[derive(Debug, Default)]
 pub struct ShardDirectory {
-    /// The kind that all are of.
+    /// The server kind (MySQL or MariaDB) common to all shards.
     pub kind: ServerKind,
     shards: RwLock<ShardMap>,
-    /// Apart from the shards, so that nothing which serves clients finds them.
-    guests: RwLock<ShardMap>,
+    /// External servers, stored separately so that code serving clients never finds them.
+    external_servers: RwLock<ShardMap>,
     version: AtomicU64,
-    /// The sets of rights that have accounts there.
-    pub accounts: Arc<AccountBook>,
+    /// The privilege sets that have accounts on the shards.
+    pub accounts: Arc<AccountRegistry>,
 }
 
 impl ShardDirectory {
-    /// With the shards that are known at the start, which are of this kind.
+    /// Creates a directory of the shards known at startup, which are of `kind`.
     pub fn new(
         shards: HashMap<String, ShardHandle>,
         kind: ServerKind,
-        accounts: Arc<AccountBook>,
+        accounts: Arc<AccountRegistry>,
     ) -> Self {
         Self {
             kind,
             shards: RwLock::new(Arc::new(shards)),
-            guests: RwLock::default(),
+            external_servers: RwLock::default(),
             version: AtomicU64::new(0),
             accounts,
         }
     }
 
-    /// The shards of this moment.
+    /// Returns a snapshot of all shards.
     pub fn all(&self) -> ShardMap {
         self.shards
             .read()
@@ -79,32 +79,33 @@ impl ShardDirectory {
             .clone()
     }
 
-    /// The guests of this moment: servers of the other kind, for the management account alone.
-    pub fn guests(&self) -> ShardMap {
-        let guests = self.guests.read();
-        guests.unwrap_or_else(PoisonError::into_inner).clone()
+    /// Returns a snapshot of the external servers: servers of the other kind, used only by the management
+    /// account.
+    pub fn external_servers(&self) -> ShardMap {
+        let external_servers = self.external_servers.read();
+        external_servers.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Replaces all guests.
-    pub fn set_guests(&self, guests: HashMap<String, ShardHandle>) {
-        *self.guests.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(guests);
+    /// Replaces all external servers.
+    pub fn set_external_servers(&self, external_servers: HashMap<String, ShardHandle>) {
+        *self.external_servers.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(external_servers);
     }
 
-    /// A shard or a guest, for who reads definitions or moves rows.
-    pub fn shard_or_guest(&self, name: &str) -> Option<ShardHandle> {
-        let guest = self.guests().get(name).cloned();
-        guest.or_else(|| self.all().get(name).cloned())
+    /// Looks up a shard or external server, for callers that read definitions or move rows.
+    pub fn shard_or_external(&self, name: &str) -> Option<ShardHandle> {
+        let external = self.external_servers().get(name).cloned();
+        external.or_else(|| self.all().get(name).cloned())
     }
 
-    /// Adds a shard, or replaces the handle of the name.
+    /// Adds a shard or replaces its handle.
     pub fn put(&self, name: &str, handle: ShardHandle) {
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
         Arc::make_mut(&mut shards).insert(name.to_string(), handle);
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    /// Replaces the handle of a shard that is reached in another way, unless it has moved to another address
-    /// in the meantime.
+    /// Replaces a shard's handle after a login change, unless the shard has moved to another address
+    /// meanwhile.
     pub fn renew(&self, name: &str, handle: ShardHandle) {
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
         if shards.contains_key(name) && !handle.login.term.has_ended() {
@@ -113,7 +114,7 @@ impl ShardDirectory {
         }
     }
 
-    /// Forgets a shard that is none any more; gives how it was reached.
+    /// Removes a shard and returns its handle.
     pub fn remove(&self, name: &str) -> Option<ShardHandle> {
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
         let gone = Arc::make_mut(&mut shards).remove(name);
@@ -121,12 +122,12 @@ impl ShardDirectory {
         gone
     }
 
-    /// Rises with every change.
+    /// Returns a counter that increases with every change.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
 
-    /// What the servers that have answered can do all of them; what a usual one can, while none has.
+    /// Returns the features common to all servers that have responded, or the default flavor if none has.
     pub fn flavor(&self) -> Flavor {
         let shards = self.all();
         let known = shards.values().filter_map(|h| h.health.known());
@@ -134,8 +135,9 @@ impl ShardDirectory {
         all.unwrap_or_default()
     }
 
-    /// The oldest server that has answered: clients are told its version, and sessions have its settings.
-    pub fn oldest(&self) -> Option<Detail> {
+    /// Returns the responding server with the lowest version. Clients see its version, and sessions start
+    /// with its settings.
+    pub fn oldest(&self) -> Option<ServerInfo> {
         let shards = self.all();
         let known = shards.iter();
         let known = known.filter_map(|(name, h)| Some((name, h.health.known()?)));

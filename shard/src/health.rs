@@ -1,8 +1,8 @@
-//! Whether an instance answers: asked in turn by one task, read by every worker.
+//! Instance health checks: one task polls each instance, and every worker reads the result.
 //!
-//! A check has a connection of its own, so it fails too where a process is frozen and TCP sees nothing
-//! wrong. An instance whose checks have failed for long enough counts as down: what waits for it is given
-//! up, and new statements fail at once with the reason, until a check gets an answer.
+//! A check uses a dedicated connection, so it also detects a frozen server whose TCP connections look
+//! healthy. After checks have failed for long enough, the instance is marked down: pending waits are aborted,
+//! and new statements fail immediately with the reason until a check succeeds.
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::defaults::ServerDefaults;
@@ -20,14 +20,14 @@ use tokio::sync::watch;
 /// Share of max_prepared_stmt_count from which cached statements are evicted.
 const EVICT_FROM_PERCENT: u64 = 75;
 
-/// When an instance is checked, and what follows.
+/// Intervals and thresholds of the health checks.
 #[derive(Debug, Clone, Copy)]
 pub struct HealthTiming {
-    /// Pause between checks of an instance that answers; the longest one where it does not.
+    /// Interval between checks of a healthy instance, and the maximum backoff for a failing one.
     pub interval: Duration,
-    /// The first pause after a check that failed; it doubles.
+    /// Delay after the first failed check; doubles with each further failure.
     pub retry: Duration,
-    /// For so long checks may fail before the instance counts as down.
+    /// How long checks may fail before the instance is marked down.
     pub down_after: Duration,
 }
 
@@ -41,55 +41,55 @@ impl Default for HealthTiming {
     }
 }
 
-/// How an instance is.
+/// The health status of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answers {
-    /// The last check got an answer, or there was none yet.
-    Yes,
+pub enum HealthStatus {
+    /// The last check succeeded, or none has run yet.
+    Up,
     /// The last check failed.
-    NotNow,
-    /// Checks have failed for long: nobody waits for it.
+    Failing,
+    /// Checks have failed for `down_after`; requests fail without waiting.
     Down,
 }
 
-/// An instance's state as the checks found it.
+/// The state of an instance according to its health checks.
 #[derive(Debug)]
 pub struct InstanceHealth {
-    answers: watch::Sender<Answers>,
-    /// Of that what every wait asks for.
+    status: watch::Sender<HealthStatus>,
+    /// Lock-free copy of "status is down", which every wait polls.
     down: AtomicBool,
     check_us: AtomicU64,
     evictions: AtomicU64,
-    detail: Mutex<Detail>,
+    detail: Mutex<ServerInfo>,
 }
 
-/// What a check found.
+/// Server information collected by a health check.
 #[derive(Debug, Default, Clone)]
-pub struct Detail {
-    /// The server's version; empty before the first answer.
+pub struct ServerInfo {
+    /// The server's version; empty before the first response.
     pub version: String,
-    /// What that version can do.
+    /// The features of that version.
     pub flavor: Flavor,
-    /// The version as it greets clients with (MariaDB 10 puts "5.5.5-" in front).
+    /// The version string of the handshake (MariaDB 10 prefixes "5.5.5-").
     pub greeting: String,
-    /// What new sessions get.
+    /// The global variables that new sessions inherit.
     pub defaults: Arc<ServerDefaults>,
-    /// Replicas follow its binary log, or did at an earlier check.
+    /// True if replicas were connected at this check or an earlier one.
     pub has_replicas: bool,
     /// The GTIDs that the server had logged; empty if it logs none.
     pub gtids: String,
-    /// Prepared statements of all its clients.
+    /// Number of prepared statements over all of the server's clients.
     prepared: u64,
     /// Why the last check failed; empty if it did not.
     pub error: String,
-    /// When the first of the checks began that have failed since.
+    /// Start of the first check in the current run of failures.
     failing_since: Option<Instant>,
 }
 
 impl Default for InstanceHealth {
     fn default() -> Self {
         Self {
-            answers: watch::Sender::new(Answers::Yes),
+            status: watch::Sender::new(HealthStatus::Up),
             down: AtomicBool::new(false),
             check_us: AtomicU64::new(0),
             evictions: AtomicU64::new(0),
@@ -99,12 +99,12 @@ impl Default for InstanceHealth {
 }
 
 impl InstanceHealth {
-    /// How the instance is.
-    pub fn answers(&self) -> Answers {
-        *self.answers.borrow()
+    /// Returns the current health status.
+    pub fn status(&self) -> HealthStatus {
+        *self.status.borrow()
     }
 
-    /// True if nobody waits for it any more.
+    /// Returns true if the instance is marked down.
     pub fn is_down(&self) -> bool {
         self.down.load(Ordering::Relaxed)
     }
@@ -112,21 +112,21 @@ impl InstanceHealth {
     /// Asks every worker to close the prepared statements that it caches on this instance.
     pub(crate) fn evict_prepared(&self) {
         self.evictions.fetch_add(1, Ordering::Relaxed);
-        self.answers.send_modify(|_| {});
+        self.status.send_modify(|_| {});
     }
 
-    /// How often that was asked for.
+    /// Returns the number of evictions requested so far.
     pub(crate) fn evictions(&self) -> u64 {
         self.evictions.load(Ordering::Relaxed)
     }
 
-    /// Notifies of every check and every eviction.
-    pub fn follow(&self) -> watch::Receiver<Answers> {
-        self.answers.subscribe()
+    /// Returns a receiver that is notified of every check and every eviction.
+    pub fn follow(&self) -> watch::Receiver<HealthStatus> {
+        self.status.subscribe()
     }
 
-    /// Microseconds that a trivial statement has taken of late; a slow one is remembered for some time, since
-    /// a machine that was busy may be so again. 0 before the first check.
+    /// Returns the recent latency of a trivial statement in microseconds, or 0 before the first check. Spikes
+    /// decay slowly, since a machine that was busy may be busy again.
     pub(crate) fn check_us(&self) -> f64 {
         self.check_us.load(Ordering::Relaxed) as f64
     }
@@ -140,22 +140,22 @@ impl InstanceHealth {
         self.check_us.store(faded.max(took), Ordering::Relaxed);
     }
 
-    /// What the server is like, once it has answered.
-    pub fn known(&self) -> Option<Detail> {
+    /// Returns the server information, or `None` before the first response.
+    pub fn known(&self) -> Option<ServerInfo> {
         Some(self.detail()).filter(|d| !d.version.is_empty())
     }
 
-    /// The last check's findings.
-    pub fn detail(&self) -> Detail {
+    /// Returns the results of the last check.
+    pub fn detail(&self) -> ServerInfo {
         self.lock().clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Detail> {
+    fn lock(&self) -> MutexGuard<'_, ServerInfo> {
         self.detail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks the instance over `conn`, which is made anew if it broke. One of another `kind` than the shards
-    /// before it, or with settings under which answers would be wrong, is down at once.
+    /// Runs one check over `conn`, reconnecting if necessary. A server is marked down immediately if its
+    /// `kind` differs from the other shards' or its settings would produce wrong results.
     pub async fn check(
         &self,
         login: &Login,
@@ -165,76 +165,76 @@ impl InstanceHealth {
     ) {
         let (started, connected) = (Instant::now(), conn.is_some());
         let limit = login.timeouts.connect;
-        let result = match tokio::time::timeout(limit, ask(login, conn)).await {
+        let result = match tokio::time::timeout(limit, probe(login, conn)).await {
             Ok(result) => result.map_err(|e| e.to_string()),
-            Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
+            Err(_) => Err(format!("no response within {} ms", limit.as_millis())),
         };
         if login.term.has_ended() {
             return;
         }
         match result {
             Ok(found) => {
-                // Without the login.
+                // Exclude checks whose time includes a login.
                 if connected {
                     self.note_check(started.elapsed());
                 }
                 let admitted = kind.admit(found.flavor);
                 match admitted.and_then(|()| kind.admit_defaults(&login.shard, &found.defaults)) {
-                    Ok(()) => self.answered(login, found),
-                    Err(why) => self.failed(login, why, started, Duration::ZERO),
+                    Ok(()) => self.record_success(login, found),
+                    Err(why) => self.record_failure(login, why, started, Duration::ZERO),
                 }
             }
             Err(error) => {
                 *conn = None;
-                self.failed(login, error, started, down_after);
+                self.record_failure(login, error, started, down_after);
             }
         }
     }
 
-    /// The server is no longer the primary, and counts as down for good.
+    /// Marks the server down permanently, because it is no longer the primary.
     pub(crate) fn replaced(&self) {
         self.lock().error = REPLACED.to_string();
         self.down.store(true, Ordering::Relaxed);
-        self.answers.send_replace(Answers::Down);
+        self.status.send_replace(HealthStatus::Down);
     }
 
-    fn answered(&self, login: &Login, found: Detail) {
+    fn record_success(&self, login: &Login, found: ServerInfo) {
         if found.prepared > found.defaults.max_prepared() * EVICT_FROM_PERCENT / 100 {
             self.evict_prepared();
         }
         let mut detail = self.lock();
-        // One that is away for a moment comes back.
+        // Sticky, because a replica may be disconnected only briefly.
         let has_replicas = found.has_replicas || detail.has_replicas;
-        *detail = Detail {
+        *detail = ServerInfo {
             has_replicas,
             ..found
         };
         drop(detail);
         self.down.store(false, Ordering::Relaxed);
-        if self.answers.send_replace(Answers::Yes) != Answers::Yes {
-            tracing::info!(shard = %login.shard, "the shard answers again");
+        if self.status.send_replace(HealthStatus::Up) != HealthStatus::Up {
+            tracing::info!(shard = %login.shard, "shard is healthy again");
         }
     }
 
-    fn failed(&self, login: &Login, error: String, started: Instant, down_after: Duration) {
+    fn record_failure(&self, login: &Login, error: String, started: Instant, down_after: Duration) {
         let since = {
             let mut detail = self.lock();
             detail.error = error.clone();
             *detail.failing_since.get_or_insert(started)
         };
         let now = match since.elapsed() >= down_after {
-            true => Answers::Down,
-            false => Answers::NotNow,
+            true => HealthStatus::Down,
+            false => HealthStatus::Failing,
         };
-        self.down.store(now == Answers::Down, Ordering::Relaxed);
-        match (self.answers.send_replace(now), now) {
-            (Answers::Yes, Answers::NotNow) => {
-                tracing::warn!(shard = %login.shard, %error, "the shard does not answer");
+        self.down.store(now == HealthStatus::Down, Ordering::Relaxed);
+        match (self.status.send_replace(now), now) {
+            (HealthStatus::Up, HealthStatus::Failing) => {
+                tracing::warn!(shard = %login.shard, %error, "shard failed a health check");
             }
-            (Answers::Yes | Answers::NotNow, Answers::Down) => {
+            (HealthStatus::Up | HealthStatus::Failing, HealthStatus::Down) => {
                 tracing::error!(
                     shard = %login.shard, %error,
-                    "the shard counts as down: what waits for it is given up"
+                    "shard marked down; aborting pending requests"
                 );
             }
             _ => {}
@@ -242,7 +242,7 @@ impl InstanceHealth {
     }
 }
 
-/// Checks an instance in the background, until its term ends or nobody else holds its health.
+/// Spawns the health check task of an instance. It stops when the term ends or `health` is dropped.
 pub fn start_checks(
     health: &Arc<InstanceHealth>,
     login: Login,
@@ -266,14 +266,14 @@ async fn keep_checking(
         let Some(health) = health.upgrade().filter(|_| !login.term.has_ended()) else {
             return;
         };
-        let before = health.answers();
+        let before = health.status();
         health
             .check(login, &mut conn, kind, timing.down_after)
             .await;
         supervisor::succeeded();
-        pause = match (before, health.answers()) {
-            (_, Answers::Yes) => timing.interval,
-            (Answers::Yes, _) => timing.retry,
+        pause = match (before, health.status()) {
+            (_, HealthStatus::Up) => timing.interval,
+            (HealthStatus::Up, _) => timing.retry,
             _ => (pause * 2).min(timing.interval),
         };
     }
@@ -284,7 +284,7 @@ async fn prepared_count(conn: &mut ServerConn) -> Result<u64, ShardError> {
     Ok(count.await?.parse().unwrap_or(0))
 }
 
-async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, ShardError> {
+async fn probe(login: &Login, slot: &mut Option<ServerConn>) -> Result<ServerInfo, ShardError> {
     let conn = match slot {
         Some(conn) => conn,
         None => {
@@ -294,7 +294,7 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
     };
     let defaults = Arc::new(ServerDefaults::of(conn).await?);
     let version = defaults.version.clone();
-    Ok(Detail {
+    Ok(ServerInfo {
         flavor: Flavor::from_version(&version),
         version,
         defaults,
@@ -302,16 +302,16 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
         gtids: conn.logged_gtids().await?,
         prepared: prepared_count(conn).await?,
         greeting: conn.version.to_string(),
-        ..Detail::default()
+        ..ServerInfo::default()
     })
 }
 
-/// True if replicas follow the server. MySQL calls them otherwise, and nothing depends on them there.
+/// Returns true if replicas are connected. MySQL names them differently, but nothing depends on this there.
 async fn has_replicas(conn: &mut ServerConn) -> Result<bool, ShardError> {
-    let answer = conn
+    let response = conn
         .run("SHOW GLOBAL STATUS LIKE 'Slaves_connected'")
         .await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = response.text_rows().map_err(|e| conn.broken(e))?;
     let count = rows.first().and_then(|row| row.get(1));
     Ok(count.is_some_and(|n| n != "0"))
 }
@@ -337,13 +337,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_instance_counts_as_down_after_a_while() {
+    async fn instance_is_marked_down_after_repeated_failures() {
         let (health, login, kind) = (InstanceHealth::default(), login(), ServerKind::default());
         let mut followed = health.follow();
         let long = Duration::from_secs(60);
-        // Nobody listens on that port.
+        // Nothing listens on that port.
         health.check(&login, &mut None, &kind, long).await;
-        assert_eq!(health.answers(), Answers::NotNow);
+        assert_eq!(health.status(), HealthStatus::Failing);
         assert!(!health.detail().error.is_empty());
         tokio::time::sleep(Duration::from_millis(20)).await;
         health
@@ -351,11 +351,11 @@ mod tests {
             .await;
         assert!(health.is_down());
         followed.changed().await.unwrap();
-        assert_eq!(*followed.borrow_and_update(), Answers::Down);
-        health.answered(&login, Detail::default());
-        assert_eq!(health.answers(), Answers::Yes);
-        // The time counts anew.
+        assert_eq!(*followed.borrow_and_update(), HealthStatus::Down);
+        health.record_success(&login, ServerInfo::default());
+        assert_eq!(health.status(), HealthStatus::Up);
+        // A successful check resets the failure timer.
         health.check(&login, &mut None, &kind, long).await;
-        assert_eq!(health.answers(), Answers::NotNow);
+        assert_eq!(health.status(), HealthStatus::Failing);
     }
 }

@@ -1,21 +1,22 @@
-//! Isolation levels of transactions.
+//! Transaction isolation levels.
 
-/// A level, from the weakest to the strongest.
+/// An isolation level, ordered from weakest to strongest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Isolation {
-    /// Reads see changes that are not committed.
+    /// Reads see uncommitted changes.
     ReadUncommitted,
-    /// Each statement has a snapshot of its own, and no gaps are locked.
+    /// Each statement has its own snapshot, and there are no gap locks.
     ReadCommitted,
     /// A transaction has one snapshot, and gaps are locked.
     #[default]
     RepeatableRead,
-    /// In a transaction, plain reads lock too.
+    /// Plain reads inside a transaction also take locks.
     Serializable,
 }
 
 impl Isolation {
-    /// From its words, a variable's value (`READ-COMMITTED`) or that as a literal; `None` for anything else.
+    /// Parses SQL keywords or a variable value (`READ-COMMITTED`), quoted or not. Returns `None` for anything
+    /// else.
     pub fn of(text: &str) -> Option<Self> {
         let text = text.trim_matches(['\'', '"']);
         let is = |word: &str| {
@@ -38,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_read_however_they_are_written() {
+    fn parses_every_spelling_of_a_level() {
         for (text, level) in [
             ("READ UNCOMMITTED", Some(Isolation::ReadUncommitted)),
             ("'read-committed'", Some(Isolation::ReadCommitted)),

@@ -1,5 +1,6 @@
-//! All shards of a cluster are of one kind of server, and set up alike: what a statement means is decided
-//! before its shards are. A server of the other kind can be a guest, which gets no statements of clients.
+//! Enforces that all shards are the same kind of server (MySQL or MariaDB) with compatible settings, because
+//! a statement is interpreted before it is routed. A server of the other kind can be an external server,
+//! which receives no client statements.
 
 use crate::defaults::ServerDefaults;
 use crate::name_case::NameCase;
@@ -8,36 +9,37 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-/// For so long after its last check others must be like a shard: it may have left since.
-const COUNTS_FOR: Duration = Duration::from_secs(30);
+/// How long after its last check a shard's settings constrain the others; it may have been removed since.
+const ADMISSION_TTL: Duration = Duration::from_secs(30);
 
-/// The shards that are in use, by name, and when they were last checked.
+/// The settings and last check time of each admitted shard, by name.
 type Admitted = BTreeMap<String, (ServerDefaults, Instant)>;
 
-/// The kind that the first server had which answered; shared by all shards of a process.
+/// The server kind of the cluster, fixed by the first server that responded. Shared by all shards of a
+/// process.
 #[derive(Debug, Clone, Default)]
 pub struct ServerKind(Arc<OnceLock<bool>>, Arc<Mutex<Admitted>>, NameCase);
 
 impl ServerKind {
-    /// For a guest, which has no say in the kind of the shards. Its tables get into the same catalog, so it
-    /// must keep names as they do.
-    pub fn of_guest(&self) -> Self {
+    /// Returns a separate value for an external server, which does not affect the shards' kind. Its tables
+    /// enter the same catalog, so lower_case_table_names must still match.
+    pub fn for_external_server(&self) -> Self {
         Self(Arc::default(), Arc::default(), self.2.clone())
     }
 
-    /// How servers must keep names.
+    /// Returns the lower_case_table_names requirement for servers.
     pub fn name_case(&self) -> &NameCase {
         &self.2
     }
 
-    /// Says why a server of another kind cannot be used; the first one decides.
+    /// Fails with the reason if `server` is of another kind. The first server fixes the kind.
     pub(crate) fn admit(&self, server: Flavor) -> Result<(), String> {
         self.0.get_or_init(|| server.mariadb);
         self.differs(server).map_or(Ok(()), Err)
     }
 
-    /// Says why a shard with these settings cannot be used. One that is refused has no say, so where all
-    /// change one after the other, the last one lets the others in again.
+    /// Fails with the reason if a shard with these settings cannot be used. A rejected shard does not
+    /// constrain the others, so in a rolling change all are readmitted once the last one has changed.
     pub(crate) fn admit_defaults(
         &self,
         shard: &str,
@@ -58,24 +60,25 @@ impl ServerKind {
         Ok(())
     }
 
-    /// In what a server is not set up like the other shards, if so.
+    /// Describes how a server's settings differ from those of the other shards, if they do.
     pub fn differs_in(&self, shard: &str, defaults: &ServerDefaults) -> Option<String> {
         difference(&self.admitted(), shard, defaults)
     }
 
     fn admitted(&self) -> MutexGuard<'_, Admitted> {
         let mut all = self.1.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, (_, checked)| checked.elapsed() < COUNTS_FOR);
+        all.retain(|_, (_, checked)| checked.elapsed() < ADMISSION_TTL);
         all
     }
 
-    /// Why a server is not of this kind, if it is not.
+    /// Describes the mismatch if `server` is of another kind.
     pub fn differs(&self, server: Flavor) -> Option<String> {
         let name = |mariadb: bool| if mariadb { "MariaDB" } else { "MySQL" };
         let mariadb = *self.0.get()?;
         (mariadb != server.mariadb).then(|| {
             format!(
-                "it is a {} server, and the other shards are {}: a statement would not mean the same on all",
+                "it is a {} server, but the other shards are {}: statements would behave differently across \
+                 shards",
                 name(server.mariadb),
                 name(mariadb)
             )

@@ -1,7 +1,7 @@
-//! Connections to shards: log in, lease, share, prepare, reset, kill, watch.
+//! Shard connections: login, pooling, pipelining, prepared statements, session reset, KILL and health checks.
 //!
-//! Layer 1. Everything here lives on one thread (a worker's) and is `Rc` and `RefCell`, except health,
-//! which all workers read. Rows are never decoded; what goes up are MySQL packets.
+//! Layer 1. Everything lives on one worker thread and uses `Rc` and `RefCell`, except health, which all
+//! workers read. Forwarded rows are not decoded; callers receive MySQL packets.
 
 pub mod account;
 pub mod batch;
@@ -33,13 +33,13 @@ mod tracked;
 pub mod verbs;
 
 pub use batch::Batch;
-pub use binlog::{LogPosition, LogStream};
+pub use binlog::{BinlogPosition, BinlogStream};
 pub use calls::{CallStep, ShardCall, ShardCalls};
 pub use conn::{ConnClass, ServerConn, TextRow};
 pub use defaults::ServerDefaults;
 pub use directory::{ShardDirectory, ShardHandle, ShardMap};
 pub use error::ShardError;
-pub use health::{Answers, HealthTiming, InstanceHealth};
+pub use health::{HealthStatus, HealthTiming, InstanceHealth};
 pub use isolation::Isolation;
 pub use kind::ServerKind;
 pub use login::Login;

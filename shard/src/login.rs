@@ -1,4 +1,4 @@
-//! Logging in to a shard: TLS, both password plugins, and what the proxy needs to know of the server.
+//! Logs in to a shard: TLS, both authentication plugins, and initial session setup.
 
 use crate::account::{AccountId, AccountsOnShard};
 use crate::conn::ConnClass;
@@ -19,50 +19,50 @@ use wire::auth::{native_scramble, rsa_encrypt_password, sha2_scramble};
 use wire::caps::*;
 use wire::command::{change_user, query};
 use wire::handshake::*;
-use wire::packet::{Front, front, put_packet};
+use wire::packet::{NextPayload, next_payload, put_packet};
 use wire::reply::ErrPacket;
 
-/// Longest packet of the login.
+/// Maximum packet size during login.
 const LOGIN_PACKET_MAX: usize = 1 << 20;
-/// utf8mb4_general_ci: what a fresh connection of ours speaks.
+/// utf8mb4_general_ci, the collation sent in the handshake.
 const COLLATION: u16 = 45;
-/// What `settings::Settings` takes a fresh connection to have.
+/// Sets the character set that `settings::Settings` assumes for a fresh connection.
 const SET_NAMES: &str = "SET NAMES utf8mb4";
 /// ER_NOT_SUPPORTED_YET.
 const NOT_SUPPORTED: u16 = 1235;
 /// ER_UNKNOWN_SYSTEM_VARIABLE.
 const UNKNOWN_VARIABLE: u16 = 1193;
-/// Every variable of a session that can be set. ('*' would be those that servers change by themselves too, as
-/// the GTID of each commit.)
+/// Lists every settable session variable. Tracking '*' would include variables that the server changes
+/// itself, such as the GTID of each commit.
 const ALL_VARIABLES: &str = "(SELECT GROUP_CONCAT(VARIABLE_NAME) FROM information_schema.SYSTEM_VARIABLES \
      WHERE VARIABLE_SCOPE <> 'GLOBAL' AND READ_ONLY = 'NO' \
      AND VARIABLE_NAME NOT IN ('IDENTITY', 'LAST_INSERT_ID') AND VARIABLE_NAME NOT LIKE 'SESSION\\_TRACK%')";
-/// What MySQL names when it changes: with '*' that would be a number of each statement too. Of others it says
-/// that something changed.
+/// Variables tracked by name on MySQL, where '*' would include a per-statement id. Changes to others are
+/// reported without a name.
 const TRACKED_ON_MYSQL: &str = "autocommit,character_set_client,character_set_connection,\
      character_set_results,collation_connection,foreign_key_checks,sql_auto_is_null,sql_mode,time_zone,\
      transaction_isolation,transaction_read_only,unique_checks";
 
-/// How to reach a shard and as whom.
+/// Address and credentials for connecting to a shard.
 #[derive(Clone)]
 pub struct Login {
     /// The shard's name, for messages.
     pub shard: Arc<str>,
     /// Host of the primary.
     pub host: Arc<str>,
-    /// Its port.
+    /// Port of the primary.
     pub port: u16,
-    /// The proxy's account.
+    /// User name of the proxy's account.
     pub user: Arc<str>,
-    /// Its password.
+    /// Password of that account.
     pub password: Arc<str>,
-    /// Which of the process's accounts it is.
+    /// The account's id within this process.
     pub account: AccountId,
-    /// Accounts for the sets of rights of clients; `None` if the one named here serves them all.
+    /// Accounts for the clients' privilege sets; `None` if `user` serves all clients.
     pub accounts: Option<Arc<AccountsOnShard>>,
-    /// TLS, if it is to be used; then it is required.
+    /// TLS configuration. If set, TLS is required.
     pub tls: Option<Arc<rustls::ClientConfig>>,
-    /// How long to wait for it.
+    /// Timeouts for this shard's connections.
     pub timeouts: Timeouts,
     /// The login and its connections work until this term ends.
     pub term: PrimaryTerm,
@@ -78,24 +78,24 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// A stream that is logged in.
+/// An authenticated stream.
 pub struct LoggedIn {
-    /// The stream.
+    /// The network stream.
     pub stream: NetStream,
     /// The server's thread id, for KILL.
     pub thread_id: u32,
-    /// The server's version text.
+    /// The server's version string.
     pub version: String,
-    /// Flags that both sides agreed on.
+    /// The negotiated capability flags.
     pub capabilities: u64,
-    /// It names every variable that changes.
-    pub names_all_changes: bool,
-    /// What the server asked last.
+    /// True if session tracking reports every changed variable by name.
+    pub tracks_all_variables: bool,
+    /// The server's last authentication challenge.
     pub(crate) challenge: Challenge,
     pub(crate) open: OpenThread,
 }
 
-/// What a password is proved against; another login on the same connection begins with it.
+/// An authentication plugin and nonce. COM_CHANGE_USER on the same connection starts from them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Challenge {
     plugin: String,
@@ -121,14 +121,14 @@ impl Login {
                 let shard = self.shard.to_string();
                 AvailabilityError::ServerFull { shard }.into()
             }
-            // Host blocked, max_user_connections: the account is not the problem.
+            // Host blocked or max_user_connections reached: the credentials are not at fault.
             1129 | 1203 => self.unreachable(why),
             _ => self.account_refused(why),
         }
     }
 
-    /// The same shard, reached with another account of this process. Which user that is, is looked up when
-    /// somebody connects.
+    /// Returns a login to the same shard with another account of this process. Its credentials are looked up
+    /// when connecting.
     pub fn with_account(&self, account: AccountId) -> Login {
         Login {
             account,
@@ -136,21 +136,21 @@ impl Login {
         }
     }
 
-    /// False while an account is not made on this shard.
+    /// Returns false until the account has been created on this shard.
     pub fn has_account(&self, account: AccountId) -> bool {
         let accounts = self.accounts.as_ref();
         accounts.is_none_or(|all| all.get(account).is_some())
     }
 
-    /// With user and password of the account.
-    fn named(&self) -> Result<Login, ShardError> {
+    /// Returns this login with the account's user name and password filled in.
+    fn with_credentials(&self) -> Result<Login, ShardError> {
         let wanted = Some(self.account).filter(|id| *id != AccountId::OWN);
         let Some((accounts, id)) = self.accounts.as_ref().zip(wanted) else {
             return Ok(self.clone());
         };
         let Some((user, password)) = accounts.get(id) else {
             return Err(
-                self.unreachable("the account with these rights is not there yet; try again")
+                self.unreachable("the shard account for these privileges has not been created yet; try again")
             );
         };
         Ok(Login {
@@ -162,15 +162,15 @@ impl Login {
 
     /// Connects and logs in.
     pub async fn connect(&self, class: ConnClass) -> Result<LoggedIn, ShardError> {
-        self.in_time(self.named()?.connect_now(class)).await
+        self.with_timeout(self.with_credentials()?.connect_now(class)).await
     }
 
-    /// Logs in on a stream that another account has had. The server forgets that one's session.
-    pub(crate) async fn take_over(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
-        self.in_time(self.named()?.take_over_now(earlier)).await
+    /// Logs in with COM_CHANGE_USER on another account's stream. The server resets the session.
+    pub(crate) async fn change_account(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
+        self.with_timeout(self.with_credentials()?.change_account_now(earlier)).await
     }
 
-    async fn in_time(
+    async fn with_timeout(
         &self,
         login: impl Future<Output = Result<LoggedIn, ShardError>>,
     ) -> Result<LoggedIn, ShardError> {
@@ -181,7 +181,7 @@ impl Login {
         match tokio::time::timeout(limit, login).await {
             Ok(result) => result,
             Err(_) => Err(self.unreachable(format_args!(
-                "no answer within {} ms (pool.connect_timeout_ms)",
+                "no response within {} ms (pool.connect_timeout_ms)",
                 limit.as_millis()
             ))),
         }
@@ -192,7 +192,7 @@ impl Login {
         let tcp = tcp.map_err(|e| self.unreachable(e))?;
         tcp.set_nodelay(true).map_err(|e| self.unreachable(e))?;
         let (keepalive, unacknowledged) = (self.timeouts.keepalive, self.timeouts.unacknowledged);
-        crate::net::notice_silence(&tcp, keepalive, unacknowledged)
+        crate::net::enable_keepalive(&tcp, keepalive, unacknowledged)
             .map_err(|e| self.unreachable(e))?;
         let mut wire = Wire {
             stream: NetStream::Tcp(tcp),
@@ -205,18 +205,18 @@ impl Login {
             return Err(self.refused(&err));
         }
         let greeting = Greeting::decode(&first).map_err(|e| self.unreachable(e))?;
-        // Before the server lists it under an account.
+        // Register the thread before the server lists it under a proxy account.
         let open = OpenThread::new(self.shard.clone(), greeting.connection_id);
         let capabilities = class.capabilities(self.tls.is_some()) & greeting.capabilities;
         if self.tls.is_some() {
             self.start_tls(&mut wire, capabilities).await?;
         }
         let challenge = self.respond(&mut wire, &greeting, capabilities).await?;
-        let names_all_changes = self
+        let tracks_all_variables = self
             .begin_session(&mut wire, &greeting.version, capabilities)
             .await?;
         Ok(LoggedIn {
-            names_all_changes,
+            tracks_all_variables,
             stream: wire.stream,
             thread_id: greeting.connection_id,
             version: greeting.version,
@@ -226,7 +226,7 @@ impl Login {
         })
     }
 
-    async fn take_over_now(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
+    async fn change_account_now(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
         let mut wire = Wire {
             stream: earlier.stream,
             inbuf: Vec::new(),
@@ -236,13 +236,13 @@ impl Login {
         let (mut out, auth) = (Vec::new(), self.scramble(plugin, nonce));
         change_user::put(&mut out, &self.user, &auth, COLLATION, plugin);
         wire.send(self, &out).await?;
-        let challenge = self.prove(&mut wire, earlier.challenge).await?;
-        let names_all_changes = self
+        let challenge = self.authenticate(&mut wire, earlier.challenge).await?;
+        let tracks_all_variables = self
             .begin_session(&mut wire, &earlier.version, earlier.capabilities)
             .await?;
         Ok(LoggedIn {
             stream: wire.stream,
-            names_all_changes,
+            tracks_all_variables,
             challenge,
             ..earlier
         })
@@ -259,7 +259,7 @@ impl Login {
         put_ssl_request(&mut out, capabilities, u32::MAX, COLLATION);
         wire.write(self, &out).await?;
         let NetStream::Tcp(tcp) = std::mem::replace(&mut wire.stream, NetStream::Closed) else {
-            return Err(self.unreachable("TLS twice"));
+            return Err(self.unreachable("TLS is already active"));
         };
         let name = rustls::pki_types::ServerName::try_from(self.host.to_string())
             .map_err(|e| self.unreachable(e))?;
@@ -295,11 +295,11 @@ impl Login {
         let mut out = Vec::new();
         response.encode(&mut out);
         wire.write(self, &out).await?;
-        self.prove(wire, Challenge { plugin, nonce }).await
+        self.authenticate(wire, Challenge { plugin, nonce }).await
     }
 
-    /// Answers what the server asks behind the first packet of a login, until it is content.
-    async fn prove(&self, wire: &mut Wire, first: Challenge) -> Result<Challenge, ShardError> {
+    /// Runs the authentication exchange that follows the first login packet, until OK or an error.
+    async fn authenticate(&self, wire: &mut Wire, first: Challenge) -> Result<Challenge, ShardError> {
         let Challenge {
             mut plugin,
             mut nonce,
@@ -315,25 +315,24 @@ impl Login {
                 Some(0xfe) => {
                     let switch = AuthSwitch::decode(&packet).map_err(|e| self.unreachable(e))?;
                     if switch.plugin != NATIVE && switch.plugin != CACHING_SHA2 {
-                        let why = format!("it wants the unknown plugin {}", switch.plugin);
+                        let why = format!("unsupported authentication plugin {}", switch.plugin);
                         return Err(self.account_refused(why));
                     }
                     (plugin, nonce) = (switch.plugin, switch.nonce);
-                    let answer = self.scramble(&plugin, &nonce);
-                    wire.write(self, &answer).await?;
+                    let response = self.scramble(&plugin, &nonce);
+                    wire.write(self, &response).await?;
                 }
                 Some(0x01) if packet.get(1) == Some(&3) => {}
-                Some(0x01) if packet.get(1) == Some(&4) => self.full(wire, &nonce).await?,
-                _ => return Err(self.unreachable("an unknown packet during login")),
+                Some(0x01) if packet.get(1) == Some(&4) => self.full_authentication(wire, &nonce).await?,
+                _ => return Err(self.unreachable("unexpected packet during login")),
             }
         }
     }
 
-    /// The server's own default collation of utf8mb4, as a client's SET NAMES would choose it (the number
-    /// in the handshake means another collation on MySQL 8 and newer MariaDB servers), and what the server
-    /// is to report of changes of the session.
+    /// Enables session tracking and selects the server's default utf8mb4 collation, as a client's SET NAMES
+    /// would. (The handshake's collation is not the default on MySQL 8 and newer MariaDB.)
     ///
-    /// True if it names every variable that changes.
+    /// Returns true if the server reports every changed variable by name.
     async fn begin_session(
         &self,
         wire: &mut Wire,
@@ -349,8 +348,8 @@ impl Login {
             refused = self.set(wire, &first).await?;
         }
         match refused {
-            None => Ok(can_name_all(version, capabilities)),
-            // A proxy in place of a server tells of changes by itself.
+            None => Ok(can_track_all_variables(version, capabilities)),
+            // The server is itself a proxy, which reports changes without being asked.
             Some(err) if err.code == NOT_SUPPORTED => match self.set(wire, SET_NAMES).await? {
                 None => Ok(false),
                 Some(err) => Err(self.refused(&err)),
@@ -359,7 +358,7 @@ impl Login {
         }
     }
 
-    /// Runs a SET; the error, if the server refuses it.
+    /// Runs a SET and returns the server's error, if any.
     async fn set(&self, wire: &mut Wire, text: &str) -> Result<Option<ErrPacket>, ShardError> {
         wire.seq = 1;
         let mut out = Vec::new();
@@ -381,8 +380,9 @@ impl Login {
         }
     }
 
-    /// caching_sha2_password wants the password itself: over TLS, or encrypted with its RSA key.
-    async fn full(&self, wire: &mut Wire, nonce: &[u8]) -> Result<(), ShardError> {
+    /// Performs caching_sha2_password full authentication: sends the password over TLS, or encrypted with the
+    /// server's RSA key.
+    async fn full_authentication(&self, wire: &mut Wire, nonce: &[u8]) -> Result<(), ShardError> {
         if self.tls.is_some() {
             let mut text = self.password.as_bytes().to_vec();
             text.push(0);
@@ -392,26 +392,26 @@ impl Login {
         let packet = wire.read(self).await?;
         let pem = packet.strip_prefix(&[1]).unwrap_or(&packet);
         let key = SubjectPublicKeyInfoDer::from_pem_slice(pem)
-            .map_err(|e| self.unreachable(format_args!("the server's RSA key: {e}")))?;
+            .map_err(|e| self.unreachable(format_args!("invalid server RSA key: {e}")))?;
         let cipher = rsa_encrypt_password(key.as_ref(), self.password.as_bytes(), nonce)
             .map_err(|e| self.unreachable(e))?;
         wire.write(self, &cipher).await
     }
 }
 
-/// True if a server can be told to name every variable that changes: it lists them itself.
-fn can_name_all(version: &str, capabilities: u64) -> bool {
+/// Returns true if the server can track every variable by name, which requires that it can list them.
+fn can_track_all_variables(version: &str, capabilities: u64) -> bool {
     let flavor = sql::Flavor::from_version(version);
     capabilities & CLIENT_SESSION_TRACK != 0 && flavor.mariadb && flavor.version >= 100_200
 }
 
-/// The SET that makes a fresh connection one of ours. Servers before MariaDB 10.2 and MySQL 5.7 report
-/// nothing.
+/// Builds the SET that initializes a new connection. Servers before MariaDB 10.2 and MySQL 5.7 have no
+/// session tracking.
 fn first_settings(version: &str, capabilities: u64, known: Option<&str>) -> String {
     if capabilities & CLIENT_SESSION_TRACK == 0 {
         return SET_NAMES.to_string();
     }
-    let (head, names) = match (can_name_all(version, capabilities), known) {
+    let (head, names) = match (can_track_all_variables(version, capabilities), known) {
         (true, Some(known)) => ("", format!("'{known}'")),
         (true, None) => (
             "SET STATEMENT group_concat_max_len = 65536 FOR ",
@@ -425,7 +425,7 @@ fn first_settings(version: &str, capabilities: u64, known: Option<&str>) -> Stri
     )
 }
 
-/// Packets of the login, one at a time.
+/// Reads and writes login packets, one at a time.
 struct Wire {
     stream: NetStream,
     inbuf: Vec<u8>,
@@ -435,8 +435,8 @@ struct Wire {
 impl Wire {
     async fn read(&mut self, login: &Login) -> Result<Vec<u8>, ShardError> {
         loop {
-            let found = front(&self.inbuf, self.seq, LOGIN_PACKET_MAX);
-            if let Front::Whole {
+            let found = next_payload(&self.inbuf, self.seq, LOGIN_PACKET_MAX);
+            if let NextPayload::Whole {
                 payload,
                 consumed,
                 seq,
@@ -462,7 +462,7 @@ impl Wire {
         self.send(login, &out).await
     }
 
-    /// Sends packets.
+    /// Sends already framed packets.
     async fn send(&mut self, login: &Login, out: &[u8]) -> Result<(), ShardError> {
         let mut at = 0;
         poll_fn(|cx| {

@@ -1,23 +1,24 @@
-//! lower_case_table_names of the servers, against that of the catalog.
+//! Compares the servers' lower_case_table_names with the catalog's.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// For so long after a check a server is taken to have what it had.
-const SEEN_FOR: Duration = Duration::from_secs(10);
+/// How long a value observed by a health check stays valid.
+const OBSERVATION_TTL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// That of the catalog.
+    /// The catalog's setting.
     lower_case: bool,
-    /// What servers had, by their shards, and when.
+    /// The setting observed on each shard, and when.
     seen: BTreeMap<String, (bool, Instant)>,
-    /// Why the catalog cannot follow the servers.
+    /// Why the catalog cannot adopt the servers' setting.
     obstacle: Option<String>,
 }
 
-/// Whether servers must keep names in lower case, and which do; shared by all shards and guests of a process.
+/// The required and observed values of lower_case_table_names. Shared by all shards and external servers of a
+/// process.
 #[derive(Debug, Clone, Default)]
 pub struct NameCase(Arc<Mutex<Known>>);
 
@@ -26,7 +27,7 @@ impl NameCase {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Statements are read by this from now on, so servers are used that have it.
+    /// Records the catalog's setting. Statements are parsed with it, so only matching servers are used.
     pub fn follow(&self, lower_case: bool) {
         let mut known = self.known();
         if known.lower_case != lower_case {
@@ -37,22 +38,22 @@ impl NameCase {
         }
     }
 
-    /// Notes what the server of a shard has.
+    /// Records the setting observed on a shard.
     pub fn note(&self, shard: &str, lower_case: bool) {
         let seen = &mut self.known().seen;
-        seen.retain(|_, (_, at)| at.elapsed() < SEEN_FOR);
+        seen.retain(|_, (_, at)| at.elapsed() < OBSERVATION_TTL);
         seen.insert(shard.to_string(), (lower_case, Instant::now()));
     }
 
-    /// True if all these shards, at least one, were just seen with the other setting than `lower_case`. What
-    /// was seen counts once.
+    /// Returns true if `shards` is not empty and all were recently observed with the opposite of
+    /// `lower_case`. The observations are then consumed.
     pub fn take_unanimous<'a>(
         &self,
         shards: impl Iterator<Item = &'a str>,
         lower_case: bool,
     ) -> bool {
         let (seen, mut shards) = (&mut self.known().seen, shards.peekable());
-        let differs = |(has, at): &(bool, Instant)| *has != lower_case && at.elapsed() < SEEN_FOR;
+        let differs = |(has, at): &(bool, Instant)| *has != lower_case && at.elapsed() < OBSERVATION_TTL;
         let all = shards.peek().is_some() && shards.all(|s| seen.get(s).is_some_and(differs));
         if all {
             seen.clear();
@@ -60,27 +61,27 @@ impl NameCase {
         all
     }
 
-    /// Notes why the catalog does not follow the servers.
+    /// Records and logs why the catalog cannot adopt the servers' setting.
     pub fn refuse(&self, obstacle: String) {
         let known = &mut self.known().obstacle;
         if known.as_ref() != Some(&obstacle) {
             tracing::error!(
                 obstacle,
-                "the catalog cannot take lower_case_table_names of the shards"
+                "the catalog cannot adopt the shards' lower_case_table_names"
             );
             *known = Some(obstacle);
         }
     }
 
-    /// Why a server with this setting cannot be used, if it cannot.
+    /// Returns the reason if a server with this setting cannot be used.
     pub fn differs(&self, lower_case: bool) -> Option<String> {
         let known = self.known();
         (lower_case != known.lower_case).then(|| {
             format!(
-                "its lower_case_table_names is {}, and that of the cluster is {}: {}",
+                "its lower_case_table_names is {}, but the cluster's is {}: {}",
                 u8::from(lower_case),
                 u8::from(known.lower_case),
-                (known.obstacle.as_deref()).unwrap_or("all shards must have the same")
+                (known.obstacle.as_deref()).unwrap_or("all shards must have the same value")
             )
         })
     }

@@ -1,4 +1,4 @@
-//! A TCP stream, with or without TLS; for both sides of the proxy.
+//! A TCP stream with optional TLS, used for both client and server connections.
 
 mod tls;
 
@@ -11,21 +11,21 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
-pub use tls::TlsFacts;
+pub use tls::TlsParameters;
 
-/// A stream.
+/// A plain or encrypted network stream.
 #[derive(Debug)]
 pub enum NetStream {
     /// Plain TCP.
     Tcp(TcpStream),
     /// TLS over TCP.
     Tls(Box<TlsStream<TcpStream>>),
-    /// Closed, or being changed from plain to TLS.
+    /// Closed, or being upgraded to TLS.
     Closed,
 }
 
 impl NetStream {
-    /// Reads what is there into `buf`; 0 is the end.
+    /// Reads available bytes into `buf`; 0 means end of stream.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
         let mut rb = ReadBuf::new(buf);
         let done = match self {
@@ -45,7 +45,7 @@ impl NetStream {
         }
     }
 
-    /// Pushes out what TLS holds back; nothing to do for plain TCP.
+    /// Flushes data buffered by TLS; a no-op for plain TCP.
     pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             NetStream::Tls(s) => Pin::new(s).poll_flush(cx),
@@ -53,7 +53,7 @@ impl NetStream {
         }
     }
 
-    /// The socket.
+    /// Returns the underlying socket, or `None` if the stream is closed.
     pub fn socket(&self) -> Option<&TcpStream> {
         match self {
             NetStream::Tcp(s) => Some(s),
@@ -62,16 +62,16 @@ impl NetStream {
         }
     }
 
-    /// True if something arrived, or the peer closed, since the last read came up short. Makes no
-    /// system call unless there was news; the waker is called at the next news.
-    pub fn poll_news(&self, cx: &mut Context<'_>) -> Poll<()> {
+    /// Ready if data arrived or the peer closed since the last short read. Makes no system call without a
+    /// readiness event, and registers the waker for the next one.
+    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<()> {
         match self.socket() {
             Some(s) => s.poll_read_ready(cx).map(|_| ()),
             None => Poll::Ready(()),
         }
     }
 
-    /// Looks at what arrived without taking bytes: `None` if nothing did.
+    /// Inspects the receive buffer without consuming it. Returns `None` if nothing has arrived.
     pub fn peek(&self) -> Option<Peek> {
         let Some(s) = self.socket() else {
             return Some(Peek::Closed);
@@ -87,12 +87,12 @@ impl NetStream {
     }
 }
 
-/// Probes of a silent connection before it counts as broken.
+/// Unanswered keepalive probes before a connection counts as broken.
 const KEEPALIVE_PROBES: u32 = 3;
 
-/// Lets the system find out when the peer's machine, or the way there, is gone: a silent connection is
-/// probed after `keepalive`, and bytes may stay `unacknowledged` only for so long.
-pub fn notice_silence(
+/// Enables dead peer detection: TCP keepalive probes start after `keepalive` of silence, and sent bytes may
+/// stay unacknowledged for at most `unacknowledged`.
+pub fn enable_keepalive(
     tcp: &TcpStream,
     keepalive: Duration,
     unacknowledged: Duration,
@@ -110,10 +110,10 @@ pub fn notice_silence(
     Ok(())
 }
 
-/// What stands in a socket's receive buffer.
+/// The state of a socket's receive buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Peek {
-    /// Bytes wait.
+    /// Data is available.
     Bytes,
     /// The peer has closed its side, or the connection broke.
     Closed,

@@ -1,17 +1,17 @@
-//! A server connection that many sessions use at once.
+//! A pipeline: one server connection shared by many sessions at once.
 //!
-//! Requests of different sessions stand back to back in one buffer, which is sent once a turn of the
-//! event loop; answers are split at packet headers and handed out in order. Requests are taken from the
-//! start, before the connection is there. All sessions behind a slow statement wait, so only fast ones
-//! come here, and one that holds the others up nevertheless loses its company after a while.
+//! Requests from different sessions are appended to one buffer, which is sent once per event loop iteration.
+//! Responses are split at packet headers and delivered in order. Requests are accepted even before the
+//! connection exists. A slow statement blocks all sessions behind it, so only fast statements are pipelined;
+//! if one stalls anyway, the requests behind it are moved elsewhere.
 
 mod driver;
 mod slot;
 
-pub use slot::{ReplySlot, SlotEnd, SlotNews};
+pub use slot::{ReplySlot, SlotEnd, SlotEvent};
 
 use crate::error::ShardError;
-use crate::pace::Pace;
+use crate::pace::LatencyBaseline;
 use crate::pool::ShardPool;
 use crate::prepared::{PreparedStatements, StatementKey};
 use crate::profile::Profile;
@@ -26,10 +26,10 @@ use wire::framer::{Expect, Framer};
 struct Pending {
     slot: Rc<ReplySlot>,
     framer: Framer,
-    /// When it was given to the connection.
+    /// When the request was written to the connection.
     sent: Option<Instant>,
     failed: bool,
-    /// The server's id, if the request prepares a statement and the server has answered so much.
+    /// The server's statement id, once a PREPARE request has received it.
     prepared: Option<u32>,
 }
 
@@ -38,13 +38,13 @@ struct Inner {
     queue: VecDeque<Pending>,
     waker: Option<Waker>,
     closed: bool,
-    /// Its instance counts as down: no answer is waited for.
-    given_up: bool,
+    /// True if the instance is marked down, so that no response is awaited.
+    aborted: bool,
     last_use: Instant,
 }
 
 impl Inner {
-    /// COM_STMT_CLOSE, which has no answer.
+    /// Queues COM_STMT_CLOSE, which has no response.
     fn put_close(&mut self, id: u32) {
         stmt_close::put(&mut self.out, id);
     }
@@ -56,32 +56,32 @@ impl Inner {
     }
 }
 
-/// A pipeline.
+/// A server connection that multiplexes the requests of many sessions.
 pub struct Pipeline {
     inner: RefCell<Inner>,
     prepared: RefCell<PreparedStatements>,
     deprecate_eof: bool,
-    pace: Pace,
+    latency: LatencyBaseline,
     pool: Rc<ShardPool>,
 }
 
 impl Pipeline {
-    /// Starts one for sessions of `profile`. It gets its connection ahead of leases; until then requests
-    /// wait in it. After `stall` without an answer the statement that is due keeps the connection to itself.
+    /// Opens a pipeline for sessions of `profile`. It has priority over leases for a connection, and queues
+    /// requests until it has one. A statement with no response after `stall` keeps the connection to itself.
     pub fn open(pool: Rc<ShardPool>, profile: Profile, stall: Duration) -> Rc<Self> {
         let inner = Inner {
             out: Vec::new(),
             queue: VecDeque::new(),
             waker: None,
             closed: false,
-            given_up: false,
+            aborted: false,
             last_use: Instant::now(),
         };
         let this = Rc::new(Self {
             inner: RefCell::new(inner),
             prepared: RefCell::new(PreparedStatements::new(pool.limits().prepared_max)),
             deprecate_eof: profile.class.deprecate_eof,
-            pace: Pace::default(),
+            latency: LatencyBaseline::default(),
             pool: pool.clone(),
         });
         pool.note_pipeline(&this);
@@ -89,56 +89,56 @@ impl Pipeline {
         this
     }
 
-    /// Microseconds that the fastest kind of statement takes here now: of those that this pipeline
-    /// carries, and the checks of the server. 0 while nothing is known.
+    /// Returns the latency baseline in microseconds: the minimum over this pipeline's statements and the
+    /// health checks. 0 if unknown.
     pub fn fastest_us(&self) -> f64 {
-        let own = self.pace.fastest_us();
+        let own = self.latency.fastest_us();
         let check = self.pool.health.check_us();
         own.map_or(check, |own| if check > 0.0 { own.min(check) } else { own })
     }
 
-    /// The same of statements on leased connections.
-    pub fn fastest_alone_us(&self) -> f64 {
-        self.pool.alone.fastest_us().unwrap_or(0.0)
+    /// Returns the latency baseline of leased connections in microseconds; 0 if unknown.
+    pub fn fastest_leased_us(&self) -> f64 {
+        self.pool.leased_latency.fastest_us().unwrap_or(0.0)
     }
 
-    /// Notes what one kind of statement takes on average now.
+    /// Records the current mean latency of one kind of statement.
     pub fn note_mean(&self, mean_us: f64) {
-        self.pace.note(mean_us);
+        self.latency.note(mean_us);
     }
 
-    /// Requests that wait for their answers.
+    /// Returns the number of requests awaiting a response.
     pub fn depth(&self) -> usize {
         self.inner.borrow().queue.len()
     }
 
-    /// True once it takes no more requests.
+    /// Returns true once the pipeline accepts no more requests.
     pub fn is_closed(&self) -> bool {
         self.inner.borrow().closed
     }
 
-    /// When the last request went out.
+    /// Returns when the last request was sent.
     pub fn last_use(&self) -> Instant {
         self.inner.borrow().last_use
     }
 
-    /// Takes no more requests; when the last answer is out, its connection goes back to the pool.
+    /// Stops accepting requests. The connection returns to the pool after the last response.
     pub fn close(&self) {
         let mut inner = self.inner.borrow_mut();
         inner.closed = true;
         inner.wake();
     }
 
-    /// No answer is waited for any more: those who wait may run elsewhere, and learn there why.
-    pub(crate) fn give_up(&self) {
+    /// Aborts all pending requests. Their sessions may retry elsewhere, where they get the actual error.
+    pub(crate) fn abort_waits(&self) {
         let mut inner = self.inner.borrow_mut();
-        inner.given_up = true;
+        inner.aborted = true;
         inner.closed = true;
         inner.wake();
     }
 
-    /// Appends a request that `write` puts as packets; its answer goes to `slot`.
-    /// False if the pipeline is closed.
+    /// Appends a request whose packets `write` produces; the response goes to `slot`. Returns false if the
+    /// pipeline is closed.
     pub fn submit(
         &self,
         slot: &Rc<ReplySlot>,
@@ -163,19 +163,19 @@ impl Pipeline {
         true
     }
 
-    /// The server's id of a prepared statement, if it is prepared here.
+    /// Returns the server's id of a statement, if it is prepared on this pipeline.
     pub fn statement(&self, key: StatementKey) -> Option<u32> {
         self.prepared.borrow_mut().get(key)
     }
 
-    /// Notes a statement that a session has prepared here.
+    /// Caches a statement that a session has prepared on this pipeline.
     pub fn remember(&self, key: StatementKey, id: u32) {
         if let Some(old) = self.prepared.borrow_mut().put(key, id) {
             self.inner.borrow_mut().put_close(old);
         }
     }
 
-    /// Closes the cached statements, behind the executions that are queued.
+    /// Closes the cached statements, after the executions already queued.
     pub(crate) fn evict_prepared(&self) {
         let mut inner = self.inner.borrow_mut();
         for id in self.prepared.borrow_mut().take_all() {
@@ -184,7 +184,7 @@ impl Pipeline {
         inner.wake();
     }
 
-    /// There is no connection: requests that wait learn why, and no more are taken.
+    /// Fails all queued requests with `error` and closes the pipeline, which could not get a connection.
     fn refuse(&self, error: &ShardError) {
         let mut inner = self.inner.borrow_mut();
         inner.closed = true;

@@ -1,5 +1,6 @@
-//! Connections of one worker to one shard. They are leased, one session at a time and first come first
-//! served (but see `turns.rs`), or carry a pipeline; pipelines come first, because each serves many sessions.
+//! The connection pool of one worker for one shard. A connection is either leased to one session, first come
+//! first served (but see `fairness.rs`), or carries a pipeline. Pipelines have priority because each serves
+//! many sessions.
 
 mod lease;
 mod slots;
@@ -9,9 +10,9 @@ pub use lease::Lease;
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
-use crate::health::{Answers, InstanceHealth};
+use crate::health::{HealthStatus, InstanceHealth};
 use crate::login::Login;
-use crate::pace::Pace;
+use crate::pace::LatencyBaseline;
 use crate::pipeline::Pipeline;
 use crate::profile::Profile;
 use crate::settings::Settings;
@@ -22,37 +23,37 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// While leases are waited for, it is looked this often whether a turn is over or a pipeline unused.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// A pipeline without a request for this long gives its connection up where leases lack one.
+/// Interval at which a pool with waiters polls for expired deferrals and unused pipelines.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Idle time after which a pipeline gives up its connection if leases need one.
 const PIPELINE_UNUSED: Duration = Duration::from_secs(1);
 
-/// Between two logins at a server that has reached max_connections.
+/// Delay between login attempts when the server has reached max_connections.
 const SERVER_FULL_PAUSE: Duration = Duration::from_millis(250);
 
-/// Bounds of a pool.
+/// Size limits and timeouts of a pool.
 #[derive(Debug, Clone, Copy)]
 pub struct PoolLimits {
-    /// Connections of this worker to this shard.
+    /// Maximum connections from this worker to this shard.
     pub connections_max: usize,
-    /// How many of them are kept for pipelines: leases never take them.
+    /// Connections reserved for pipelines, which leases never take.
     pub pipelines_reserved: usize,
-    /// How many of them may be pipelines.
+    /// Maximum connections used as pipelines.
     pub pipelines_max: usize,
-    /// Statements that may wait for one.
+    /// Maximum statements waiting for a connection.
     pub waiters_max: usize,
-    /// How long one waits.
+    /// Maximum wait for a connection.
     pub wait: Duration,
-    /// How long a client may take nothing of its answer while one waits.
+    /// How long a client may leave its response unread while a statement waits for a connection.
     pub slow_client: Duration,
-    /// Statements prepared on one connection.
+    /// Maximum prepared statements per connection.
     pub prepared_max: usize,
     /// Idle connections are closed after this time.
     pub idle: Duration,
 }
 
 impl PoolLimits {
-    /// At least one connection is left for leases, without which no transaction could run.
+    /// Clamps the limits so that at least one connection is left for leases, which transactions require.
     fn checked(mut self) -> Self {
         self.connections_max = self.connections_max.max(1);
         self.pipelines_max = self.pipelines_max.min(self.connections_max - 1);
@@ -64,49 +65,49 @@ impl PoolLimits {
 /// What a connection is used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// One session at a time.
+    /// Leased to one session at a time.
     Exclusive,
-    /// A pipeline.
+    /// Shared as a pipeline.
     Pipeline,
 }
 
-/// How many connections a pool has, and who waits.
+/// Current numbers of connections and waiters in a pool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PoolCounts {
     /// Leased to sessions.
     pub leased: usize,
     /// Used by pipelines.
     pub pipelines: usize,
-    /// Used by nobody.
+    /// Idle connections.
     pub idle: usize,
-    /// Statements that wait for a connection.
+    /// Statements waiting for a connection.
     pub waiting: usize,
 }
 
-/// The pool.
+/// A worker's connection pool for one shard.
 pub struct ShardPool {
-    /// How connections are made, with the process's own account.
+    /// The login for new connections, with the internal account.
     pub login: Login,
-    /// What the checks say of the shard.
+    /// The shard's health check results.
     pub health: Arc<InstanceHealth>,
     limits: Cell<PoolLimits>,
     fresh: Rc<Settings>,
     slots: RefCell<Slots>,
     pipelines: RefCell<Vec<Weak<Pipeline>>>,
-    /// What statements on leased connections take.
-    pub alone: Pace,
-    /// Leases that had to wait.
+    /// Latency baseline of statements on leased connections.
+    pub leased_latency: LatencyBaseline,
+    /// Number of leases that had to wait.
     pub waits: Cell<u64>,
-    /// Leases that have ended.
+    /// Number of leases that have ended.
     ended: Cell<u64>,
-    /// Since when somebody has waited in vain, if nothing has become free since: who comes now would too.
+    /// Start of a wait that timed out, if no lease has ended since; new waiters would time out too.
     stuck_since: Cell<Option<Instant>>,
-    /// A task looks after those who wait.
-    is_looked_after: Cell<bool>,
+    /// True while the task that polls for waiters is running.
+    is_polling: Cell<bool>,
 }
 
 impl ShardPool {
-    /// An empty pool. `fresh` are the settings of a new connection, interned.
+    /// Creates an empty pool. `fresh` holds the interned settings of a new connection.
     pub fn new(
         login: Login,
         health: Arc<InstanceHealth>,
@@ -120,32 +121,32 @@ impl ShardPool {
             limits: Cell::new(limits),
             fresh,
             slots: RefCell::new(Slots::new(&limits)),
-            alone: Pace::default(),
+            leased_latency: LatencyBaseline::default(),
             pipelines: RefCell::default(),
             waits: Cell::new(0),
             ended: Cell::new(0),
             stuck_since: Cell::default(),
-            is_looked_after: Cell::new(false),
+            is_polling: Cell::new(false),
         })
     }
 
-    /// Follows the instance's health checks for as long as the pool is used: takes on the current `limits`,
-    /// ends all waits when the instance is down, and evicts prepared statements. `wake` lets the sessions do
-    /// the same on their leased connections.
+    /// Spawns a task that reacts to health checks for the lifetime of the pool: it applies the current
+    /// `limits`, aborts all waits when the instance is down, and evicts prepared statements. `wake` lets
+    /// sessions do the same on their leased connections.
     pub fn follow_health(
         self: &Rc<Self>,
         limits: impl Fn(&InstanceHealth) -> PoolLimits + 'static,
         wake: impl Fn() + 'static,
     ) {
-        let (pool, mut answers) = (Rc::downgrade(self), self.health.follow());
+        let (pool, mut status) = (Rc::downgrade(self), self.health.follow());
         let mut eviction = self.health.evictions();
         let follow = async move || {
-            while answers.changed().await.is_ok() {
+            while status.changed().await.is_ok() {
                 let Some(pool) = pool.upgrade() else {
                     return;
                 };
-                if *answers.borrow_and_update() == Answers::Down {
-                    pool.give_up();
+                if *status.borrow_and_update() == HealthStatus::Down {
+                    pool.abort_waits();
                     wake();
                 }
                 pool.resize(limits(&pool.health));
@@ -175,19 +176,19 @@ impl ShardPool {
             .for_each(|p| p.evict_prepared());
     }
 
-    /// Nobody waits for the instance any more: neither for a connection nor in a pipeline.
-    fn give_up(&self) {
+    /// Aborts all waits for the instance, both for a connection and in pipelines.
+    fn abort_waits(&self) {
         let pipelines = std::mem::take(&mut *self.pipelines.borrow_mut());
         pipelines
             .iter()
             .filter_map(Weak::upgrade)
-            .for_each(|p| p.give_up());
-        // What is dropped here looks at nothing of the pool.
-        let gone = self.slots.borrow_mut().give_up();
+            .for_each(|p| p.abort_waits());
+        // Dropping these values does not access the pool.
+        let gone = self.slots.borrow_mut().abort_waits();
         drop(gone);
     }
 
-    /// A pipeline over one of the connections.
+    /// Registers a pipeline that uses one of the pool's connections.
     pub(crate) fn note_pipeline(&self, pipeline: &Rc<Pipeline>) {
         let mut all = self.pipelines.borrow_mut();
         all.retain(|p| p.strong_count() > 0);
@@ -196,7 +197,7 @@ impl ShardPool {
 
     /// True if the server passed its last health check.
     pub fn is_up(&self) -> bool {
-        self.health.answers() == crate::Answers::Yes
+        self.health.status() == crate::HealthStatus::Up
     }
 
     fn down(&self) -> Option<ShardError> {
@@ -206,12 +207,12 @@ impl ShardPool {
         })
     }
 
-    /// The bounds, as they are kept.
+    /// Returns the effective limits.
     pub fn limits(&self) -> PoolLimits {
         self.limits.get()
     }
 
-    /// False if a lease would have to wait for another to end.
+    /// Returns false if a new lease would have to wait.
     pub fn has_room(&self) -> bool {
         self.slots.borrow().has_room_for(Purpose::Exclusive)
     }
@@ -231,7 +232,7 @@ impl ShardPool {
         self.take(Purpose::Exclusive, &profile).await
     }
 
-    /// A connection that can be brought to `profile`.
+    /// Acquires a connection that can be switched to `profile`.
     pub(crate) async fn take(
         self: &Rc<Self>,
         purpose: Purpose,
@@ -245,10 +246,10 @@ impl ShardPool {
             Some(conn) => Lease::new(self.clone(), purpose, conn),
             None => Box::pin(self.wait(purpose, profile)).await?,
         };
-        // From here on the slot is ours: the lease gives it back if we fail or are dropped.
+        // The slot is now taken; the lease releases it on error or cancellation.
         if !lease.has_live(profile) {
             self.close_unused_pipelines();
-            // Boxed: a statement that finds one ready must not carry what a login needs.
+            // Boxed, so that the login future does not enlarge that of every statement.
             let conn = Box::pin(self.log_in(profile.class, lease.take_conn())).await;
             let mut conn = conn.map_err(|e| self.down().unwrap_or(e))?;
             conn.watch(self.health.clone());
@@ -257,7 +258,7 @@ impl ShardPool {
         Ok(lease)
     }
 
-    /// A fresh connection, over the stream of the one that makes room for it if that can be.
+    /// Opens a connection, reusing the stream of the evicted connection `earlier` if possible.
     async fn log_in(
         &self,
         class: ConnClass,
@@ -271,7 +272,7 @@ impl ShardPool {
             let moved = earlier
                 .for_account(&login, fresh.clone(), prepared_max)
                 .await;
-            // A server that was silent is not waited for twice.
+            // Do not wait twice for an unresponsive server.
             if moved.is_ok() || started.elapsed() >= login.timeouts.connect {
                 return moved;
             }
@@ -298,7 +299,7 @@ impl ShardPool {
         let (started, ended) = (Instant::now(), self.ended.get());
         let receiver = {
             let mut slots = self.slots.borrow_mut();
-            // Then one alone waits, and is served first when there is hope again.
+            // While the pool is stuck, admit one waiter only; it is served first when a slot frees up.
             let (waiters_max, since) = match self.stuck_since.get() {
                 Some(since) => (1, since),
                 None => (self.limits().waiters_max, started),
@@ -308,11 +309,11 @@ impl ShardPool {
             }
             slots.enqueue(purpose, profile)
         };
-        self.look_after_waiters();
+        self.poll_waiters();
         self.waits.set(self.waits.get() + 1);
         match tokio::time::timeout(self.limits().wait, receiver).await {
             Ok(Ok(lease)) => Ok(lease),
-            // The instance went down, or the time is over.
+            // The instance went down, or the wait timed out.
             _ => {
                 if let Some(down) = self.down() {
                     return Err(down);
@@ -327,9 +328,10 @@ impl ShardPool {
         }
     }
 
-    /// Time alone can free a connection for those who wait: no lease has to end for it.
-    fn look_after_waiters(self: &Rc<Self>) {
-        if self.is_looked_after.replace(true) {
+    /// Spawns a task that polls while there are waiters, because a connection can become available through
+    /// time alone, without a lease ending.
+    fn poll_waiters(self: &Rc<Self>) {
+        if self.is_polling.replace(true) {
             return;
         }
         let pool = self.clone();
@@ -337,13 +339,13 @@ impl ShardPool {
             while pool.slots.borrow().has_waiters() {
                 pool.close_unused_pipelines();
                 pool.serve_waiters();
-                tokio::time::sleep(LOOK_AGAIN).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
-            pool.is_looked_after.set(false);
+            pool.is_polling.set(false);
         });
     }
 
-    /// In a full pool, unused pipelines make room, but for those that have slots of their own.
+    /// Closes unused pipelines beyond the reserved number if the pool is full.
     fn close_unused_pipelines(&self) {
         if !self.slots.borrow().is_full() {
             return;
@@ -371,7 +373,7 @@ impl ShardPool {
         .into()
     }
 
-    /// A lease is over: its connection, if it can be used again, and its slot go to whoever waits.
+    /// Releases a lease's slot, and its connection if reusable, to the next waiter.
     fn give_back(self: &Rc<Self>, purpose: Purpose, conn: Option<Box<ServerConn>>) {
         self.ended.set(self.ended.get() + 1);
         self.stuck_since.set(None);
@@ -379,9 +381,9 @@ impl ShardPool {
         self.serve_waiters();
     }
 
-    /// A pipeline's connection is used by one session from now on; another pipeline may take its place.
-    fn pipeline_is_lease(self: &Rc<Self>) {
-        self.slots.borrow_mut().pipeline_is_lease();
+    /// Recounts a pipeline's connection as a lease, which frees its pipeline slot.
+    fn convert_to_lease(self: &Rc<Self>) {
+        self.slots.borrow_mut().convert_to_lease();
         self.serve_waiters();
     }
 
@@ -391,7 +393,7 @@ impl ShardPool {
             let Some((sender, purpose, conn)) = next else {
                 return;
             };
-            // A waiter that left since drops the lease, which comes back here.
+            // If the waiter is gone, the lease is dropped and returns to the pool.
             drop(sender.send(Lease::new(self.clone(), purpose, conn)));
         }
     }
@@ -401,7 +403,7 @@ impl ShardPool {
         self.slots.borrow_mut().close_idle(self.limits().idle);
     }
 
-    /// Connections and waiters now.
+    /// Returns the current numbers of connections and waiters.
     pub fn counts(&self) -> PoolCounts {
         self.slots.borrow_mut().counts()
     }

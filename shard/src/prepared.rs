@@ -1,4 +1,4 @@
-//! Statements prepared on one server connection: by the proxy's number, oldest use out first.
+//! LRU cache of the statements prepared on one server connection, keyed by the worker's statement key.
 //!
 //! The caches of all connections and proxies count against the server's `max_prepared_stmt_count`. When that
 //! is nearly reached, an eviction empties them; statements in use are prepared again on their next execution.
@@ -6,24 +6,24 @@
 use hashbrown::HashMap;
 use std::collections::VecDeque;
 
-/// Number that a worker gives to a (text, database, settings); the same for all sessions.
+/// A worker's id for a (text, database, settings) triple, shared by all its sessions.
 pub type StatementKey = u64;
-/// Names a text that is prepared anew each time: on a connection the next one takes its place.
+/// Key of a statement that is prepared on every use; each one replaces the previous on its connection.
 pub const ONCE: StatementKey = 0;
 
-/// Bounded map from the worker's statements to the server's.
+/// Bounded map from the worker's statement keys to the server's statement ids.
 #[derive(Debug)]
 pub struct PreparedStatements {
     ids: HashMap<StatementKey, (u32, u64)>,
     uses: VecDeque<(StatementKey, u64)>,
     clock: u64,
     max: usize,
-    /// The last eviction that this cache has followed.
+    /// The last eviction applied to this cache.
     eviction: u64,
 }
 
 impl PreparedStatements {
-    /// At most `max` statements.
+    /// Creates a cache for at most `max` statements.
     pub fn new(max: usize) -> Self {
         Self {
             ids: HashMap::new(),
@@ -34,10 +34,10 @@ impl PreparedStatements {
         }
     }
 
-    /// The server's id, if the statement is prepared here.
+    /// Returns the server's id of a cached statement.
     pub fn get(&mut self, key: StatementKey) -> Option<u32> {
         let (id, used) = self.ids.get_mut(&key)?;
-        // Uses are noted at most once every few, or the list would grow with each execution.
+        // Record only some uses, or the list would grow with every execution.
         self.clock += 1;
         if self.clock - *used > self.max as u64 {
             *used = self.clock;
@@ -46,7 +46,7 @@ impl PreparedStatements {
         Some(*id)
     }
 
-    /// Notes a statement; gives the id of one that must be closed to make room.
+    /// Caches a statement. Returns the id of an evicted or replaced statement, which the caller must close.
     pub fn put(&mut self, key: StatementKey, id: u32) -> Option<u32> {
         self.clock += 1;
         let old = self.ids.insert(key, (id, self.clock));
@@ -63,13 +63,13 @@ impl PreparedStatements {
         None
     }
 
-    /// Takes all ids out, to be closed.
+    /// Empties the cache and returns all ids, which the caller must close.
     pub(crate) fn take_all(&mut self) -> Vec<u32> {
         self.uses.clear();
         self.ids.drain().map(|(_, (id, _))| id).collect()
     }
 
-    /// Notes the number of the instance's last eviction; true if it is new to this cache.
+    /// Records the instance's eviction counter; returns true if it has changed.
     pub(crate) fn note_eviction(&mut self, eviction: u64) -> bool {
         std::mem::replace(&mut self.eviction, eviction) != eviction
     }
@@ -80,12 +80,12 @@ impl PreparedStatements {
         self.ids.remove(&key).map(|(id, _)| id)
     }
 
-    /// Statements prepared now.
+    /// Returns the number of cached statements.
     pub fn len(&self) -> usize {
         self.ids.len()
     }
 
-    /// True if none is.
+    /// Returns true if the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.ids.is_empty()
     }
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_used_goes_first() {
+    fn least_recently_used_is_evicted() {
         let mut p = PreparedStatements::new(3);
         for k in 1..=3 {
             assert_eq!(p.put(k, k as u32 * 10), None);

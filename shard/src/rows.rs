@@ -1,6 +1,6 @@
-//! Rows of an answer as a stream: several can be read at once and merged, hidden columns cut off, or rows
-//! dropped. A row stays bytes until somebody asks for a cell; no more is read from the server than one read
-//! and one row ahead, so a slow reader slows the server down.
+//! Streams the rows of a result, so that callers can merge several results, strip hidden columns or drop
+//! rows. Rows stay undecoded until a value is needed. At most one read and one row are buffered ahead, so a
+//! slow reader applies backpressure to the server.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
@@ -15,33 +15,33 @@ use wire::rows::{RowBytes, RowEvent, RowReader, RowsEnd};
 /// How a stream ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StreamEnd {
-    /// After its last row.
+    /// The result set ended after its last row.
     Rows(RowsEnd),
     /// There was no result set.
     Ok(OkPacket),
-    /// The server said that the statement failed; rows may have come before.
+    /// The statement failed, possibly after some rows.
     Err(ErrPacket),
 }
 
-/// The answer that is due on a connection, row by row.
+/// Reads the pending response of a connection row by row.
 #[derive(Debug)]
 pub struct RowStream {
     reader: RowReader,
     buf: Vec<u8>,
-    /// Bytes of the buffer that were taken.
+    /// Bytes of the buffer already consumed.
     at: usize,
     row: RowBytes,
     end: Option<StreamEnd>,
-    /// Bytes that came in all.
+    /// Total bytes received.
     bytes: usize,
 }
 
-/// A row longer than this cannot be copied: max_allowed_packet is 16 MiB by default.
+/// Maximum size of a row that can be copied; max_allowed_packet is 16 MiB by default.
 pub const COPIED_ROW_BYTES_MAX: usize = 15 << 20;
 
 impl RowStream {
-    /// Sends a SELECT by the binary protocol, in which floats keep all their digits, with its parameters and
-    /// the long ones among them; gives its rows, to be copied.
+    /// Executes a SELECT with parameters and long data, and returns a stream of its rows for copying. Uses
+    /// the binary protocol, which preserves floats exactly.
     pub async fn select(
         conn: &mut ServerConn,
         sql: &[u8],
@@ -59,11 +59,11 @@ impl RowStream {
         Ok(Self::new(conn, COPIED_ROW_BYTES_MAX))
     }
 
-    /// The answer that is due on `conn`. A row longer than `row_bytes_max` breaks the stream.
+    /// Creates a stream for the pending response on `conn`. A row longer than `row_bytes_max` is an error.
     pub fn new(conn: &ServerConn, row_bytes_max: usize) -> Self {
         Self {
             reader: RowReader::new(conn.class.deprecate_eof, row_bytes_max)
-                .numbered_from(conn.answer_seq()),
+                .numbered_from(conn.response_seq()),
             buf: Vec::new(),
             at: 0,
             row: RowBytes::At(0..0),
@@ -72,7 +72,7 @@ impl RowStream {
         }
     }
 
-    /// The columns; empty before the first [`Self::next`] and for answers without a result set.
+    /// Returns the columns; empty before the first [`Self::next`] and for responses without a result set.
     pub fn columns(&self) -> &[ResultColumn] {
         &self.reader.columns
     }
@@ -85,29 +85,29 @@ impl RowStream {
         }
     }
 
-    /// Bytes of the answer so far.
+    /// Returns the number of response bytes received so far.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// How it ended, once it has.
+    /// Returns how the stream ended, or `None` while it is still open.
     pub fn end(&self) -> Option<&StreamEnd> {
         self.end.as_ref()
     }
 
-    /// Reads on to the columns, or to the end of an answer that has none.
+    /// Reads up to the column definitions, or to the end of a response that has none.
     pub async fn open(&mut self, conn: &mut ServerConn) -> Result<(), ShardError> {
-        conn.patiently(|cx, conn| self.poll_item(cx, conn))
+        conn.poll_while_live(|cx, conn| self.poll_item(cx, conn))
             .await
             .map(drop)
     }
 
-    /// Moves to the next row; false at the end. The columns are there from the first call on.
+    /// Advances to the next row; returns false at the end. The columns are available after the first call.
     pub async fn next(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
-        conn.patiently(|cx, conn| self.poll_next(cx, conn)).await
+        conn.poll_while_live(|cx, conn| self.poll_next(cx, conn)).await
     }
 
-    /// The same, for those who read several.
+    /// Polling form of [`Self::next`], for callers that read several streams.
     pub fn poll_next(
         &mut self,
         cx: &mut Context<'_>,
@@ -147,7 +147,7 @@ impl RowStream {
                         Ok(()) => continue,
                         Err(e) => {
                             if let ShardError::Server { err, .. } = &e {
-                                // What went ahead has failed: no answer may be waited for any more.
+                                // A prefix failed, so no response will follow.
                                 self.end = Some(StreamEnd::Err(err.clone()));
                             }
                             return Poll::Ready(Err(e));
@@ -174,12 +174,11 @@ impl RowStream {
                     StreamEnd::Ok(ok)
                 }
                 RowEvent::Err(mut err) => {
-                    crate::account::hide(&mut err);
+                    crate::account::mask_account(&mut err);
                     StreamEnd::Err(err)
                 }
             };
-            // Bytes behind the end answer nothing, and a second result is nobody's: such a connection cannot
-            // be trusted.
+            // Trailing bytes or a second result are unexpected, so the connection cannot be trusted.
             let more = match &end {
                 StreamEnd::Rows(end) => end.status & SERVER_MORE_RESULTS_EXISTS != 0,
                 StreamEnd::Ok(ok) => ok.status & SERVER_MORE_RESULTS_EXISTS != 0,

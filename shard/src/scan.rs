@@ -1,4 +1,4 @@
-//! Reads rows one after the other, however many there are, for the proxy's own checks.
+//! Streams a result of any size to a callback, for the proxy's internal checks.
 
 use crate::conn::{ServerConn, TextRow};
 use crate::error::ShardError;
@@ -9,8 +9,8 @@ use wire::packet::{HEADER_LEN, split_packet};
 use wire::reply::ErrPacket;
 
 impl ServerConn {
-    /// Runs a SELECT and hands each row to `row`. An error of `row` ends it; the connection is then of
-    /// no more use.
+    /// Runs a SELECT and passes each row to `row`. An error from `row` aborts the scan and leaves the
+    /// connection unusable.
     pub async fn scan<E: From<ShardError>>(
         &mut self,
         text: &str,
@@ -43,7 +43,7 @@ impl ServerConn {
                         return Err(ShardError::Server { shard, err }.into());
                     }
                 }
-                // What comes stays in the carry: the loop steps through it.
+                // Leave new data in `carry`, where the loop parses it.
                 Step::Need => poll_fn(|cx| self.poll_read_with(cx, |_| (0, ()))).await?,
             }
         }
@@ -51,7 +51,7 @@ impl ServerConn {
     }
 }
 
-/// The packets before the rows: how many columns there are, and then these.
+/// Tracks the packets before the rows: the column count, then the column definitions.
 #[derive(Default)]
 struct Head {
     columns: Option<usize>,
@@ -59,7 +59,7 @@ struct Head {
 }
 
 impl Head {
-    /// Takes a packet of the head; for a row, how many columns it has.
+    /// Consumes a packet. Returns the column count if it is a row, or `None` if it is metadata.
     fn columns_of(&mut self, payload: &[u8]) -> Result<Option<usize>, wire::Malformed> {
         let Some(columns) = self.columns else {
             self.columns = Some(wire::Reader::new(payload).lenenc("column count")? as usize);

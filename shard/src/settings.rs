@@ -1,4 +1,4 @@
-//! Session settings as a value: what a connection has, what a session wants, and the SET between.
+//! Session settings as a value, and the SET statement that turns one set of settings into another.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -11,12 +11,12 @@ mod plain_reads;
 #[derive(Debug, Default)]
 pub struct Settings {
     values: BTreeMap<String, String>,
-    /// What a plain read can notice of these, once somebody asked; `None` if that is all of them.
+    /// Cached subset that affects plain reads; `None` inside if all of the settings do.
     plain_reads: OnceCell<Option<Rc<Settings>>>,
 }
 
 impl Clone for Settings {
-    /// A clone is about to be changed, so it begins without what was computed.
+    /// Omits the cached subset, because a clone is about to be modified.
     fn clone(&self) -> Self {
         Self {
             values: self.values.clone(),
@@ -33,10 +33,10 @@ impl PartialEq for Settings {
 
 impl Eq for Settings {}
 
-/// SET NAMES sets these; `names` itself is kept under this key, as the text behind the word.
+/// Key under which the argument of SET NAMES is stored.
 const NAMES: &str = "names";
 
-/// Variables that SET NAMES overwrites, in the order in which they must be set behind it.
+/// Variables that SET NAMES overwrites, in the order in which they must be set after it.
 const CHARACTER_SETS: [&str; 4] = [
     "character_set_client",
     "character_set_results",
@@ -44,13 +44,14 @@ const CHARACTER_SETS: [&str; 4] = [
     "collation_connection",
 ];
 
-/// Variables that USE gives the values of the database.
+/// Variables that USE resets to the database's defaults.
 const OF_DATABASE: [&str; 2] = ["character_set_database", "collation_database"];
 
-/// Variables that a client sets for itself: toward shards they are the proxy's.
+/// Prefix of the session tracking variables. Clients set them only toward the proxy, which controls them on
+/// shards.
 const OF_CLIENT: &str = "session_track_";
 
-/// What a fresh connection of ours has.
+/// The character set of a fresh connection.
 const FRESH_NAMES: &str = "utf8mb4";
 
 fn is_character_set(name: &str) -> bool {
@@ -58,12 +59,12 @@ fn is_character_set(name: &str) -> bool {
 }
 
 impl Settings {
-    /// The text of a setting.
+    /// Returns the SQL text of a setting's value.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
     }
 
-    /// The names of all of them.
+    /// Iterates over the names of all settings.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.values.keys().map(String::as_str)
     }
@@ -78,7 +79,7 @@ impl Settings {
         self.values.is_empty()
     }
 
-    /// SET NAMES: the text behind the word, which overwrites all character sets.
+    /// Applies SET NAMES, which overwrites the individual character set variables.
     pub fn set_names(&mut self, charset: &str, collation: Option<&str>) {
         CHARACTER_SETS
             .iter()
@@ -93,15 +94,15 @@ impl Settings {
         }
     }
 
-    /// True if the connection's character set is the one that statements are in, or utf8mb4: nothing in their
-    /// strings is lost on the way to a column.
+    /// Returns true if the connection character set is the client's or utf8mb4, so that string literals are
+    /// converted without loss.
     pub fn keeps_strings(&self) -> bool {
         let charset = self.connection_charset();
         let same = |a: &str, b: &str| a == b || [a, b] == ["utf8mb3", "utf8"];
         charset == "utf8mb4" || same(charset, self.client_charset())
     }
 
-    /// The character set that strings of statements are converted to.
+    /// Returns character_set_connection, to which string literals are converted.
     pub fn connection_charset(&self) -> &str {
         let names = || self.get(NAMES).map(|n| n.split(' ').next().unwrap_or(n));
         let single = self.get("character_set_connection");
@@ -111,7 +112,7 @@ impl Settings {
         parts.next().unwrap_or_default()
     }
 
-    /// The character set that statements are in.
+    /// Returns character_set_client, the encoding of statements.
     pub fn client_charset(&self) -> &str {
         let names = || self.get(NAMES).and_then(|n| n.split(' ').next());
         let text = self
@@ -121,9 +122,9 @@ impl Settings {
         text.trim_matches('\'')
     }
 
-    /// Sets a variable to a text; DEFAULT takes the entry away, except for character sets.
+    /// Sets a variable to an SQL value. DEFAULT removes the entry, except for character sets.
     pub fn set(&mut self, name: &str, value: &str) {
-        // Setting the character set resets the collation, and the other way round.
+        // Setting the character set resets the collation, and vice versa.
         match name {
             "character_set_connection" => drop(self.values.remove("collation_connection")),
             "collation_connection" => drop(self.values.remove("character_set_connection")),
@@ -142,7 +143,7 @@ impl Settings {
         matches!(name, "foreign_key_checks" | "unique_checks")
     }
 
-    /// Makes a setting what it is in others.
+    /// Resets one setting to its value in `from`.
     pub fn restore(&mut self, name: &str, from: &Settings) {
         match from.values.get(name) {
             Some(value) => drop(self.values.insert(name.to_string(), value.clone())),
@@ -150,16 +151,16 @@ impl Settings {
         }
     }
 
-    /// What must be set once more behind USE.
-    pub(crate) fn behind_use(&self) -> Option<String> {
+    /// Returns the SET that restores the settings which USE overwrites, if there are any.
+    pub(crate) fn set_after_use(&self) -> Option<String> {
         let set = |name: &&str| Some(assignment(name, self.get(name)?));
         let again: Vec<String> = OF_DATABASE.iter().filter_map(set).collect();
         (!again.is_empty()).then(|| format!("SET {}", again.join(", ")))
     }
 
-    /// A session's own USE: the same without what that overwrites, if there is any of it.
+    /// Returns the settings after a client's USE, or `None` if USE overwrites none of them.
     pub fn after_use(&self) -> Option<Settings> {
-        self.behind_use()?;
+        self.set_after_use()?;
         let mut rest = self.clone();
         OF_DATABASE
             .iter()
@@ -167,7 +168,7 @@ impl Settings {
         Some(rest)
     }
 
-    /// User variables only.
+    /// Iterates over the user variables.
     pub fn user_variables(&self) -> impl Iterator<Item = (&str, &str)> {
         self.values
             .iter()
@@ -175,8 +176,8 @@ impl Settings {
             .map(|(k, v)| (&k[..], &v[..]))
     }
 
-    /// The same without user variables, which a statement without any need not have, and without what no
-    /// connection is told.
+    /// Returns the settings without session tracking variables, which are never sent, and without user
+    /// variables, for statements that use none.
     pub fn without_user_variables(&self) -> Settings {
         let plain = |k: &str| !k.starts_with('@') && !k.starts_with(OF_CLIENT);
         let values = self.values.iter().filter(|(k, _)| plain(k));
@@ -186,23 +187,22 @@ impl Settings {
         }
     }
 
-    /// Bytes of names and values; sessions are bounded by it.
+    /// Returns the total size of names and values in bytes, which is limited per session.
     pub fn bytes(&self) -> usize {
         self.values.iter().map(|(k, v)| k.len() + v.len()).sum()
     }
 
-    /// True if the connection takes a plain string for one in UTF-16 or the like, as collation_connection
-    /// says.
+    /// Returns true if the connection converts plain string literals to UCS-2, UTF-16 or UTF-32.
     fn widens_strings(&self) -> bool {
         let of = ["character_set_connection", "collation_connection"].map(|n| self.get(n));
         let mut values = of.iter().flatten().map(|v| v.trim_matches('\''));
         values.any(|v| ["ucs2", "utf16", "utf32"].iter().any(|w| v.starts_with(w)))
     }
 
-    /// The statement that turns a connection with `self` into one with `wanted`, if they differ.
+    /// Returns the SET that changes a connection from `self` to `wanted`, or `None` if they do not differ.
     pub fn change_to(&self, wanted: &Settings) -> Option<String> {
         let mut changes: Vec<String> = Vec::new();
-        // Both sides: a server reads the whole statement before it does anything, or each part in its turn.
+        // Check both: a server may parse the whole statement first, or apply each assignment in order.
         let widens = self.widens_strings() || wanted.widens_strings();
         let value_of = |value: &str| match widens && value.starts_with('\'') {
             true => format!("_latin1{value}"),
@@ -215,11 +215,11 @@ impl Settings {
             let set = |c: &&str| wanted.get(c).map(|v| format!("{c} = {v}"));
             changes.extend(CHARACTER_SETS.iter().filter_map(set));
         }
-        let told = |n: &str| !is_character_set(n) && !n.starts_with(OF_CLIENT);
-        for name in self.values.keys().filter(|n| told(n)) {
+        let is_sent = |n: &str| !is_character_set(n) && !n.starts_with(OF_CLIENT);
+        for name in self.values.keys().filter(|n| is_sent(n)) {
             if !wanted.values.contains_key(name) {
                 if name.starts_with('@') {
-                    // NULL alone would keep the type that the variable has.
+                    // Assigning NULL alone would keep the variable's type.
                     changes.push(assignment(name, "x''"));
                     changes.push(assignment(name, "NULL"));
                 } else if SEEDS.contains(&&**name) {
@@ -231,7 +231,7 @@ impl Settings {
                 }
             }
         }
-        for (name, value) in wanted.values.iter().filter(|(n, _)| told(n)) {
+        for (name, value) in wanted.values.iter().filter(|(n, _)| is_sent(n)) {
             if self.values.get(name) != Some(value) {
                 changes.push(assignment(name, &value_of(value)));
             }
@@ -240,7 +240,7 @@ impl Settings {
     }
 }
 
-/// Of RAND(). They have no default: a fresh session has others each time.
+/// The seeds of RAND(). They have no default; each new session gets different ones.
 const SEEDS: [&str; 2] = ["rand_seed1", "rand_seed2"];
 
 fn assignment(name: &str, value: &str) -> String {
@@ -250,14 +250,14 @@ fn assignment(name: &str, value: &str) -> String {
     }
 }
 
-/// Keeps one value for equal settings on a thread, so that comparing is comparing pointers.
+/// Deduplicates equal settings on a thread, so that they can be compared by pointer.
 #[derive(Debug, Default)]
 pub struct Interner {
     all: Vec<std::rc::Weak<Settings>>,
 }
 
 impl Interner {
-    /// The shared value equal to `settings`.
+    /// Returns the shared value equal to `settings`.
     pub fn intern(&mut self, settings: Settings) -> Rc<Settings> {
         self.all.retain(|w| w.strong_count() > 0);
         for w in &self.all {
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn names_come_first_and_single_character_sets_behind_them() {
+    fn set_names_precedes_character_set_variables() {
         let mut a = Settings::default();
         a.set_names("latin1", None);
         a.set("character_set_results", "NULL");
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_settings_are_one_value() {
+    fn equal_settings_are_interned() {
         let mut i = Interner::default();
         let a = i.intern(of(&[("autocommit", "0")]));
         let b = i.intern(of(&[("autocommit", "0")]));

@@ -1,20 +1,20 @@
-//! The servers' threads to which this process has a connection. A thread of its accounts that is not among
-//! them has not heard that its connection was closed.
+//! Registry of the server threads that this process has open connections to. A thread of its accounts that is
+//! not registered is half-open: the server missed the close.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Name of the shard, and the thread's id there.
+/// Shard name and server thread id.
 type Thread = (Arc<str>, u32);
 
-/// With how many connections: a server that has started again gives the same ids again.
+/// Connection count per thread; a restarted server reuses ids.
 static OPEN: Mutex<BTreeMap<Thread, usize>> = Mutex::new(BTreeMap::new());
 
 fn open() -> MutexGuard<'static, BTreeMap<Thread, usize>> {
     OPEN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One of them, until this is dropped.
+/// Keeps a server thread registered until dropped.
 #[derive(Debug)]
 pub(crate) struct OpenThread(Thread);
 
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_that_is_given_again_stays_open_with_its_last_connection() {
+    fn reused_id_stays_open_until_last_connection_closes() {
         let shard: Arc<str> = "restarted".into();
         let [old, new] = [7, 7].map(|id| OpenThread::new(shard.clone(), id));
         drop(old);

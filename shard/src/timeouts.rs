@@ -1,24 +1,24 @@
-//! How long the proxy waits for a server, by what it waits for. A client's statement as such has no limit: it
-//! ends with its client, with KILL, or when its instance counts as down.
+//! Timeouts for waiting on a server. Client statements have no timeout: they end on client disconnect, on
+//! KILL, or when the instance is marked down.
 
 use std::time::Duration;
 
-/// The limits.
+/// Timeouts for each kind of server request.
 #[derive(Debug, Clone, Copy)]
 pub struct Timeouts {
     /// For connecting and logging in, and for one health check.
     pub connect: Duration,
-    /// For KILL to be done.
+    /// For the response to KILL.
     pub kill: Duration,
-    /// For a branch to say that it is there before a COMMIT on several shards.
+    /// For the ping of each branch before a distributed COMMIT.
     pub ping: Duration,
-    /// For the answer to COMMIT.
+    /// For the response to COMMIT.
     pub commit: Duration,
-    /// For what the proxy asks for itself: settings, ROLLBACK, savepoints, warnings and the like.
+    /// For internal statements: settings, ROLLBACK, savepoints, warnings and the like.
     pub own: Duration,
-    /// A silent connection is probed after this time (SO_KEEPALIVE), and three times more.
+    /// Idle time before the first TCP keepalive probe (SO_KEEPALIVE); three more probes follow.
     pub keepalive: Duration,
-    /// A connection whose sent bytes nobody has acknowledged for this long is broken (TCP_USER_TIMEOUT).
+    /// How long sent bytes may stay unacknowledged before the connection fails (TCP_USER_TIMEOUT).
     pub unacknowledged: Duration,
 }
 
@@ -37,7 +37,7 @@ impl Default for Timeouts {
 }
 
 impl Timeouts {
-    /// The usual ones, but this one for connecting.
+    /// Returns the default timeouts with the given connect timeout.
     pub fn connecting_within(connect: Duration) -> Self {
         Self {
             connect,
@@ -46,7 +46,7 @@ impl Timeouts {
     }
 }
 
-/// A named limit of a wait, for the message when it is over.
+/// A timeout with the name of its configuration key, for the error message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Limit {
     pub time: Duration,
@@ -78,7 +78,7 @@ impl Timeouts {
     pub(crate) fn own(&self) -> Limit {
         Limit {
             time: self.own,
-            setting: "pool.own_statement_timeout_ms",
+            setting: "pool.internal_statement_timeout_ms",
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Which variables a server names when they change. Each lists its own, with those of its plugins; that
-//! costs it some milliseconds, so it is asked once and told the list from then on.
+//! Caches each server's list of variables for session tracking. The list includes plugin variables and takes
+//! the server milliseconds to compute, so it is queried once and sent as a literal afterwards.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Servers that are remembered.
+/// Maximum number of cached servers.
 const SERVERS_MAX: usize = 1_000;
 
 /// Address and version.
@@ -16,13 +16,13 @@ fn known() -> std::sync::MutexGuard<'static, BTreeMap<Server, Arc<str>>> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Names of its variables with commas between them, if it was asked.
+/// Returns a server's comma-separated variable names, if cached.
 pub(crate) fn list_of(host: &Arc<str>, port: u16, version: &str) -> Option<Arc<str>> {
     let server = (host.clone(), port, version.to_string());
     known().get(&server).cloned()
 }
 
-/// Remembers what it said.
+/// Caches a server's list.
 pub(crate) fn put((host, port, version): (&Arc<str>, u16, &str), list: &str) {
     let mut known = known();
     if known.len() >= SERVERS_MAX {
@@ -31,7 +31,7 @@ pub(crate) fn put((host, port, version): (&Arc<str>, u16, &str), list: &str) {
     known.insert((host.clone(), port, version.to_string()), list.into());
 }
 
-/// It knows one of them no more: a plugin is gone.
+/// Drops a server's cached list, which names a variable of an uninstalled plugin.
 pub(crate) fn forget(host: &Arc<str>, port: u16, version: &str) {
     known().remove(&(host.clone(), port, version.to_string()));
 }

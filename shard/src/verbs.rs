@@ -1,6 +1,6 @@
-//! What the proxy asks of a server for itself, by what it means. A verb that changes what the next request
-//! does is planned and travels with it ([`crate::ServerConn::confirm`] sends it alone); the others are
-//! run and answered.
+//! Server commands: the proxy's internal statements, as typed methods. A command that affects the next
+//! request is planned as a prefix and sent with it ([`crate::ServerConn::confirm`] sends it alone). All
+//! others run immediately.
 
 pub mod branch;
 mod changes;

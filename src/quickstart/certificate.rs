@@ -1,9 +1,9 @@
-//! A self-signed certificate for a try on one machine.
+//! A self-signed certificate for local testing.
 
 use rustls::pki_types::PrivateKeyDer;
 use std::sync::Arc;
 
-/// Makes one for localhost; it lives as long as the process.
+/// Generates an in-memory certificate for localhost and returns a TLS configuration that uses it.
 pub(crate) fn self_signed() -> Result<Arc<rustls::ServerConfig>, String> {
     let names = vec!["localhost".to_string(), "127.0.0.1".to_string()];
     let c = rcgen::generate_simple_self_signed(names).map_err(|e| e.to_string())?;

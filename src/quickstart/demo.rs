@@ -1,4 +1,4 @@
-//! The demo database, made through the proxy as any client would make it.
+//! The demo database, created through the proxy like any client would.
 
 use shard::{ConnClass, Login, ServerConn, Timeouts};
 use std::net::SocketAddr;
@@ -33,11 +33,11 @@ const ROWS: [&str; 6] = [
      ('2026-03-01', 3, 'release'), ('2026-10-10', 4, 'conference')",
     "INSERT INTO branch VALUES ('north', 'Oslo'), ('east', 'Riga'), ('south', 'Rome'), \
      ('west', 'Lisbon')",
-    "INSERT INTO notes (body) VALUES ('single tables live on one shard')",
+    "INSERT INTO notes (body) VALUES ('unsharded tables live on one shard')",
 ];
 
-/// Makes the database, unless an earlier start has.
-pub(crate) async fn make(proxy: SocketAddr, say: fn(&str)) -> Result<(), String> {
+/// Creates the demo database unless it already exists.
+pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<(), String> {
     let login = Login {
         shard: "proxy".into(),
         host: "127.0.0.1".into(),
@@ -53,12 +53,12 @@ pub(crate) async fn make(proxy: SocketAddr, say: fn(&str)) -> Result<(), String>
     let class = ConnClass::default();
     let conn = ServerConn::connect(&login, class, Rc::default(), 1).await;
     let mut conn = conn.map_err(|e| e.to_string())?;
-    let text = |e: shard::ShardError| format!("making the demo database: {e}");
+    let text = |e: shard::ShardError| format!("cannot create the demo database: {e}");
     let found = conn.run("SHOW DATABASES LIKE 'shop'").await.map_err(text)?;
     if !found.text_rows().map_err(|e| e.to_string())?.is_empty() {
         return Ok(());
     }
-    say("making the demo database");
+    print_line("creating the demo database");
     let shards = conn.run("SHOW SHARDS").await.map_err(text)?;
     let shards = shards.text_rows().map_err(|e| e.to_string())?;
     let name = |r: Option<&Vec<String>>| r.and_then(|r| r.first().cloned()).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Private MariaDB servers: own data folders, loopback only, ended with us.
+//! The quickstart's MariaDB servers. Each has its own data directory, listens on loopback only, and stops
+//! with the quickstart.
 
 use super::time_zones;
 use crate::cli::QUICKSTART_SERVER_PORTS_FROM;
@@ -8,40 +9,40 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Has the first port that is tried for a shard, also for those that are added later.
+/// File that records the first port to try, so that shards added later use it too.
 pub(super) const PORTS_FROM_FILE: &str = "server_ports_from";
-/// Ports that are tried from there on.
+/// Number of ports to try.
 const PORTS: usize = 1000;
-/// How long a server may take to answer.
-const START_TIME: Duration = Duration::from_secs(60);
-/// Ports that are tried for one server.
+/// Timeout for a server to accept connections.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of attempts to start a server, if its port gets taken.
 const PORT_TRIES: u32 = 5;
-/// Made at this size at once; a server that finds another size writes it anew.
+/// Also passed at installation, because a server rewrites a redo log of a different size.
 const REDO_LOG: &str = "--innodb-log-file-size=64M";
-/// How long a server may take to end.
-const STOP_TIME: Duration = Duration::from_secs(60);
+/// Timeout for a server to shut down.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A server that runs.
+/// A running server.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
     /// Name of the shard.
     pub(crate) name: String,
-    /// Its port on 127.0.0.1.
+    /// Port on 127.0.0.1.
     pub(crate) port: u16,
 }
 
 /// True if a process with this id exists.
 #[allow(unsafe_code)]
 pub(crate) fn is_alive(pid: i32) -> bool {
-    // SAFETY: kill with signal 0 only asks; no memory is involved.
+    // SAFETY: signal 0 only checks that the process exists; no memory is involved.
     pid > 0 && unsafe { libc::kill(pid, 0) } == 0
 }
 
-/// Asks a process to end.
+/// Sends SIGTERM to a process.
 #[allow(unsafe_code)]
 pub(crate) fn terminate(pid: i32) {
     if pid > 0 {
-        // SAFETY: a signal to a process id; no memory is involved.
+        // SAFETY: sending a signal involves no memory.
         unsafe { libc::kill(pid, libc::SIGTERM) };
     }
 }
@@ -59,13 +60,13 @@ fn shard_dirs(dir: &Path) -> Vec<PathBuf> {
 fn pid_of(shard: &Path) -> Option<i32> {
     let text = std::fs::read_to_string(shard.join("pid")).ok()?;
     let pid = text.trim().parse().ok().filter(|p| is_alive(*p))?;
-    // The number may belong to somebody else by now.
+    // The PID may have been reused by another process.
     let command = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let command = String::from_utf8_lossy(&command).into_owned();
     command.contains(&*shard.to_string_lossy()).then_some(pid)
 }
 
-/// Ends every server of a folder and waits for it.
+/// Stops all servers under a directory and waits for them to exit.
 pub(crate) fn stop_all(dir: &Path) -> Result<(), String> {
     stop(&shard_dirs(dir))
 }
@@ -73,12 +74,12 @@ pub(crate) fn stop_all(dir: &Path) -> Result<(), String> {
 fn stop(shards: &[PathBuf]) -> Result<(), String> {
     let pids: Vec<_> = shards.iter().filter_map(|d| pid_of(d)).collect();
     pids.iter().for_each(|p| terminate(*p));
-    let until = Instant::now() + STOP_TIME;
+    let until = Instant::now() + STOP_TIMEOUT;
     for pid in pids {
         while is_running(pid) {
             if Instant::now() > until {
                 return Err(format!(
-                    "the shard server with process id {pid} does not end"
+                    "timed out waiting for the shard server with PID {pid} to exit"
                 ));
             }
             std::thread::sleep(Duration::from_millis(20));
@@ -87,27 +88,28 @@ fn stop(shards: &[PathBuf]) -> Result<(), String> {
     Ok(())
 }
 
-/// Ends a server that is no shard, and removes its folder.
+/// Stops a server that was not added as a shard, and removes its directory.
 pub(crate) fn discard(dir: &Path, name: &str) -> Result<(), String> {
-    let home = dir.join("shards").join(name);
-    stop(std::slice::from_ref(&home))?;
-    std::fs::remove_dir_all(&home).map_err(|e| format!("{}: {e}", home.display()))
+    let shard_dir = dir.join("shards").join(name);
+    stop(std::slice::from_ref(&shard_dir))?;
+    std::fs::remove_dir_all(&shard_dir).map_err(|e| format!("{}: {e}", shard_dir.display()))
 }
 
-/// Alive, and not only waiting to be reaped by whoever started it.
+/// Returns true if the process exists and is not just a zombie.
 pub(crate) fn is_running(pid: i32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let state = stat
         .rsplit(')')
         .next()
         .and_then(|s| s.trim().chars().next());
-    // The first thread waits to be reaped while others, with all files and locks, are still ending.
+    // The main thread is already a zombie while other threads, which hold the files and locks, are still
+    // exiting.
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
     is_alive(pid) && (!matches!(state, Some('Z') | None) || threads > 1)
 }
 
-/// What an option must not change: where a server is found, and who reaches it.
-const KEPT_OPTIONS: [&str; 8] = [
+/// Options that users may not override: a server's locations and who can reach it.
+const RESERVED_OPTIONS: [&str; 8] = [
     "datadir",
     "pid-file",
     "tmpdir",
@@ -118,7 +120,7 @@ const KEPT_OPTIONS: [&str; 8] = [
     "user",
 ];
 
-/// Checks an option for the servers (`name=value` or a bare name).
+/// Validates a server option (`name=value` or a bare name).
 pub(crate) fn option(text: &str) -> Result<String, String> {
     let name = text.split('=').next().unwrap_or_default();
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
@@ -128,23 +130,23 @@ pub(crate) fn option(text: &str) -> Result<String, String> {
             "{text:?} is not NAME=VALUE, such as innodb-buffer-pool-size=4G"
         ));
     }
-    if KEPT_OPTIONS.contains(&&*name.replace('_', "-").to_ascii_lowercase()) {
-        return Err(format!("the quickstart itself chooses {name}"));
+    if RESERVED_OPTIONS.contains(&&*name.replace('_', "-").to_ascii_lowercase()) {
+        return Err(format!("{name} is set by the quickstart and cannot be overridden"));
     }
     Ok(text.to_string())
 }
 
-/// How many shards a folder has.
+/// Number of shards under a directory.
 pub(crate) fn count(dir: &Path) -> usize {
     shard_dirs(dir).len()
 }
 
-/// Starts `count` servers (or finds them running) and waits until they answer.
+/// Starts `count` servers, reusing those that are running, and waits until they accept connections.
 pub(crate) fn start(
     dir: &Path,
     count: u16,
     options: &[String],
-    say: fn(&str),
+    print_line: fn(&str),
 ) -> Result<Vec<Server>, String> {
     for program in ["mariadbd", "mariadb-install-db"] {
         if !in_path(program) {
@@ -158,18 +160,18 @@ pub(crate) fn start(
     let count = usize::from(count).max(known);
     let mut started = Vec::new();
     for i in 1..=count {
-        started.push(start_one(dir, i, options, say)?);
+        started.push(start_one(dir, i, options, print_line)?);
     }
     let mut servers = Vec::new();
     for (i, (mut server, mut child)) in started.into_iter().enumerate() {
         let mut tries = 0;
         while !wait_for(&server, child.as_mut(), dir)? {
-            // Somebody else took the port in the meantime.
+            // Another process took the port in the meantime.
             tries += 1;
             if tries == PORT_TRIES {
                 return Err(failed_to_start(&server.name, dir));
             }
-            (server, child) = start_one(dir, i + 1, options, say)?;
+            (server, child) = start_one(dir, i + 1, options, print_line)?;
         }
         servers.push(server);
     }
@@ -195,33 +197,33 @@ fn start_one(
     dir: &Path,
     number: usize,
     options: &[String],
-    say: fn(&str),
+    print_line: fn(&str),
 ) -> Result<(Server, Option<Child>), String> {
     let name = format!("s{number}");
-    let home = dir.join("shards").join(&name);
-    let data = home.join("data");
-    let port_file = home.join("port");
+    let shard_dir = dir.join("shards").join(&name);
+    let data = shard_dir.join("data");
+    let port_file = shard_dir.join("port");
     let saved = port_in(&port_file);
-    if let (Some(_), Some(port)) = (pid_of(&home), saved) {
-        say(&format!("shard {name} is running on port {port}"));
+    if let (Some(_), Some(port)) = (pid_of(&shard_dir), saved) {
+        print_line(&format!("shard {name} is running on port {port}"));
         return Ok((Server { name, port }, None));
     }
     if !data.join("mysql").is_dir() {
-        say(&format!("making shard {name}"));
-        install(&home, &data, options, time_zones::file(dir)?)?;
+        print_line(&format!("creating shard {name}"));
+        install(&shard_dir, &data, options, time_zones::file(dir)?)?;
     }
     let port = saved
         .filter(|p| is_free(*p))
         .map_or_else(|| free_port(dir), Ok)?;
     std::fs::write(&port_file, port.to_string()).map_err(|e| e.to_string())?;
-    say(&format!("starting shard {name} on port {port}"));
-    let log = std::fs::File::create(home.join("log")).map_err(|e| e.to_string())?;
+    print_line(&format!("starting shard {name} on port {port}"));
+    let log = std::fs::File::create(shard_dir.join("log")).map_err(|e| e.to_string())?;
     let err = log.try_clone().map_err(|e| e.to_string())?;
     let child = command("mariadbd")
         .arg("--no-defaults")
         .arg(format!("--datadir={}", data.display()))
-        .arg(format!("--pid-file={}", home.join("pid").display()))
-        .arg(own_tmp(&home)?)
+        .arg(format!("--pid-file={}", shard_dir.join("pid").display()))
+        .arg(tmpdir_option(&shard_dir)?)
         .arg(format!("--port={port}"))
         .arg(format!("--server-id={number}"))
         .args(user_option())
@@ -232,7 +234,7 @@ fn start_one(
             "--character-set-server=utf8mb4",
             "--collation-server=utf8mb4_general_ci",
             "--performance-schema=OFF",
-            // As a production server is set: `shardctl inspect` finds nothing to say.
+            // Production settings, so that `shardctl inspect` reports no findings.
             "--log-bin=binlog",
             "--binlog-format=ROW",
             "--sync-binlog=1",
@@ -251,16 +253,16 @@ fn start_one(
     Ok((Server { name, port }, Some(child)))
 }
 
-/// MariaDB refuses to run as root unless it is asked to by name.
+/// MariaDB refuses to run as root without `--user=root`.
 #[allow(unsafe_code)]
 fn user_option() -> Option<String> {
     // SAFETY: geteuid has no preconditions.
     (unsafe { libc::geteuid() } == 0).then(|| "--user=root".to_string())
 }
 
-/// A folder for temporary tables: in a shared one, a server that starts removes those of others.
-fn own_tmp(home: &Path) -> Result<String, String> {
-    let tmp = home.join("tmp");
+/// Creates a private tmpdir. In a shared one, a starting server deletes the temporary tables of others.
+fn tmpdir_option(shard_dir: &Path) -> Result<String, String> {
+    let tmp = shard_dir.join("tmp");
     std::fs::create_dir_all(&tmp).map_err(|e| format!("{}: {e}", tmp.display()))?;
     Ok(format!("--tmpdir={}", tmp.display()))
 }
@@ -270,13 +272,13 @@ fn flags(options: &[String]) -> impl Iterator<Item = String> {
 }
 
 fn install(
-    home: &Path,
+    shard_dir: &Path,
     data: &Path,
     options: &[String],
     time_zones: Option<PathBuf>,
 ) -> Result<(), String> {
-    std::fs::create_dir_all(home).map_err(|e| format!("{}: {e}", home.display()))?;
-    let tmp = own_tmp(home)?;
+    std::fs::create_dir_all(shard_dir).map_err(|e| format!("{}: {e}", shard_dir.display()))?;
+    let tmp = tmpdir_option(shard_dir)?;
     let out = command("mariadb-install-db")
         .args([
             "--no-defaults",
@@ -305,9 +307,9 @@ fn is_free(port: u16) -> bool {
     TcpListener::bind(("127.0.0.1", port)).is_ok()
 }
 
-/// A port that nobody uses, nor a shard or node of this folder.
+/// Returns a port that is neither in use nor assigned to a shard or node under this directory.
 pub(crate) fn free_port(dir: &Path) -> Result<u16, String> {
-    let nodes = (1..=super::nodes::known(dir)).map(|n| super::nodes::home(dir, n));
+    let nodes = (1..=super::nodes::known(dir)).map(|n| super::nodes::node_dir(dir, n));
     let taken: Vec<u16> = shard_dirs(dir)
         .into_iter()
         .chain(nodes)
@@ -317,28 +319,28 @@ pub(crate) fn free_port(dir: &Path) -> Result<u16, String> {
     let mut ports = (first..=u16::MAX).take(PORTS);
     ports
         .find(|p| !taken.contains(p) && is_free(*p))
-        .ok_or_else(|| format!("no port is free from {first} on: try another --server-ports-from"))
+        .ok_or_else(|| format!("no free port at or above {first}: try another --server-ports-from"))
 }
 
 fn port_in(file: &Path) -> Option<u16> {
     std::fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// Waits until the server itself answers; false if it ended because its port was taken.
+/// Waits until the server accepts connections. Returns false if it exited because its port was taken.
 fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Result<bool, String> {
-    let until = Instant::now() + START_TIME;
+    let until = Instant::now() + START_TIMEOUT;
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], server.port));
-    let home = dir.join("shards").join(&server.name);
-    // The process id file is written once the port is bound: who answers without it is another server.
-    while pid_of(&home).is_none()
+    let shard_dir = dir.join("shards").join(&server.name);
+    // The PID file is written after the port is bound, so without it the listener is some other server.
+    while pid_of(&shard_dir).is_none()
         || TcpStream::connect_timeout(&address, Duration::from_millis(500)).is_err()
     {
         let ended = child
             .as_mut()
             .is_some_and(|c| matches!(c.try_wait(), Ok(Some(_))));
-        let log = || std::fs::read_to_string(home.join("log")).unwrap_or_default();
+        let log = || std::fs::read_to_string(shard_dir.join("log")).unwrap_or_default();
         if ended && log().contains("Bind on TCP/IP port") {
-            let _ = std::fs::remove_file(home.join("port"));
+            let _ = std::fs::remove_file(shard_dir.join("port"));
             return Ok(false);
         }
         if ended || Instant::now() > until {
@@ -354,7 +356,7 @@ fn failed_to_start(name: &str, dir: &Path) -> String {
     let log = std::fs::read_to_string(log).unwrap_or_default();
     let tail: Vec<_> = log.lines().rev().take(15).collect();
     let tail: Vec<_> = tail.into_iter().rev().collect();
-    format!("shard {name} does not start:\n{}", tail.join("\n"))
+    format!("shard {name} failed to start:\n{}", tail.join("\n"))
 }
 
 #[cfg(test)]
@@ -362,7 +364,7 @@ mod tests {
     use super::option;
 
     #[test]
-    fn options_may_not_move_a_server() {
+    fn reserved_and_malformed_options_are_rejected() {
         for good in ["innodb-buffer-pool-size=4G", "skip_log_bin", "sql-mode="] {
             assert_eq!(option(good).as_deref(), Ok(good));
         }

@@ -1,21 +1,22 @@
-//! Named time zones for the quickstart's servers, from the machine's own files.
+//! Loads named time zones from the system's zoneinfo files into the quickstart's servers.
 //!
-//! MariaDB has a tool that writes them as thousands of statements, which take a server many seconds. They are
-//! put together into few, which a new server reads while it is made.
+//! MariaDB's conversion tool emits thousands of statements, which take many seconds to run. They are merged
+//! into a few multi-row INSERTs that a new server runs during installation.
 
 use super::servers::command;
 use std::path::{Path, PathBuf};
 
-/// Where machines keep their time zones.
+/// The system's time zone directory.
 const ZONEINFO: &str = "/usr/share/zoneinfo";
-/// Names of the tool, the newer first.
+/// Names of the conversion tool, newest first.
 const TOOLS: [&str; 2] = ["mariadb-tzinfo-to-sql", "mysql_tzinfo_to_sql"];
-/// Rows of a statement: a server that is being made takes only short ones.
+/// Maximum rows per statement. During installation a server accepts only short statements.
 const ROWS_MAX: usize = 400;
-/// In the tool's statements, the number that the server gave the zone.
-const NUMBER: &str = "@time_zone_id";
+/// The variable that holds the current zone's ID in the tool's output.
+const ZONE_ID_VARIABLE: &str = "@time_zone_id";
 
-/// The file of statements, made if it is not there; `None` where the machine has no time zones or no tool.
+/// Returns the SQL file, generating it if necessary; `None` if the system has no zoneinfo or no conversion
+/// tool.
 pub(super) fn file(dir: &Path) -> Result<Option<PathBuf>, String> {
     std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
     let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_path_buf());
@@ -24,11 +25,11 @@ pub(super) fn file(dir: &Path) -> Result<Option<PathBuf>, String> {
         return Ok(Some(file));
     }
     let outputs = TOOLS.iter().map(|t| command(t).arg(ZONEINFO).output());
-    let made = outputs.flatten().find(|o| o.status.success());
-    let Some(sql) = made.and_then(|o| String::from_utf8(o.stdout).ok()) else {
+    let generated = outputs.flatten().find(|o| o.status.success());
+    let Some(sql) = generated.and_then(|o| String::from_utf8(o.stdout).ok()) else {
         return Ok(None);
     };
-    let sql = together(&sql);
+    let sql = merge_inserts(&sql);
     let written = std::fs::write(&file, sql);
     written.map_err(|e| format!("{}: {e}", file.display()))?;
     Ok(Some(file))
@@ -40,10 +41,11 @@ struct Rows<'a> {
     rows: Vec<String>,
 }
 
-/// The tool's rows in few statements. Zones that are there twice, by their folder, are left out.
-fn together(sql: &str) -> String {
+/// Merges the tool's output into multi-row INSERTs. The duplicate zones under `posix/` and `right/` are
+/// skipped.
+fn merge_inserts(sql: &str) -> String {
     let mut tables: Vec<Rows<'_>> = Vec::new();
-    let (mut number, mut is_twice) = (0, false);
+    let (mut number, mut is_duplicate) = (0, false);
     for statement in sql.split(";\n").map(str::trim) {
         let insert = statement.strip_prefix("INSERT INTO ");
         let Some((into, values)) = insert.and_then(|i| i.split_once(" VALUES")) else {
@@ -56,9 +58,9 @@ fn together(sql: &str) -> String {
             number += 1;
             rows = vec![format!("({number}, 'N')")];
         } else if table == "time_zone_name" {
-            is_twice = values.contains("'posix/") || values.contains("'right/");
+            is_duplicate = values.contains("'posix/") || values.contains("'right/");
         }
-        if is_twice && table != "time_zone" {
+        if is_duplicate && table != "time_zone" {
             continue;
         }
         let known = tables.iter().position(|t| t.into == into);
@@ -70,7 +72,7 @@ fn together(sql: &str) -> String {
         let number = number.to_string();
         tables[at]
             .rows
-            .extend(rows.iter().map(|r| r.replace(NUMBER, &number)));
+            .extend(rows.iter().map(|r| r.replace(ZONE_ID_VARIABLE, &number)));
     }
     let mut out = String::from("USE mysql;\n");
     for table in &tables {
@@ -89,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_of_all_zones_come_together() {
+    fn inserts_of_all_zones_are_merged() {
         let zone = |name: &str| {
             format!(
                 "INSERT INTO time_zone (Use_leap_seconds) VALUES ('N');\n\
@@ -99,7 +101,7 @@ mod tests {
                  (@time_zone_id, -5)\n,(@time_zone_id, 7)\n;\n"
             )
         };
-        let sql = together(&["A/B", "posix/A/B", "C"].map(zone).concat());
+        let sql = merge_inserts(&["A/B", "posix/A/B", "C"].map(zone).concat());
         let expected = "USE mysql;\n\
             INSERT INTO time_zone (Time_zone_id, Use_leap_seconds) VALUES (1, 'N'),\n(2, 'N'),\n(3, 'N');\n\
             INSERT INTO time_zone_name (Name, Time_zone_id) VALUES ('A/B', 1),\n('C', 3);\n\

@@ -1,10 +1,10 @@
-//! The role of a metadata node: from arguments to its configuration.
+//! The metadata node role: builds the node configuration from the arguments and runs the node.
 
 use crate::cli::MetaArgs;
 use meta::run::NodeConfig;
 use meta_client::token;
 
-/// Runs a node until a signal ends it.
+/// Runs a node until it receives a termination signal.
 pub(crate) fn run(args: &MetaArgs) -> Result<(), String> {
     let server_tls = match (&args.tls_cert, &args.tls_key) {
         (Some(cert), Some(key)) => Some(tls::from_files(cert, key)?),
@@ -19,7 +19,7 @@ pub(crate) fn run(args: &MetaArgs) -> Result<(), String> {
         init: args.init,
         join: args.join.clone(),
         server_tls,
-        client_tls: args.tls_ca.as_deref().map(tls::trusting).transpose()?,
+        client_tls: args.tls_ca.as_deref().map(tls::client_config).transpose()?,
     };
     let until_stdin_closes = args.until_stdin_closes;
     meta::run::run(config, async move {

@@ -1,55 +1,55 @@
-//! The proxy role: from a configuration to a running proxy, and its end.
+//! The proxy role: starts a proxy from its configuration and shuts it down.
 
 use crate::cli::ProxyArgs;
 use crate::config::{AdminConfig, Config};
 use crate::role::{Signals, mover};
 use crate::status::ProxyStatus;
 use ::proxy::users::Users;
-use ::proxy::{LogLevels, Observing, Parts, Proxy, Shared, StartsReshards, Traces};
+use ::proxy::{LogLevels, ObservabilityOptions, ProxyParts, Proxy, Shared, ReshardStarter, Traces};
 use admin::{AdminPort, ApiAccess, Tokens};
-use admin_types::order::{Order, OrderRequest};
-use admin_types::reshard::{LimitChange, ReshardWhat, TableRule};
+use admin_types::order::{AdminCommand, CommandRequest};
+use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
 use catalog::TableName;
 use control::proxies::Proxies;
-use control::shards::{Follow, Timing};
-use control::{Cluster, LocalProxy, Orders, OwnAccounts, accounts, alerts, shards, traces};
+use control::shards::{CatalogWatcher, ShardTiming};
+use control::{Cluster, LocalProxy, Controller, OwnAccounts, accounts, alerts, shards, traces};
 use meta::Service;
 use meta_client::{BoxFuture, MetaError, MetaService, Registered, token};
 use peers::port::reachable;
-use peers::{Me, OwnPort, Peers};
-use rebalance::driver::Rebalancer;
+use peers::{LocalPeer, OwnPort, Peers};
+use rebalance::driver::ReshardScheduler;
 use shard::ShardDirectory;
 use stats::config::TracingConfig;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use txn::driver::Recovering;
+use txn::driver::RecoveryService;
 
 /// How long sessions may take to close once they are killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// How long a start waits for the address of a process that is ending.
-const PREDECESSOR_TIME: Duration = Duration::from_secs(3);
+/// How long to wait for an exiting process to release the listen address.
+const ADDRESS_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs the proxy until a signal ends it.
+/// Runs the proxy until it receives a termination signal.
 pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<(), String> {
     preflight(&config)?;
     if args.check {
-        // A running proxy only logs this: alerts are no reason to refuse clients.
+        // A running proxy only logs this error: misconfigured alerts are no reason to refuse clients.
         runtime()?.block_on(async { config.alerts.check() })?;
-        crate::cli::say(&format!("{}: ok", args.config.display()));
+        crate::cli::print_line(&format!("{}: ok", args.config.display()));
         return Ok(());
     }
-    let (runtime, is_mover) = (runtime()?, config.is_mover);
+    let (runtime, is_reshard_worker) = (runtime()?, config.is_reshard_worker);
     runtime.block_on(async {
         let mut signals = Signals::install()?;
         let mut proxy = tokio::select! {
             proxy = start(config, None) => proxy?,
             () = signals.termination() => return Ok(()),
         };
-        match is_mover {
-            true => tracing::info!("ready to move rows"),
+        match is_reshard_worker {
+            true => tracing::info!("resharding worker is ready"),
             false => tracing::info!(address = %proxy.address, "ready for clients"),
         }
         let served = proxy.serve_until(&mut signals).await;
@@ -58,19 +58,19 @@ pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<(), String> {
     })
 }
 
-/// Reads every file that the configuration names and checks what a start would, without using the network.
+/// Reads every file named in the configuration and runs the startup checks that need no network.
 fn preflight(config: &Config) -> Result<(), String> {
     let tls = client_tls(config, None)?;
     let users = Users::new(&config.users).map_err(|e| e.to_string())?;
     proxy::check_exposure(config.proxy.listen, tls.is_some(), &users).map_err(|e| e.to_string())?;
     admin_port(&config.admin)?;
     for shard in config.shards.iter().chain(&config.new_shards) {
-        shard.strongest(config.pool.timeouts())?;
+        shard.privileged_login(config.pool.timeouts())?;
     }
     config.meta.check()
 }
 
-/// The runtime of everything but statements.
+/// Builds the runtime for everything except client statements.
 pub(crate) fn runtime() -> Result<tokio::runtime::LocalRuntime, String> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder
@@ -79,19 +79,19 @@ pub(crate) fn runtime() -> Result<tokio::runtime::LocalRuntime, String> {
         .map_err(|e| e.to_string())
 }
 
-/// The running proxy, as orders see it.
-struct Here {
+/// The running proxy, as seen by admin commands.
+struct LocalProxyHandle {
     proxy: Arc<Shared>,
-    is_mover: bool,
+    is_reshard_worker: bool,
 }
 
-impl LocalProxy for Here {
+impl LocalProxy for LocalProxyHandle {
     fn epoch(&self) -> u64 {
-        self.proxy.epoch_of_all()
+        self.proxy.min_worker_epoch()
     }
 
     fn drain(&self, draining: bool) {
-        self.proxy.registry.drain(draining || self.is_mover);
+        self.proxy.registry.drain(draining || self.is_reshard_worker);
     }
 
     fn set_number(&self, number: u16) {
@@ -99,16 +99,16 @@ impl LocalProxy for Here {
     }
 }
 
-/// A proxy that serves, registered with the service.
-pub(crate) struct Running {
-    /// Where it listens.
+/// A running proxy that is registered with the metadata service.
+pub(crate) struct RunningProxy {
+    /// The client listen address.
     pub(crate) address: SocketAddr,
     proxy: Proxy,
     service: Rc<Service>,
     admin: tokio::task::JoinHandle<()>,
 }
 
-impl Running {
+impl RunningProxy {
     /// Serves until SIGTERM or Ctrl-C, then drains; a second signal cuts that short. Fails if a listener has
     /// died, so that the service manager restarts the process.
     pub(crate) async fn serve_until(&mut self, signals: &mut Signals) -> Result<(), String> {
@@ -127,15 +127,15 @@ impl Running {
         Ok(())
     }
 
-    /// Kills the remaining sessions, waits for the workers, and leaves the service.
+    /// Kills the remaining sessions, waits for the workers, and deregisters from the metadata service.
     pub(crate) async fn stop(self) {
         self.proxy.stop(SHUTDOWN_GRACE);
         self.service.leave().await;
     }
 }
 
-/// The service, registered with, and the channel to the other proxies that use it. `clients` is where
-/// clients reach this one.
+/// Registers with the metadata service and opens the channel to the other proxies. `clients` is this proxy's
+/// client address.
 async fn join(
     config: &Config,
     clients: SocketAddr,
@@ -149,7 +149,7 @@ async fn join(
         }
         None => (None, None),
     };
-    let service = Service::open(&config.meta, clients, port, config.is_mover).await?;
+    let service = Service::open(&config.meta, clients, port, config.is_reshard_worker).await?;
     let service = Rc::new(service);
     let accounts = own_accounts(config, &service, clients).await;
     let name = config.meta.name.clone();
@@ -157,23 +157,23 @@ async fn join(
     let peers = match (&*service, own) {
         (Service::Remote(remote), Some(own)) => {
             let (known, meta) = (remote.clone(), service.handle());
-            let me = Me::new(name, clients.to_string(), move || known.registered());
+            let me = LocalPeer::new(name, clients.to_string(), move || known.registered());
             let listing = Arc::new(move || meta.proxies());
             Peers::new(config.peers.clone(), own, me, listing)
         }
-        _ => Peers::alone(Me::new(name, clients.to_string(), Registered::default))?,
+        _ => Peers::alone(LocalPeer::new(name, clients.to_string(), Registered::default))?,
     };
     Ok((service, accounts, peers))
 }
 
-/// The address that the process is registered by, once it is free. A registration replaces the one of the
-/// same address, so that its process must have ended; one that was killed may take a moment.
+/// Returns the address to register with, once it is free. A registration replaces any other with the same
+/// address, so that process must have exited; a killed one may take a moment.
 async fn free_address(config: &Config) -> Result<SocketAddr, String> {
-    let (address, setting) = match config.is_mover {
+    let (address, setting) = match config.is_reshard_worker {
         true => (mover::address(config.admin.listen), "admin.listen"),
         false => (config.proxy.listen, "proxy.listen"),
     };
-    let until = Instant::now() + PREDECESSOR_TIME;
+    let until = Instant::now() + ADDRESS_RELEASE_TIMEOUT;
     loop {
         match proxy::check_free(address) {
             Ok(()) => return Ok(address),
@@ -185,31 +185,31 @@ async fn free_address(config: &Config) -> Result<SocketAddr, String> {
     }
 }
 
-/// Puts the parts together and starts them. Must run on the runtime that stays.
+/// Assembles and starts the proxy. Must run on the long-lived runtime.
 pub(crate) async fn start(
     config: Config,
     tls: Option<Arc<rustls::ServerConfig>>,
-) -> Result<Running, String> {
+) -> Result<RunningProxy, String> {
     let clients = free_address(&config).await?;
     let joined = join(&config, clients).await?;
     let service = joined.0.clone();
     let started = serve(config, tls, clients, joined).await;
     if started.is_err() {
-        // Changes of structure would wait for it.
+        // DDL would wait for this proxy if it stayed registered.
         service.leave().await;
     }
     started
 }
 
-/// The rest, once the cluster knows of the proxy.
+/// The rest of startup, once the proxy is registered.
 async fn serve(
     config: Config,
     tls: Option<Arc<rustls::ServerConfig>>,
     clients: SocketAddr,
     (service, own, peers): (Rc<Service>, OwnAccounts, Peers),
-) -> Result<Running, String> {
+) -> Result<RunningProxy, String> {
     let (meta, own) = (service.handle(), Rc::new(own));
-    let timing = Timing {
+    let timing = ShardTiming {
         timeouts: config.pool.timeouts(),
         health: config.pool.health_timing(),
     };
@@ -221,7 +221,7 @@ async fn serve(
     let listener = admin_listener(config.admin.listen).await?;
     let observing = observing(&config, clients);
     let port = admin_port(&config.admin)?;
-    let proxy = Proxy::start(Parts {
+    let proxy = Proxy::start(ProxyParts {
         config: config.proxy,
         pool: config.pool,
         transactions: config.transactions,
@@ -231,18 +231,19 @@ async fn serve(
         tls,
         peers,
         observing,
-        log: LogLevels(crate::log::change),
+        log: LogLevels(crate::log::set_filter),
     });
     let proxy = proxy.map_err(|e| e.to_string())?;
-    proxy.shared.registry.drain(config.is_mover);
-    let cluster = Arc::new(cluster(meta, directory, &proxy.shared, config.is_mover));
-    let orders = Orders::start(
+    let is_worker = config.is_reshard_worker;
+    proxy.shared.registry.drain(is_worker);
+    let cluster = Arc::new(cluster(meta, directory, &proxy.shared, is_worker));
+    let controller = Controller::start(
         cluster.clone(),
         config.shards.clone(),
         config.new_shards.clone(),
         Duration::from_secs(config.admin.drift_check_s),
     );
-    let follow = Follow {
+    let watcher = CatalogWatcher {
         cluster: cluster.clone(),
         service: service.clone(),
         own: own.clone(),
@@ -251,40 +252,36 @@ async fn serve(
         accounts: config.shards,
         new_shards: config.new_shards,
     };
-    start_tasks(&proxy.shared, service.clone(), config.is_mover);
-    supervisor::spawn_local("shard_directory", async move || follow.run().await);
+    start_tasks(&proxy.shared, service.clone(), is_worker);
+    supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
-    let status = Arc::new(ProxyStatus::new(
-        proxy.shared.clone(),
-        cluster,
-        config.is_mover,
-    ));
-    let orders = Arc::new(orders);
-    shards::add_later(orders.clone(), later);
-    // It is set here alone.
-    let _ = proxy.shared.reshards.set(Arc::new(BySql(orders.clone())));
-    Ok(Running {
-        admin: tokio::spawn(admin::serve(listener, status, orders, port)),
+    let status = Arc::new(ProxyStatus::new(proxy.shared.clone(), cluster, is_worker));
+    let controller = Arc::new(controller);
+    shards::add_later(controller.clone(), later);
+    // This is the only place that sets it.
+    let _ = proxy.shared.reshards.set(Arc::new(SqlReshardStarter(controller.clone())));
+    Ok(RunningProxy {
+        admin: tokio::spawn(admin::serve(listener, status, controller, port)),
         address: proxy.address,
         proxy,
         service,
     })
 }
 
-/// Orders that come as SQL.
-struct BySql(Arc<Orders>);
+/// Runs resharding commands that are issued in SQL.
+struct SqlReshardStarter(Arc<Controller>);
 
-impl StartsReshards for BySql {
+impl ReshardStarter for SqlReshardStarter {
     fn start(
         &self,
         who: String,
         table: TableName,
         clause: String,
     ) -> BoxFuture<Result<Vec<String>, MetaError>> {
-        let orders = self.0.clone();
-        let order = Order::Reshard {
-            what: ReshardWhat::Rules {
+        let controller = self.0.clone();
+        let command = AdminCommand::Reshard {
+            operation: ReshardOperation::Rules {
                 tables: vec![TableRule {
                     table: table.to_string(),
                     clause,
@@ -292,40 +289,40 @@ impl StartsReshards for BySql {
             },
             auto: true,
             limits: LimitChange::default(),
-            guests: Default::default(),
+            external: Default::default(),
         };
-        let request = OrderRequest {
-            order,
+        let request = CommandRequest {
+            command,
             dry_run: false,
             expected_epoch: None,
         };
-        Box::pin(async move { Ok(orders.carry_out(&who, request).await?.notes) })
+        Box::pin(async move { Ok(controller.execute(&who, request).await?.notes) })
     }
 }
 
-/// What orders work with.
+/// Builds the cluster handle that admin commands use.
 fn cluster(
     meta: Arc<dyn MetaService>,
     shards: Arc<ShardDirectory>,
     proxy: &Arc<Shared>,
-    is_mover: bool,
+    is_reshard_worker: bool,
 ) -> Cluster {
     Cluster {
         meta,
         shards,
         proxies: Proxies(proxy.peers.clone()),
-        proxy: Arc::new(Here {
+        proxy: Arc::new(LocalProxyHandle {
             proxy: proxy.clone(),
-            is_mover,
+            is_reshard_worker,
         }),
         alerts: Default::default(),
         schema_drift: Default::default(),
         sizes: proxy.sizes.clone(),
-        decisions_kept: proxy.transactions.decisions_kept(),
+        decision_retention: proxy.transactions.decision_retention(),
     }
 }
 
-/// TLS for clients: of the configuration's files, or as given.
+/// Returns the TLS configuration for clients: from the configured files, or else `given`.
 fn client_tls(
     config: &Config,
     given: Option<Arc<rustls::ServerConfig>>,
@@ -336,19 +333,19 @@ fn client_tls(
     }
 }
 
-/// What a proxy does beside its statements.
-fn start_tasks(proxy: &Arc<Shared>, service: Rc<Service>, is_mover: bool) {
+/// Starts the proxy's background tasks.
+fn start_tasks(proxy: &Arc<Shared>, service: Rc<Service>, is_reshard_worker: bool) {
     let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
-    let history = move || statistics.clone().keep_history(registry.clone());
+    let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
-    look_after_shards(proxy, service, is_mover);
+    start_recovery_and_resharding(proxy, service, is_reshard_worker);
 }
 
-/// What is to be known of statements.
-fn observing(config: &Config, clients: SocketAddr) -> Observing {
-    Observing {
+/// Builds the settings for statistics, the slow log, tracing and the audit log.
+fn observing(config: &Config, clients: SocketAddr) -> ObservabilityOptions {
+    ObservabilityOptions {
         statistics: config.statistics.clone(),
         slow_log: config.slow_log.clone(),
         traces: traces(&config.tracing, clients),
@@ -356,31 +353,31 @@ fn observing(config: &Config, clients: SocketAddr) -> Observing {
     }
 }
 
-/// Where traced statements go, if there is a collector.
+/// Starts the trace exporter, if a collector is configured.
 fn traces(config: &TracingConfig, clients: SocketAddr) -> Option<Traces> {
     let endpoint = config.endpoint.clone()?;
     let (sender, mut statements) = tokio::sync::mpsc::channel(traces::WAITING_MAX);
     let export =
         async move || traces::export(&mut statements, &endpoint, &clients.to_string()).await;
     supervisor::spawn_local("trace_export", export);
-    Some(Traces::new(sender, config.one_in))
+    Some(Traces::new(sender, config.sample_one_in))
 }
 
-/// Ends branches of transactions that some proxy left, and moves rows to other shards.
-fn look_after_shards(proxy: &Shared, service: Rc<Service>, is_mover: bool) {
-    let recovery = Recovering {
+/// Starts transaction recovery and the resharding scheduler.
+fn start_recovery_and_resharding(proxy: &Shared, service: Rc<Service>, is_reshard_worker: bool) {
+    let recovery = RecoveryService {
         shards: proxy.directory.clone(),
         meta: proxy.meta.clone(),
         config: proxy.transactions.clone(),
-        board: proxy.recovery.clone(),
+        state: proxy.recovery.clone(),
         peers: proxy.peers.clone(),
     };
-    let rebalancer = Rebalancer {
+    let rebalancer = ReshardScheduler {
         meta: proxy.meta.clone(),
         shards: proxy.directory.clone(),
         peers: proxy.peers.clone(),
         incarnation: Box::new(move || service.registered().incarnation),
-        is_mover,
+        is_reshard_worker,
     };
     recovery.start();
     rebalancer.start();
@@ -410,19 +407,20 @@ fn admin_port(config: &AdminConfig) -> Result<AdminPort, String> {
         tls,
         hosts: config.hosts.clone(),
         connections_max: config.connections_max,
-        head_time: Duration::from_millis(config.head_timeout_ms),
+        head_time: Duration::from_millis(config.header_timeout_ms),
     })
 }
 
-/// The accounts of this process, as its incarnation if the service gives it one in time.
+/// Registers this process if necessary and returns its shard accounts, which belong to its incarnation if the
+/// metadata service assigns one in time.
 async fn own_accounts(config: &Config, service: &Service, clients: SocketAddr) -> OwnAccounts {
     let own = OwnAccounts::default();
-    let makes_accounts = config.shards.iter().any(|s| !s.manager_user.is_empty());
-    if makes_accounts || service.is_remote() {
+    let creates_accounts = config.shards.iter().any(|s| !s.manager_user.is_empty());
+    if creates_accounts || service.is_remote() {
         let incarnation = service.register(clients).await;
-        if incarnation == 0 && makes_accounts {
+        if incarnation == 0 && creates_accounts {
             tracing::warn!(
-                "not registered with the metadata service yet: statements use the management accounts"
+                "not yet registered with the metadata service; statements use the management accounts"
             );
         }
         own.become_incarnation(incarnation);

@@ -1,56 +1,56 @@
-//! The audit log's lines: each has the hash of the one before it, so that a line that was changed, left out
-//! or put in later shows.
+//! The hash-chained audit log. Each line includes the hash of the previous one, so modified, deleted and
+//! inserted lines are detected.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io;
 
-/// What stands before a line's own hash, its last field.
+/// Prefix of a line's own hash, which is its last field.
 const HASH: &str = ",\"hash\":\"";
-/// Digits of a hash.
+/// Length of a hash in hexadecimal digits.
 const DIGITS: usize = 64;
 
-/// What happened.
+/// The type of an audit event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditEvent {
-    /// Somebody logged in.
+    /// A successful login.
     Login,
-    /// Somebody was not let in.
+    /// A refused login.
     LoginRefused,
-    /// A statement that its user has no right to, or that a traffic rule refuses.
+    /// A statement denied for lack of privileges or by a traffic rule.
     Denied,
-    /// A change of structure.
-    Structure,
-    /// A change of users or their rights.
+    /// A schema change.
+    Ddl,
+    /// A change of users or privileges.
     Account,
     /// KILL.
     Kill,
-    /// So many events are missing here: the file took none, or too many came at once.
-    LeftOut,
+    /// Marks a gap: events were dropped because the file was not writable or the queue was full.
+    Dropped,
 }
 
-/// One event.
+/// One line of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
-    /// Counts the events of a file, from 1.
+    /// Sequence number of the event, from 1.
     pub number: u64,
-    /// When, in UTC.
+    /// Timestamp in UTC.
     pub at: String,
-    /// What happened.
+    /// Event type.
     pub event: AuditEvent,
-    /// Who it was.
+    /// User name.
     pub user: String,
     /// Address of the client.
     pub host: String,
     /// CONNECTION_ID() of the session.
     pub session: u32,
-    /// The statement without its values, or why somebody was not let in.
+    /// The statement without literals, or the reason why the login was refused.
     pub text: String,
-    /// The MySQL error that it ended with.
+    /// MySQL error code, if the statement failed.
     pub error: Option<u16>,
-    /// Hash of the line before.
+    /// Hash of the previous line.
     pub previous: String,
 }
 
@@ -59,21 +59,21 @@ fn hash(text: &str) -> String {
     hash.as_ref().iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// Where a file's chain ends.
+/// The end of an audit log's hash chain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuditChain {
-    /// Number of the last event.
+    /// Sequence number of the last event.
     pub last: u64,
-    /// Hash of its line.
+    /// Hash of the last line.
     pub hash: String,
 }
 
-/// Why a file is not as it was written.
+/// Verification of an audit log failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokenChain {
-    /// The line, from 1.
+    /// Line number, from 1.
     pub line: usize,
-    /// What is wrong there.
+    /// Description of the problem.
     pub why: String,
 }
 
@@ -84,7 +84,7 @@ impl fmt::Display for BrokenChain {
 }
 
 impl AuditChain {
-    /// The line of the next event, with its end; its number and the hash before it are put in.
+    /// Fills in the entry's sequence number and previous hash, and returns its line including the newline.
     pub fn add(&mut self, mut entry: AuditEntry) -> String {
         self.last += 1;
         entry.number = self.last;
@@ -95,15 +95,15 @@ impl AuditChain {
         format!("{open}{HASH}{}\"}}\n", self.hash)
     }
 
-    /// Goes on behind a line, if it is whole and as it was written.
-    pub fn behind(line: &str) -> Result<(AuditEntry, AuditChain), String> {
-        let damaged = || "it is no line of an audit log, or damaged".to_string();
+    /// Parses and verifies one line, and returns its entry and the chain that continues after it.
+    pub fn resume_after(line: &str) -> Result<(AuditEntry, AuditChain), String> {
+        let damaged = || "not an audit log line, or corrupt".to_string();
         let (open, rest) = line.rsplit_once(HASH).ok_or_else(damaged)?;
         let own = rest.strip_suffix("\"}").filter(|h| h.len() == DIGITS);
         let text = format!("{open}}}");
         let entry: AuditEntry = serde_json::from_str(&text).map_err(|_| damaged())?;
         if own != Some(&*hash(&text)) {
-            return Err("it was changed: its hash is another".to_string());
+            return Err("the line was modified: hash mismatch".to_string());
         }
         let chain = AuditChain {
             last: entry.number,
@@ -112,7 +112,7 @@ impl AuditChain {
         Ok((entry, chain))
     }
 
-    /// Checks every line of a file; gives where it ends.
+    /// Verifies every line of a file and returns the end of the chain.
     pub fn verify(
         lines: impl Iterator<Item = io::Result<String>>,
     ) -> Result<AuditChain, BrokenChain> {
@@ -120,12 +120,13 @@ impl AuditChain {
         for (n, line) in lines.enumerate() {
             let broken = |why: String| BrokenChain { line: n + 1, why };
             let line = line.map_err(|e| broken(e.to_string()))?;
-            let (entry, next) = AuditChain::behind(&line).map_err(broken)?;
-            // A file that was begun when another was moved away goes on where that ended.
+            let (entry, next) = AuditChain::resume_after(&line).map_err(broken)?;
+            // The first line may have any number: after rotation, a new file continues the previous file's
+            // chain.
             if let Some(before) = &chain
                 && (entry.number != before.last + 1 || entry.previous != before.hash)
             {
-                let why = "lines before it are missing, or were put in";
+                let why = "preceding lines are missing or were inserted";
                 return Err(broken(why.to_string()));
             }
             chain = Some(next);
@@ -163,17 +164,17 @@ mod tests {
     }
 
     #[test]
-    fn whoever_changes_a_line_is_found() {
+    fn tampering_is_detected() {
         let good = lines();
         assert_eq!(verify(&good), Ok(4));
-        assert_eq!(verify(&good[2..]), Ok(4), "the file before was moved away");
+        assert_eq!(verify(&good[2..]), Ok(4), "the log was rotated");
         assert_eq!(verify(&[]), Ok(0));
         let mut changed = good.clone();
         changed[1] = changed[1].replace("\"user\":\"b\"", "\"user\":\"x\"");
         assert_eq!(verify(&changed), Err(2));
-        let mut left_out = good.clone();
-        left_out.remove(1);
-        assert_eq!(verify(&left_out), Err(2));
+        let mut deleted = good.clone();
+        deleted.remove(1);
+        assert_eq!(verify(&deleted), Err(2));
         let mut swapped = good.clone();
         swapped.swap(2, 3);
         assert_eq!(verify(&swapped), Err(3));

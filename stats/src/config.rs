@@ -1,18 +1,18 @@
-//! `[statistics]` and `[slow_log]`.
+//! The `[statistics]`, `[audit]`, `[tracing]` and `[slow_log]` configuration sections.
 
 use crate::digest::DigestId;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// `[statistics]`: what is known of statements, for the dashboard and for programs.
+/// `[statistics]`: statement statistics for the dashboard and the API.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct StatisticsConfig {
-    /// Statements are counted by digest. Without it only totals are.
+    /// Collect statistics per digest. If false, only totals are collected.
     pub digests: bool,
-    /// Bytes for the digests of all workers together; those that take the most time have figures of their
-    /// own.
+    /// Memory for the digest tables of all workers, in bytes. The digests with the most total time are
+    /// tracked individually.
     pub digests_bytes: usize,
 }
 
@@ -25,58 +25,57 @@ impl Default for StatisticsConfig {
     }
 }
 
-/// `[audit]`: who came, who was refused, who changed structure or users.
+/// `[audit]`: the log of logins, denials, schema changes and account changes.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AuditConfig {
-    /// File that each event is written to, as a JSON object a line, which `shardctl audit verify` checks.
+    /// File that receives one JSON object per event and line. `shardctl audit verify` checks it.
     pub file: Option<PathBuf>,
 }
 
-/// `[tracing]`: statements for a tracing system.
+/// `[tracing]`: export of statement traces.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TracingConfig {
-    /// A collector that takes OTLP over HTTP: `http://127.0.0.1:4318/v1/traces`. Without it nothing is
-    /// traced.
+    /// URL of an OTLP/HTTP collector, e.g. `http://127.0.0.1:4318/v1/traces`. Tracing is off if unset.
     pub endpoint: Option<String>,
-    /// One in so many statements is traced, besides those whose application asks for it; 0 for none.
-    pub one_in: u64,
+    /// Trace one in this many statements, in addition to those that the application samples; 0 for none.
+    pub sample_one_in: u64,
 }
 
-/// How slow statements are written.
+/// File format of the slow log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SlowLogFormat {
-    /// As MySQL's slow query log, for its tools.
+    /// The MySQL slow query log format, for existing tools.
     #[default]
     Mysql,
-    /// A JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// `[slow_log]`: slow statements, one by one.
+/// `[slow_log]`: the log of individual slow statements.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SlowLogConfig {
-    /// A statement that takes this long is slow (long_query_time). 0 takes all.
+    /// Statements that take at least this long are slow (long_query_time). 0 logs all.
     pub threshold_ms: u64,
-    /// Another threshold for statements of these users.
-    pub threshold_ms_of: BTreeMap<String, u64>,
-    /// Another threshold for statements of these digests; it counts before that of the user.
-    pub threshold_ms_of_digest: BTreeMap<DigestId, u64>,
-    /// Slow statements of one worker in a second; more are only counted.
+    /// Threshold overrides by user.
+    pub threshold_ms_by_user: BTreeMap<String, u64>,
+    /// Threshold overrides by digest; they take precedence over those by user.
+    pub threshold_ms_by_digest: BTreeMap<DigestId, u64>,
+    /// Maximum slow statements logged per worker and second; the rest are only counted.
     pub per_second_max: u64,
-    /// Slow statements that are kept in memory, for the dashboard.
-    pub kept: usize,
-    /// The values of statements are shown. They may be personal, or secret.
+    /// Number of slow statements held in memory for the dashboard.
+    pub entries_max: usize,
+    /// Include literal values, which may be personal or secret data.
     pub values: bool,
-    /// File that they are written to as well.
+    /// File to which slow statements are also written.
     pub file: Option<PathBuf>,
-    /// How.
+    /// Format of the file.
     pub format: SlowLogFormat,
-    /// The file is renamed to `.1` when it is this long, and a new one begun. 0 leaves that to others: a file
-    /// that was moved away is made anew.
+    /// Size in bytes at which the file is rotated to `.1`. 0 leaves rotation to external tools; a file that
+    /// was moved away is recreated.
     pub file_bytes_max: u64,
 }
 
@@ -84,10 +83,10 @@ impl Default for SlowLogConfig {
     fn default() -> Self {
         Self {
             threshold_ms: 1_000,
-            threshold_ms_of: BTreeMap::new(),
-            threshold_ms_of_digest: BTreeMap::new(),
+            threshold_ms_by_user: BTreeMap::new(),
+            threshold_ms_by_digest: BTreeMap::new(),
             per_second_max: 50,
-            kept: 1_000,
+            entries_max: 1_000,
             values: false,
             file: None,
             format: SlowLogFormat::Mysql,
@@ -97,16 +96,16 @@ impl Default for SlowLogConfig {
 }
 
 impl SlowLogConfig {
-    /// From when on a user's statement of a digest is slow, in microseconds.
+    /// The slow threshold for a user's statement with this digest, in microseconds.
     pub fn threshold_us(&self, user: &str, digest: Option<DigestId>) -> u64 {
-        // Asked for each statement: most configurations name neither.
-        let of_digest = match self.threshold_ms_of_digest.is_empty() {
+        // Called for every statement, and most configurations have no overrides.
+        let of_digest = match self.threshold_ms_by_digest.is_empty() {
             true => None,
-            false => digest.and_then(|d| self.threshold_ms_of_digest.get(&d)),
+            false => digest.and_then(|d| self.threshold_ms_by_digest.get(&d)),
         };
-        let own = of_digest.or_else(|| match self.threshold_ms_of.is_empty() {
+        let own = of_digest.or_else(|| match self.threshold_ms_by_user.is_empty() {
             true => None,
-            false => self.threshold_ms_of.get(user),
+            false => self.threshold_ms_by_user.get(user),
         });
         own.copied()
             .unwrap_or(self.threshold_ms)

@@ -1,4 +1,4 @@
-//! Digests: statements without their values.
+//! Statement digests: statements normalized by removing their literals.
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher24;
@@ -7,26 +7,26 @@ use std::fmt;
 use std::hash::Hasher;
 use std::str::FromStr;
 
-/// Separates database and text in what is hashed; no text has such a byte.
+/// Separates database and SQL in the hash input; never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
 
-/// Bytes of a text that people are shown.
-pub const SHOWN_BYTES_MAX: usize = 1_000;
-/// What stands at the end of a text that is longer.
-const CUT: &str = " ...";
+/// Maximum displayed length of a statement, in bytes.
+pub const DISPLAY_BYTES_MAX: usize = 1_000;
+/// Suffix of a truncated statement.
+const ELLIPSIS: &str = " ...";
 
-/// As much of a text as people are shown.
-pub fn shown(mut text: String) -> String {
-    if text.len() > SHOWN_BYTES_MAX {
-        let mut ends = (0..=SHOWN_BYTES_MAX).rev();
+/// Truncates a statement for display.
+pub fn truncate_for_display(mut text: String) -> String {
+    if text.len() > DISPLAY_BYTES_MAX {
+        let mut ends = (0..=DISPLAY_BYTES_MAX).rev();
         let end = ends.find(|n| text.is_char_boundary(*n));
         text.truncate(end.unwrap_or(0));
-        text.push_str(CUT);
+        text.push_str(ELLIPSIS);
     }
     text
 }
 
-/// Names a digest, the same at every proxy.
+/// Identifies a digest; identical on every proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct DigestId(pub(crate) u64);
@@ -51,7 +51,7 @@ impl FromStr for DigestId {
         let number = u64::from_str_radix(text, 16).ok().filter(|_| digits);
         number.map(DigestId).ok_or_else(|| {
             let shown: String = text.chars().take(40).collect();
-            format!("{shown} is no digest: it has 16 hexadecimal digits")
+            format!("invalid digest {shown}: expected 16 hexadecimal digits")
         })
     }
 }
@@ -64,21 +64,21 @@ impl TryFrom<String> for DigestId {
     }
 }
 
-/// A digest, as a cached plan keeps it.
+/// A digest, as stored with a cached plan.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Digest {
-    /// Its name.
+    /// Digest id.
     pub id: DigestId,
-    /// The database that was current; empty for none.
+    /// The current database; empty for none.
     pub database: Box<str>,
-    /// The statement without its values, as far as it is shown.
+    /// The normalized statement, truncated for display.
     pub text: Box<str>,
-    /// Where it was in the table the last time.
-    pub(crate) place: Cell<u32>,
+    /// Cached index of this digest in the digest table.
+    pub(crate) index: Cell<u32>,
 }
 
 impl Digest {
-    /// Of a text without values.
+    /// Creates the digest of a normalized statement.
     pub fn new(database: &str, text: String) -> Self {
         let mut hasher = SipHasher24::new();
         hasher.write(database.as_bytes());
@@ -87,12 +87,12 @@ impl Digest {
         Self {
             id: DigestId(hasher.finish()),
             database: database.into(),
-            text: shown(text).into(),
-            place: Cell::new(0),
+            text: truncate_for_display(text).into(),
+            index: Cell::new(0),
         }
     }
 
-    /// Bytes that it takes.
+    /// Memory usage in bytes.
     pub fn bytes(&self) -> usize {
         size_of::<Self>() + self.database.len() + self.text.len()
     }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_stable_and_can_be_read() {
+    fn ids_are_stable_and_parse() {
         let d = Digest::new("shop", "SELECT ?".to_string());
         // Proxies of all versions must agree.
         assert_eq!(d.id.to_string().len(), 16);
@@ -114,9 +114,9 @@ mod tests {
         assert_ne!(
             long("b").id,
             long("c").id,
-            "what is not shown tells them apart too"
+            "the truncated part also affects the id"
         );
-        assert_eq!(long("b").text.len(), SHOWN_BYTES_MAX + CUT.len());
+        assert_eq!(long("b").text.len(), DISPLAY_BYTES_MAX + ELLIPSIS.len());
         for bad in ["", "1", "+23456789abcdef0", "<script>alert(1)</script>"] {
             assert!(bad.parse::<DigestId>().is_err(), "{bad}");
         }

@@ -1,85 +1,85 @@
-//! What is counted of statements.
+//! Per-statement measurements and their totals.
 
 use serde::{Deserialize, Serialize};
 
-/// How a statement ended, as far as it is counted. Times are in microseconds.
+/// Measurements of one finished statement. Times are in microseconds.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Measured<'a> {
-    /// When, in milliseconds since 1970.
+pub struct Measurement<'a> {
+    /// End time, in Unix milliseconds.
     pub at_ms: u64,
-    /// From its first byte to the end of its answer.
+    /// Time from the first byte of the statement to the end of its response.
     pub total_us: u64,
-    /// Of that, waiting for a server connection, or behind others on a shared one.
+    /// Time spent waiting for a server connection, or queued on a shared one.
     pub wait_us: u64,
-    /// Waiting until the client took the answer.
+    /// Time spent waiting for the client to read the result.
     pub client_us: u64,
-    /// The proxy's own work where it puts the answers of several shards together.
+    /// Time the proxy spent merging results from several shards.
     pub merge_us: u64,
-    /// Rows that the client got.
+    /// Rows sent to the client.
     pub rows_sent: u64,
-    /// Rows that it changed.
+    /// Rows affected.
     pub rows_changed: u64,
-    /// Bytes of the shards' answers.
+    /// Bytes received from the shards.
     pub bytes: u64,
-    /// The MySQL error that it ended with.
+    /// MySQL error code, if the statement failed.
     pub error: Option<u16>,
-    /// Shards that took part, by number, and how long each was waited for.
+    /// Id of each shard involved, and the time spent waiting for it.
     pub shards: &'a [(u32, u64)],
-    /// Who ran it.
+    /// User name.
     pub user: &'a str,
 }
 
-/// What is left of a time for the shards.
-pub(crate) fn on_shards(total_us: u64, others: [u64; 3]) -> u64 {
+/// Time spent on the shards: the total minus the `others`.
+pub(crate) fn shard_time_us(total_us: u64, others: [u64; 3]) -> u64 {
     others.into_iter().fold(total_us, u64::saturating_sub)
 }
 
-impl Measured<'_> {
+impl Measurement<'_> {
     /// Time on the shards.
     pub fn shards_us(&self) -> u64 {
-        on_shards(self.total_us, [self.wait_us, self.client_us, self.merge_us])
+        shard_time_us(self.total_us, [self.wait_us, self.client_us, self.merge_us])
     }
 }
 
-/// Sums over statements. Times are in microseconds, moments in milliseconds since 1970.
+/// Totals over a set of statements. Durations are in microseconds, timestamps in Unix milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Figures {
-    /// Statements.
+pub struct StatementTotals {
+    /// Number of statements.
     pub count: u64,
-    /// Those that ended with an error.
+    /// Number of statements that failed.
     pub errors: u64,
-    /// The last of these errors.
+    /// The most recent error code.
     pub last_error: u16,
-    /// Rows that clients got.
+    /// Rows sent to clients.
     pub rows_sent: u64,
-    /// Rows that were changed.
+    /// Rows affected.
     pub rows_changed: u64,
-    /// Bytes of the shards' answers.
+    /// Bytes received from the shards.
     pub bytes: u64,
-    /// Time in all.
+    /// Total time.
     pub total_us: u64,
-    /// Waiting for a server connection.
+    /// Time spent waiting for a server connection.
     pub wait_us: u64,
-    /// Waiting for clients to take their answers.
+    /// Time spent waiting for clients to read results.
     pub client_us: u64,
-    /// Putting answers of several shards together.
+    /// Time spent merging results from several shards.
     pub merge_us: u64,
-    /// The fastest.
+    /// Minimum latency.
     pub min_us: u64,
-    /// The slowest.
+    /// Maximum latency.
     pub max_us: u64,
-    /// Shards that took part, added up.
+    /// Number of shards involved, summed over all statements.
     pub shards: u64,
-    /// When the first one ended.
+    /// End time of the first statement.
     pub first_ms: u64,
-    /// When the last one ended.
+    /// End time of the last statement.
     pub last_ms: u64,
 }
 
-impl Figures {
+impl StatementTotals {
     /// Counts one statement.
-    pub fn add(&mut self, m: &Measured<'_>) {
-        let one = Figures {
+    pub fn add(&mut self, m: &Measurement<'_>) {
+        let one = StatementTotals {
             count: 1,
             errors: m.error.is_some().into(),
             last_error: m.error.unwrap_or_default(),
@@ -99,8 +99,8 @@ impl Figures {
         self.merge(&one);
     }
 
-    /// Adds the sums of others.
-    pub fn merge(&mut self, o: &Figures) {
+    /// Adds other totals to these.
+    pub fn merge(&mut self, o: &StatementTotals) {
         if o.count == 0 {
             return;
         }
@@ -128,10 +128,10 @@ impl Figures {
 
     /// Time on the shards.
     pub fn shards_us(&self) -> u64 {
-        on_shards(self.total_us, [self.wait_us, self.client_us, self.merge_us])
+        shard_time_us(self.total_us, [self.wait_us, self.client_us, self.merge_us])
     }
 
-    /// The average time of a statement.
+    /// Mean latency.
     pub fn mean_us(&self) -> u64 {
         self.total_us / self.count.max(1)
     }

@@ -1,10 +1,10 @@
-//! Log-linear histograms: how many values fell between which bounds. Each power of two is cut into 2^BITS
-//! equal buckets, so that a value is known to one part in 2^BITS, however large it is.
+//! Log-linear histograms. Each power of two is divided into 2^BITS equal buckets, so the relative error is at
+//! most one in 2^BITS at any magnitude.
 
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Larger values count as this one: 19 hours in microseconds.
+/// Larger values are clamped to this: 19 hours in microseconds.
 const LARGEST: u64 = (1 << 36) - 1;
 
 const fn index(value: u64, bits: u32) -> usize {
@@ -26,7 +26,7 @@ const fn upper(index: usize, bits: u32) -> u64 {
     ((rest + 1) << shift) - 1
 }
 
-/// A histogram that one thread writes.
+/// A single-threaded histogram.
 #[derive(Debug, Clone)]
 pub struct Histogram<const BITS: u32>(Box<[u32]>);
 
@@ -44,14 +44,14 @@ impl<const BITS: u32> Histogram<BITS> {
         }
     }
 
-    /// What is in it.
+    /// A snapshot of the non-empty buckets.
     pub fn buckets(&self) -> Buckets<BITS> {
         let counts = self.0.iter().map(|n| u64::from(*n));
         Buckets::of(counts)
     }
 }
 
-/// A histogram that one thread writes and others read.
+/// A histogram with one writer thread and concurrent readers.
 #[derive(Debug)]
 pub struct SharedHistogram<const BITS: u32>(Box<[AtomicU64]>);
 
@@ -63,20 +63,20 @@ impl<const BITS: u32> Default for SharedHistogram<BITS> {
 }
 
 impl<const BITS: u32> SharedHistogram<BITS> {
-    /// Counts a value. Only one thread may do so: an addition that others see whole, without a lock.
+    /// Counts a value. Only one thread may call this: the lock-free increment is an atomic load and store.
     pub fn add(&self, value: u64) {
         if let Some(n) = self.0.get(index(value, BITS)) {
             n.store(n.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         }
     }
 
-    /// What is in it now.
+    /// A snapshot of the non-empty buckets.
     pub fn buckets(&self) -> Buckets<BITS> {
         Buckets::of(self.0.iter().map(|n| n.load(Ordering::Relaxed)))
     }
 }
 
-/// What is in a histogram: the buckets that are not empty, in order, each with its count.
+/// A histogram snapshot: the non-empty buckets in order, each with its count.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Buckets<const BITS: u32>(Vec<(u16, u64)>);
 
@@ -96,23 +96,23 @@ impl<const BITS: u32> Buckets<BITS> {
         self.0.retain(|(_, n)| *n > 0);
     }
 
-    /// Adds what another one has.
+    /// Adds the counts of another snapshot.
     pub fn merge(&mut self, other: &Self) {
         self.combine(other, u64::saturating_add);
     }
 
-    /// What has come since an earlier reading.
+    /// The difference from an earlier snapshot.
     pub fn since(mut self, earlier: &Self) -> Self {
         self.combine(earlier, u64::saturating_sub);
         self
     }
 
-    /// Values in all.
+    /// Total number of values.
     pub fn count(&self) -> u64 {
         self.0.iter().map(|(_, n)| n).sum()
     }
 
-    /// The value that this many thousandths of all values do not exceed; 0 if there is none.
+    /// The quantile given in thousandths (990 is p99); 0 if the histogram is empty.
     pub fn quantile(&self, thousandths: u64) -> u64 {
         let wanted = (self.count() * thousandths).div_ceil(1_000).max(1);
         let mut seen = 0;
@@ -123,7 +123,7 @@ impl<const BITS: u32> Buckets<BITS> {
         found.map_or(0, |(bucket, _)| upper((*bucket).into(), BITS))
     }
 
-    /// How many values are below a power of two.
+    /// Number of values below 2^`exponent`.
     pub fn below(&self, exponent: u32) -> u64 {
         let end = index(1 << exponent, BITS);
         let lower = self.0.iter().filter(|(b, _)| usize::from(*b) < end);
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_in_a_bucket_that_is_hardly_wider_than_it() {
+    fn bucket_error_is_within_the_precision() {
         let values = (0..1_000).chain((10..36).flat_map(|e| [(1 << e) - 1, 1 << e, (1 << e) + 1]));
         for value in values {
             let high = upper(index(value, 6), 6);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn merged_histograms_know_quantiles_of_all() {
+    fn merged_histograms_give_combined_quantiles() {
         let (mut fast, slow) = (Histogram::<6>::default(), SharedHistogram::<6>::default());
         (0..990).for_each(|_| fast.add(100));
         (0..10).for_each(|_| slow.add(1_000_000));

@@ -1,7 +1,7 @@
-//! What is known of statements: figures by digest, slow ones one by one, and the course of the load.
+//! Statement statistics: totals per digest, the slow log, and load history.
 //!
-//! Layer 0, pure: no clock, no runtime, no files. Everything takes a fixed amount of memory. A worker counts
-//! alone ([`DigestTable`], [`WorkerTotals`]); sums are put together by whoever reads them.
+//! Layer 0, pure: no clock, runtime or files. All structures use bounded memory. Each worker counts on its
+//! own ([`DigestTable`], [`WorkerTotals`]); readers merge the results.
 
 pub mod audit;
 pub mod config;
@@ -18,15 +18,15 @@ mod table;
 pub mod trace;
 mod view;
 
-pub use digest::{Digest, DigestId, SHOWN_BYTES_MAX, shown};
-pub use figures::{Figures, Measured};
+pub use digest::{Digest, DigestId, DISPLAY_BYTES_MAX, truncate_for_display};
+pub use figures::{StatementTotals, Measurement};
 pub use histogram::{Buckets, Histogram, SharedHistogram};
 pub use load::{
-    LoadHistory, LoadSecond, LoadSums, SECONDS_MAX, TOTAL_BITS, WorkerTotals, merge_seconds,
+    LoadHistory, LoadSecond, LoadTotals, SECONDS_MAX, TOTAL_BITS, WorkerTotals, merge_seconds,
 };
-pub use moment::Moment;
+pub use moment::UtcTimestamp;
 pub use partitions::{PartitionKey, PartitionLoad, PartitionTable, merge_partitions};
 pub use slow::{ShardTime, SlowRing, SlowStatement};
 pub use table::DigestTable;
 pub use trace::TracedStatement;
-pub use view::{DigestOrder, DigestSums, DigestView, LATENCY_BITS, ShardTally};
+pub use view::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};

@@ -1,16 +1,16 @@
-//! How much happens: totals that a worker counts and others read, and their course over the last minutes.
+//! Load statistics: per-worker totals that other threads can read, and their per-second history.
 
 use crate::histogram::{Buckets, SharedHistogram};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Precision of the times of all statements: one part in 64.
+/// Precision of the overall latency histogram: one part in 64.
 pub const TOTAL_BITS: u32 = 6;
-/// Seconds that are remembered.
+/// Length of the load history, in seconds.
 pub const SECONDS_MAX: usize = 900;
 
-/// Totals of one worker since the start. Only its thread counts.
+/// Totals of one worker since startup. Only the worker's thread writes them.
 #[derive(Debug, Default)]
 pub struct WorkerTotals {
     latency: SharedHistogram<TOTAL_BITS>,
@@ -24,7 +24,7 @@ fn add(sum: &AtomicU64, n: u64) {
 }
 
 impl WorkerTotals {
-    /// Counts a statement that took so many microseconds.
+    /// Counts a statement that took `total_us` microseconds.
     pub fn add(&self, total_us: u64, failed: bool, slow: bool) {
         self.latency.add(total_us);
         add(&self.total_us, total_us);
@@ -32,9 +32,9 @@ impl WorkerTotals {
         add(&self.slow, slow.into());
     }
 
-    /// The totals now.
-    pub fn load(&self) -> LoadSums {
-        LoadSums {
+    /// A snapshot of the totals.
+    pub fn load(&self) -> LoadTotals {
+        LoadTotals {
             latency: self.latency.buckets(),
             total_us: self.total_us.load(Ordering::Relaxed),
             errors: self.errors.load(Ordering::Relaxed),
@@ -43,31 +43,31 @@ impl WorkerTotals {
     }
 }
 
-/// Statements of some time.
+/// Load totals over a period.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoadSums {
-    /// How long they took, in microseconds.
+pub struct LoadTotals {
+    /// Latency histogram, in microseconds.
     pub latency: Buckets<TOTAL_BITS>,
-    /// The sum.
+    /// Sum of the latencies, in microseconds.
     pub total_us: u64,
-    /// Those that ended with an error.
+    /// Number of failed statements.
     pub errors: u64,
-    /// Slow ones.
+    /// Number of slow statements.
     pub slow: u64,
 }
 
-impl LoadSums {
-    /// Adds that of another worker or proxy.
-    pub fn merge(&mut self, other: &LoadSums) {
+impl LoadTotals {
+    /// Adds the totals of another worker or proxy.
+    pub fn merge(&mut self, other: &LoadTotals) {
         self.latency.merge(&other.latency);
         self.total_us += other.total_us;
         self.errors += other.errors;
         self.slow += other.slow;
     }
 
-    /// What has come since an earlier reading.
-    pub fn since(self, earlier: &LoadSums) -> LoadSums {
-        LoadSums {
+    /// The difference from an earlier snapshot.
+    pub fn since(self, earlier: &LoadTotals) -> LoadTotals {
+        LoadTotals {
             latency: self.latency.since(&earlier.latency),
             total_us: self.total_us.saturating_sub(earlier.total_us),
             errors: self.errors.saturating_sub(earlier.errors),
@@ -79,24 +79,24 @@ impl LoadSums {
 /// The load of one second.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadSecond {
-    /// Which: seconds since 1970.
+    /// The second, in Unix time.
     pub at_s: u64,
-    /// What ended in it.
-    pub load: LoadSums,
-    /// Client sessions at its end.
+    /// Statements that ended during this second.
+    pub load: LoadTotals,
+    /// Client sessions at the end of this second.
     pub sessions: u64,
 }
 
-/// The load of the last minutes.
+/// Per-second load for the last [`SECONDS_MAX`] seconds.
 #[derive(Debug, Default)]
 pub struct LoadHistory {
     seconds: VecDeque<LoadSecond>,
-    before: LoadSums,
+    before: LoadTotals,
 }
 
 impl LoadHistory {
-    /// Notes the totals at the end of a second.
-    pub fn note(&mut self, at_s: u64, totals: LoadSums, sessions: u64) {
+    /// Records the cumulative totals at the end of a second.
+    pub fn note(&mut self, at_s: u64, totals: LoadTotals, sessions: u64) {
         let load = totals.clone().since(&self.before);
         self.before = totals;
         self.seconds.push_back(LoadSecond {
@@ -109,14 +109,14 @@ impl LoadHistory {
         }
     }
 
-    /// The seconds behind one, oldest first.
-    pub fn behind(&self, at_s: u64) -> Vec<LoadSecond> {
+    /// The seconds after `at_s`, oldest first.
+    pub fn after(&self, at_s: u64) -> Vec<LoadSecond> {
         let new = self.seconds.iter().filter(|s| s.at_s > at_s);
         new.cloned().collect()
     }
 }
 
-/// The seconds of several proxies as one course, oldest first; clocks may differ a little.
+/// Merges the histories of several proxies by second, oldest first. Their clocks may differ slightly.
 pub fn merge_seconds(parts: impl IntoIterator<Item = Vec<LoadSecond>>) -> Vec<LoadSecond> {
     let mut all: std::collections::BTreeMap<u64, LoadSecond> = Default::default();
     for second in parts.into_iter().flatten() {
@@ -133,20 +133,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_has_what_came_in_it() {
+    fn history_records_the_load_of_each_second() {
         let (totals, mut history) = (WorkerTotals::default(), LoadHistory::default());
         for second in 1..=2_000 {
             (0..second % 7).for_each(|n| totals.add(100 * n, n == 0, false));
             history.note(second, totals.load(), 3);
         }
-        let seconds = history.behind(0);
+        let seconds = history.after(0);
         assert_eq!(seconds.len(), SECONDS_MAX);
         for s in &seconds {
             let expected = s.at_s % 7;
             assert_eq!(s.load.latency.count(), expected);
             assert_eq!(s.load.errors, u64::from(expected > 0));
         }
-        let both = merge_seconds([seconds.clone(), history.behind(1_990)]);
+        let both = merge_seconds([seconds.clone(), history.after(1_990)]);
         assert_eq!(both.len(), SECONDS_MAX);
         let last = both.last().unwrap();
         assert_eq!((last.at_s, last.sessions), (2_000, 6));

@@ -1,13 +1,13 @@
-//! Moments as people and logs write them.
+//! UTC timestamp formatting for logs and display.
 
 use std::fmt;
 
-/// Milliseconds since 1970, shown in UTC as `2026-12-17T19:57:38.123000Z`.
+/// Unix milliseconds, displayed in UTC as `2026-12-17T19:57:38.123000Z`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment(pub u64);
+pub struct UtcTimestamp(pub u64);
 
-impl Moment {
-    /// Year, month and day, by the Gregorian calendar (days_from_civil turned round; years from 1970 on).
+impl UtcTimestamp {
+    /// Gregorian year, month and day (the inverse of days_from_civil; years from 1970 on).
     pub fn date(self) -> (u64, u64, u64) {
         let days = self.0 / 86_400_000 + 719_468;
         let (era, of_era) = (days / 146_097, days % 146_097);
@@ -26,7 +26,7 @@ impl Moment {
     }
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for UtcTimestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ((y, mo, d), (h, mi, s)) = (self.date(), self.time());
         let ms = self.0 % 1_000;
@@ -39,14 +39,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_are_those_of_the_calendar() {
-        for (seconds, shown) in [
+    fn formats_calendar_dates() {
+        for (seconds, expected) in [
             (0, "1970-01-01T00:00:00.000000Z"),
             (951_782_400, "2000-02-29T00:00:00.000000Z"),
             (1_709_251_199, "2024-02-29T23:59:59.000000Z"),
             (4_102_444_800, "2100-01-01T00:00:00.000000Z"),
         ] {
-            assert_eq!(Moment(seconds * 1_000).to_string(), shown);
+            assert_eq!(UtcTimestamp(seconds * 1_000).to_string(), expected);
         }
     }
 }

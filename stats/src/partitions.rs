@@ -1,33 +1,33 @@
-//! How much each partition is used: what says which of them are worth moving.
+//! Load per partition, which indicates which partitions are worth moving.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Partitions of a worker that are counted; further ones are not.
+/// Maximum partitions tracked per worker; further ones are ignored.
 const PARTITIONS_MAX: usize = 10_000;
 
-/// A partition: numbers of its table group, and of itself within that.
+/// Identifies a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PartitionKey {
-    /// The table group.
+    /// Table group id.
     pub group: u64,
-    /// The partition.
+    /// Partition number within the table group.
     pub partition: u32,
 }
 
-/// What statements did to a partition since the start: estimates, from one statement in some.
+/// Load on a partition since startup, estimated from a sample of statements.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionLoad {
-    /// Statements that read.
+    /// Read statements.
     pub reads: u64,
-    /// Statements that may change rows.
+    /// Write statements.
     pub writes: u64,
-    /// Rows that they sent or changed.
+    /// Rows sent or affected.
     pub rows: u64,
 }
 
 impl PartitionLoad {
-    /// Adds that of another worker or proxy.
+    /// Adds the load from another worker or proxy.
     pub fn merge(&mut self, other: &PartitionLoad) {
         self.reads += other.reads;
         self.writes += other.writes;
@@ -35,18 +35,18 @@ impl PartitionLoad {
     }
 }
 
-/// The partitions of one worker.
+/// The partition load counted by one worker.
 #[derive(Debug, Default)]
 pub struct PartitionTable(BTreeMap<PartitionKey, PartitionLoad>);
 
 impl PartitionTable {
-    /// Counts one statement for each of `keys`, or as many as it stands for.
-    pub fn add(&mut self, keys: &[PartitionKey], stands_for: u64, writes: bool, rows: u64) {
+    /// Counts a sampled statement, which represents `weight` statements, for each of `keys`.
+    pub fn add(&mut self, keys: &[PartitionKey], weight: u64, writes: bool, rows: u64) {
         let each = rows / keys.len().max(1) as u64;
         let load = PartitionLoad {
-            reads: if writes { 0 } else { stands_for },
-            writes: if writes { stands_for } else { 0 },
-            rows: each * stands_for,
+            reads: if writes { 0 } else { weight },
+            writes: if writes { weight } else { 0 },
+            rows: each * weight,
         };
         for key in keys {
             if self.0.len() < PARTITIONS_MAX || self.0.contains_key(key) {
@@ -55,13 +55,13 @@ impl PartitionTable {
         }
     }
 
-    /// All of them.
+    /// The load of every tracked partition.
     pub fn all(&self) -> Vec<(PartitionKey, PartitionLoad)> {
         self.0.iter().map(|(k, l)| (*k, *l)).collect()
     }
 }
 
-/// The partitions of workers or proxies together.
+/// Merges the partition load of several workers or proxies.
 pub fn merge_partitions(
     parts: impl IntoIterator<Item = Vec<(PartitionKey, PartitionLoad)>>,
 ) -> BTreeMap<PartitionKey, PartitionLoad> {

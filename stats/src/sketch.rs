@@ -1,5 +1,5 @@
-//! How much time digests have taken that are not in the table: a count-min sketch, which may say too much
-//! and never too little.
+//! A count-min sketch of the time used by digests outside the digest table. It may overestimate but never
+//! underestimates.
 
 use crate::digest::DigestId;
 
@@ -17,7 +17,7 @@ impl Default for Sketch {
 }
 
 impl Sketch {
-    /// Adds microseconds to a digest and gives what it has by now, at most.
+    /// Adds `us` microseconds to a digest and returns an upper bound of its total.
     pub(crate) fn add(&mut self, id: DigestId, us: u64) -> u64 {
         let us = u32::try_from(us).unwrap_or(u32::MAX);
         let mut least = u32::MAX;
@@ -31,8 +31,8 @@ impl Sketch {
         least.into()
     }
 
-    /// Halves everything, so that what was long ago counts less and less.
-    pub(crate) fn fade(&mut self) {
+    /// Halves all counters, so that old activity decays.
+    pub(crate) fn decay(&mut self) {
         self.0.iter_mut().for_each(|sum| *sum /= 2);
     }
 }

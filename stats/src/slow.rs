@@ -1,24 +1,24 @@
-//! Slow statements: one by one, the last so many.
+//! Slow statement records, and a ring buffer of the most recent ones.
 
 use crate::digest::DigestId;
-use crate::figures::on_shards;
+use crate::figures::shard_time_us;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
-/// A shard's part in a statement. Times are in microseconds.
+/// Timing of one shard call of a statement. Times are in microseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardTime {
-    /// The shard.
+    /// Shard name.
     pub shard: String,
-    /// What it was asked for where that is a step of a commit; empty for the statement itself.
+    /// The commit step, if the call is part of a commit; empty for the statement itself.
     pub step: String,
-    /// From the statement's first byte until the shard was asked.
+    /// Time from the first byte of the statement until the request was sent.
     pub asked_us: u64,
-    /// From there until its last answer was read.
+    /// Time from the request until the last response was read.
     pub took_us: u64,
-    /// How long it was waited for.
+    /// Time spent waiting for this shard.
     pub waited_us: u64,
 }
 
@@ -32,61 +32,61 @@ impl fmt::Display for ShardTime {
     }
 }
 
-/// A statement that took long. Times are in microseconds.
+/// A slow statement. Times are in microseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowStatement {
-    /// Counts the slow statements of a proxy, from 1.
+    /// Sequence number within the proxy, from 1.
     pub number: u64,
-    /// When it ended, in milliseconds since 1970.
+    /// End time, in Unix milliseconds.
     pub at_ms: u64,
-    /// CONNECTION_ID() of its session.
+    /// CONNECTION_ID() of the session.
     pub session: u32,
-    /// Who ran it.
+    /// User name.
     pub user: String,
     /// Address of the client.
     pub host: String,
-    /// The database that was current; empty for none.
+    /// The current database; empty for none.
     pub database: String,
-    /// Its digest, if its text could be read.
+    /// The digest, if the statement could be tokenized.
     pub digest: Option<DigestId>,
-    /// Its text: without values, unless the configuration shows them.
+    /// The SQL, without literals unless `slow_log.values` is set.
     pub text: String,
-    /// From its first byte to the end of its answer.
+    /// Time from the first byte of the statement to the end of its response.
     pub total_us: u64,
-    /// Waiting for a server connection.
+    /// Time spent waiting for a server connection.
     pub wait_us: u64,
-    /// Waiting until the client took the answer.
+    /// Time spent waiting for the client to read the result.
     pub client_us: u64,
-    /// The proxy's own work where it puts the answers of several shards together.
+    /// Time the proxy spent merging results from several shards.
     #[serde(default)]
     pub merge_us: u64,
-    /// Rows that the client got.
+    /// Rows sent to the client.
     pub rows_sent: u64,
-    /// Rows that it changed.
+    /// Rows affected.
     pub rows_changed: u64,
-    /// Bytes of the shards' answers.
+    /// Bytes received from the shards.
     pub bytes: u64,
-    /// The MySQL error that it ended with.
+    /// MySQL error code, if the statement failed.
     pub error: Option<u16>,
-    /// The shards that took part.
+    /// The shards involved.
     pub shards: Vec<String>,
-    /// How long shards took, those first that were waited for the longest.
+    /// Timing of the shard calls, longest wait first.
     #[serde(default)]
     pub waits: Vec<ShardTime>,
-    /// How it was run: operator and other lines of its plan.
+    /// The operator and other lines of the plan.
     pub plan: Vec<(String, String)>,
-    /// The transaction over several shards that it was part of.
+    /// Id of the distributed transaction that the statement belonged to.
     pub transaction: Option<String>,
 }
 
 impl SlowStatement {
     /// Time on the shards.
     pub fn shards_us(&self) -> u64 {
-        on_shards(self.total_us, [self.wait_us, self.client_us, self.merge_us])
+        shard_time_us(self.total_us, [self.wait_us, self.client_us, self.merge_us])
     }
 }
 
-/// The last slow statements of a proxy.
+/// Ring buffer of a proxy's most recent slow statements.
 #[derive(Debug)]
 pub struct SlowRing {
     all: VecDeque<Arc<SlowStatement>>,
@@ -95,7 +95,7 @@ pub struct SlowRing {
 }
 
 impl SlowRing {
-    /// Keeps at most so many.
+    /// Creates a ring that holds at most `max` statements.
     pub fn new(max: usize) -> Self {
         Self {
             all: VecDeque::new(),
@@ -104,7 +104,7 @@ impl SlowRing {
         }
     }
 
-    /// Takes one and gives it its number.
+    /// Assigns the next sequence number to a statement and stores it.
     pub fn add(&mut self, mut statement: SlowStatement) -> Arc<SlowStatement> {
         self.last += 1;
         statement.number = self.last;
@@ -116,7 +116,7 @@ impl SlowRing {
         statement
     }
 
-    /// Those behind a number, the newest first.
+    /// Iterates over the statements, newest first.
     pub fn newest(&self) -> impl Iterator<Item = &Arc<SlowStatement>> {
         self.all.iter().rev()
     }

@@ -1,17 +1,17 @@
-//! Slow statements as lines of a file: as MySQL writes its slow query log, or as JSON.
+//! Formats slow statements for the log file, in the MySQL slow query log format or as JSON.
 
 use crate::config::SlowLogFormat;
-use crate::moment::Moment;
+use crate::moment::UtcTimestamp;
 use crate::slow::{ShardTime, SlowStatement};
 use std::fmt::Write;
 
-/// What a file of MySQL's format begins with; tools skip it.
+/// File header of the MySQL format; tools skip it.
 pub const HEAD: &str = "shardwright, Version: slow log. started with:\n\
     Tcp port: 0  Unix socket: -\n\
     Time                 Id Command    Argument\n";
 
-/// Something that stands in a line of MySQL's format, where a line or a space ends it.
-fn plain(text: &str) -> String {
+/// Replaces the characters that would end a field in a header line of the MySQL format.
+fn sanitize(text: &str) -> String {
     let bad = |c: char| c.is_control() || c.is_whitespace() || "[]`;".contains(c);
     text.replace(bad, "_")
 }
@@ -20,20 +20,20 @@ fn seconds(us: u64) -> String {
     format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
 }
 
-/// The shards that it waited for, the longest first: `s2:1.200000,s1:0.003000,s2_(commit):0.001000`.
+/// The shard waits, longest first: `s2:1.200000,s1:0.003000,s2_(commit):0.001000`.
 fn waits(s: &SlowStatement) -> String {
-    let wait = |t: &ShardTime| format!("{}:{}", plain(&t.to_string()), seconds(t.waited_us));
+    let wait = |t: &ShardTime| format!("{}:{}", sanitize(&t.to_string()), seconds(t.waited_us));
     s.waits.iter().map(wait).collect::<Vec<_>>().join(",")
 }
 
-/// A statement as MySQL's slow query log has it.
+/// Formats a statement as an entry of the MySQL slow query log.
 pub fn mysql(s: &SlowStatement) -> String {
-    let (user, host) = (plain(&s.user), plain(&s.host));
+    let (user, host) = (sanitize(&s.user), sanitize(&s.host));
     let mut out = format!(
         "# Time: {}\n# User@Host: {user}[{user}] @  [{host}]  Id: {}\n\
          # Query_time: {}  Lock_time: 0.000000  Rows_sent: {}  Rows_examined: 0  Rows_affected: {}  \
          Bytes_sent: {}\n",
-        Moment(s.at_ms),
+        UtcTimestamp(s.at_ms),
         s.session,
         seconds(s.total_us),
         s.rows_sent,
@@ -50,7 +50,7 @@ pub fn mysql(s: &SlowStatement) -> String {
         seconds(s.client_us),
         match s.shards.is_empty() {
             true => "-".to_string(),
-            false => plain(&s.shards.join(",")),
+            false => sanitize(&s.shards.join(",")),
         },
     );
     if s.waits.len() > 1 {
@@ -63,20 +63,20 @@ pub fn mysql(s: &SlowStatement) -> String {
         let _ = write!(out, "  Digest: {digest}");
     }
     if let Some(gid) = &s.transaction {
-        let _ = write!(out, "  Gid: {}", plain(gid));
+        let _ = write!(out, "  Gid: {}", sanitize(gid));
     }
     out.push('\n');
     if !s.database.is_empty() {
-        let _ = writeln!(out, "use {};", plain(&s.database));
+        let _ = writeln!(out, "use {};", sanitize(&s.database));
     }
-    // A line of the text that begins like a head would be read as one.
+    // Remove newlines, so that no line of the SQL can be mistaken for a header.
     let text = s.text.trim_end_matches([';', ' ', '\n']);
     let text = text.replace(|c: char| c.is_control() && c != '\t', " ");
     let _ = writeln!(out, "SET timestamp={};\n{text};", s.at_ms / 1_000);
     out
 }
 
-/// The lines of a statement in a format, with the end of the last one.
+/// Formats a statement, including the final newline.
 pub fn lines(s: &SlowStatement, format: SlowLogFormat) -> String {
     match format {
         SlowLogFormat::Mysql => mysql(s),
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_statement_cannot_write_heads_of_others() {
+    fn a_statement_cannot_inject_header_lines() {
         let wait = |shard: &str, step: &str, waited_us| ShardTime {
             shard: shard.to_string(),
             step: step.to_string(),

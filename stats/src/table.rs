@@ -1,41 +1,41 @@
-//! The digests of one worker, in a fixed amount of memory: those that took the most time, each with figures
-//! of its own, and all others together. Every statement is in exactly one of these sums.
+//! A worker's fixed-size digest table. The digests with the most total time are tracked individually, and all
+//! others in one shared total. Every statement is counted in exactly one of these.
 //!
-//! To count a statement of a digest that has its place allocates nothing and looks up nothing.
+//! Counting a statement of a tracked digest needs no allocation and no hash lookup.
 
 use crate::digest::{Digest, DigestId};
-use crate::figures::{Figures, Measured};
+use crate::figures::{StatementTotals, Measurement};
 use crate::histogram::Histogram;
 use crate::sketch::Sketch;
-use crate::view::{DigestOrder, DigestSums, DigestView, LATENCY_BITS, ShardTally};
+use crate::view::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
 use std::collections::HashMap;
 use std::rc::Rc;
 
-/// What a digest takes at most: its texts, its histogram, its figures, and its place in the index.
+/// Upper bound on the memory of an entry: strings, histogram, totals and index slot.
 const ENTRY_BYTES: usize = 3_072;
-/// Digests of a worker, however little memory there is for them.
+/// Minimum capacity, regardless of the memory budget.
 const DIGESTS_MIN: usize = 64;
-/// When the table is full, so many of its digests give way at once: one in this many.
-const GIVE_WAY: usize = 16;
-/// Shards that a digest names; further ones are counted together.
+/// A full table evicts one in this many of its digests at once.
+const EVICT_ONE_IN: usize = 16;
+/// Shards tracked individually per digest; further ones are counted together.
 const SHARDS_MAX: usize = 8;
-/// Users that a digest names.
+/// User names recorded per digest.
 const USERS_MAX: usize = 4;
 
-/// Statements by shard.
+/// Statement counts per shard.
 #[derive(Debug, Default)]
 struct ByShard {
-    known: [(u32, ShardTally); SHARDS_MAX],
+    known: [(u32, ShardTotals); SHARDS_MAX],
     others: u64,
 }
 
 impl ByShard {
     fn add(&mut self, (shard, waited_us): (u32, u64)) {
-        let same_or_free = |(s, t): &&mut (u32, ShardTally)| t.count == 0 || *s == shard;
+        let same_or_free = |(s, t): &&mut (u32, ShardTotals)| t.count == 0 || *s == shard;
         match self.known.iter_mut().find(same_or_free) {
             Some((known, tally)) => {
                 *known = shard;
-                tally.merge(ShardTally {
+                tally.merge(ShardTotals {
                     count: 1,
                     waited_us,
                 });
@@ -48,7 +48,7 @@ impl ByShard {
 #[derive(Debug)]
 struct Entry {
     digest: Rc<Digest>,
-    figures: Figures,
+    totals: StatementTotals,
     latency: Histogram<LATENCY_BITS>,
     shards: ByShard,
     users: Vec<Box<str>>,
@@ -58,15 +58,15 @@ impl Entry {
     fn new(digest: &Rc<Digest>) -> Self {
         Self {
             digest: digest.clone(),
-            figures: Figures::default(),
+            totals: StatementTotals::default(),
             latency: Histogram::default(),
             shards: ByShard::default(),
             users: Vec::new(),
         }
     }
 
-    fn add(&mut self, m: &Measured<'_>) {
-        self.figures.add(m);
+    fn add(&mut self, m: &Measurement<'_>) {
+        self.totals.add(m);
         self.latency.add(m.total_us);
         m.shards.iter().for_each(|s| self.shards.add(*s));
         let is_new = !self.users.iter().any(|u| **u == *m.user);
@@ -76,26 +76,26 @@ impl Entry {
     }
 }
 
-/// The table.
+/// Statistics per digest for one worker.
 #[derive(Debug)]
 pub struct DigestTable {
     entries: Vec<Entry>,
-    places: HashMap<DigestId, u32>,
-    /// Those without a place.
-    others: Figures,
+    indexes: HashMap<DigestId, u32>,
+    /// Totals of the statements whose digest is not tracked.
+    others: StatementTotals,
     sketch: Sketch,
-    /// A digest that took no longer than this gets no place once the table is full.
+    /// Once the table is full, a digest needs more total time than this to be admitted.
     threshold_us: u64,
     max: usize,
 }
 
 impl DigestTable {
-    /// A table that stays within so many bytes (but has room for a few digests always).
+    /// Creates a table that uses at most `bytes`, subject to a small minimum capacity.
     pub fn new(bytes: usize) -> Self {
         Self {
             entries: Vec::new(),
-            places: HashMap::new(),
-            others: Figures::default(),
+            indexes: HashMap::new(),
+            others: StatementTotals::default(),
             sketch: Sketch::default(),
             threshold_us: 0,
             max: (bytes / ENTRY_BYTES).max(DIGESTS_MIN),
@@ -103,17 +103,17 @@ impl DigestTable {
     }
 
     /// Counts a statement.
-    pub fn add(&mut self, digest: &Rc<Digest>, m: &Measured<'_>) {
-        let place = digest.place.get() as usize;
-        if let Some(entry) = self.entries.get_mut(place)
+    pub fn add(&mut self, digest: &Rc<Digest>, m: &Measurement<'_>) {
+        let index = digest.index.get() as usize;
+        if let Some(entry) = self.entries.get_mut(index)
             && entry.digest.id == digest.id
         {
             return entry.add(m);
         }
-        match self.place(digest, m.total_us) {
-            Some(place) => {
-                digest.place.set(place as u32);
-                if let Some(entry) = self.entries.get_mut(place) {
+        match self.find_or_insert(digest, m.total_us) {
+            Some(index) => {
+                digest.index.set(index as u32);
+                if let Some(entry) = self.entries.get_mut(index) {
                     entry.add(m);
                 }
             }
@@ -121,69 +121,69 @@ impl DigestTable {
         }
     }
 
-    /// Counts a statement that has no digest: its text could not be read.
-    pub fn add_other(&mut self, m: &Measured<'_>) {
+    /// Counts a statement that has no digest because it could not be tokenized.
+    pub fn add_other(&mut self, m: &Measurement<'_>) {
         self.others.add(m);
     }
 
-    /// Where a digest is, or is from now on; `None` if others have taken more time.
-    fn place(&mut self, digest: &Rc<Digest>, us: u64) -> Option<usize> {
-        if let Some(place) = self.places.get(&digest.id) {
-            return Some(*place as usize);
+    /// Finds or inserts the entry of a digest; `None` if the table is full of digests with more total time.
+    fn find_or_insert(&mut self, digest: &Rc<Digest>, us: u64) -> Option<usize> {
+        if let Some(index) = self.indexes.get(&digest.id) {
+            return Some(*index as usize);
         }
         if self.entries.len() >= self.max {
             if self.sketch.add(digest.id, us) <= self.threshold_us {
                 return None;
             }
-            self.make_room();
+            self.evict();
         }
-        let place = self.entries.len();
-        self.places.insert(digest.id, place as u32);
+        let index = self.entries.len();
+        self.indexes.insert(digest.id, index as u32);
         self.entries.push(Entry::new(digest));
-        Some(place)
+        Some(index)
     }
 
-    /// The digests that took the least time lose their places; what they took is remembered in the sketch, so
-    /// that they can come back.
-    fn make_room(&mut self) {
-        self.sketch.fade();
-        let leave = (self.entries.len() / GIVE_WAY).max(1);
-        let by_time = |e: &Entry| std::cmp::Reverse(e.figures.total_us);
+    /// Evicts the digests with the least total time. The sketch remembers their time, so they can be
+    /// readmitted.
+    fn evict(&mut self) {
+        self.sketch.decay();
+        let evicted = (self.entries.len() / EVICT_ONE_IN).max(1);
+        let by_time = |e: &Entry| std::cmp::Reverse(e.totals.total_us);
         self.entries.sort_by_key(by_time);
-        let stay = self.entries.len().saturating_sub(leave);
+        let stay = self.entries.len().saturating_sub(evicted);
         for entry in self.entries.drain(stay..) {
-            let total_us = entry.figures.total_us;
+            let total_us = entry.totals.total_us;
             self.threshold_us = self.threshold_us.max(total_us);
             self.sketch.add(entry.digest.id, total_us);
-            self.others.merge(&entry.figures);
+            self.others.merge(&entry.totals);
         }
-        // What stays has taken at least as much as what has left.
-        let least = self.entries.last().map_or(0, |e| e.figures.total_us);
+        // Every remaining digest has at least as much time as the evicted ones.
+        let least = self.entries.last().map_or(0, |e| e.totals.total_us);
         self.threshold_us = self.threshold_us.min(least);
         let ids = self.entries.iter().map(|e| e.digest.id);
-        self.places = ids.zip(0..).collect();
+        self.indexes = ids.zip(0..).collect();
     }
 
-    /// The first digests in an order, or those with one name, and the sums of all that are left out.
+    /// Reports the top `limit` digests by `order`, or just the digest `only`, plus the totals of the rest.
     pub fn report(
         &self,
         order: DigestOrder,
         limit: usize,
         only: Option<DigestId>,
         shard_name: impl Fn(u32) -> String,
-    ) -> DigestSums {
+    ) -> DigestReport {
         let mut chosen: Vec<&Entry> = match only {
             None => self.entries.iter().collect(),
             Some(id) => self.entries.iter().filter(|e| e.digest.id == id).collect(),
         };
-        let rank = |e: &&Entry| std::cmp::Reverse(order.rank(&e.figures));
+        let rank = |e: &&Entry| std::cmp::Reverse(order.rank(&e.totals));
         if chosen.len() > limit {
             chosen.select_nth_unstable_by_key(limit, rank);
         }
-        let left_out = chosen.split_off(chosen.len().min(limit));
+        let omitted = chosen.split_off(chosen.len().min(limit));
         let mut others = self.others;
-        left_out.iter().for_each(|e| others.merge(&e.figures));
-        DigestSums {
+        omitted.iter().for_each(|e| others.merge(&e.totals));
+        DigestReport {
             digests: chosen.into_iter().map(|e| e.view(&shard_name)).collect(),
             others,
             known: self.entries.len() as u64,
@@ -198,7 +198,7 @@ impl Entry {
             id: self.digest.id,
             database: self.digest.database.to_string(),
             text: self.digest.text.to_string(),
-            figures: self.figures,
+            totals: self.totals,
             latency: self.latency.buckets(),
             shards: known.map(|(s, t)| (shard_name(*s), *t)).collect(),
             more_shards: self.shards.others,
@@ -215,8 +215,8 @@ mod tests {
         Rc::new(Digest::new("shop", text.to_string()))
     }
 
-    fn took(total_us: u64) -> Measured<'static> {
-        Measured {
+    fn took(total_us: u64) -> Measurement<'static> {
+        Measurement {
             total_us,
             shards: &[(1, 10)],
             user: "app",
@@ -224,12 +224,12 @@ mod tests {
         }
     }
 
-    fn all(table: &DigestTable) -> DigestSums {
+    fn all(table: &DigestTable) -> DigestReport {
         table.report(DigestOrder::Time, usize::MAX, None, |s| format!("s{s}"))
     }
 
     #[test]
-    fn a_storm_of_digests_takes_no_more_room_and_the_slow_ones_stay() {
+    fn many_digests_stay_within_capacity_and_slow_ones_are_retained() {
         let mut table = DigestTable::new(1_000 * ENTRY_BYTES);
         let slow: Vec<_> = (0..100).map(|n| digest(format!("slow {n}"))).collect();
         let (mut count, mut time) = (0, 0);
@@ -239,20 +239,20 @@ mod tests {
             table.add(&slow[n as usize % 100], &took(400));
             (count, time) = (count + 2, time + us + 400);
         }
-        assert!(table.entries.len() <= 1_000 && table.places.len() == table.entries.len());
+        assert!(table.entries.len() <= 1_000 && table.indexes.len() == table.entries.len());
         let sums = all(&table);
         let found = |d: &Rc<Digest>| sums.digests.iter().find(|v| v.id == d.id);
         for d in &slow {
-            assert_eq!(found(d).map(|v| v.figures.count), Some(2_000), "{}", d.text);
+            assert_eq!(found(d).map(|v| v.totals.count), Some(2_000), "{}", d.text);
         }
-        // Nothing is lost: what has no place of its own is among the others.
+        // Nothing is lost: untracked digests are counted in `others`.
         let mut every = sums.others;
-        sums.digests.iter().for_each(|v| every.merge(&v.figures));
+        sums.digests.iter().for_each(|v| every.merge(&v.totals));
         assert_eq!([every.count, every.total_us], [count, time]);
     }
 
     #[test]
-    fn a_new_digest_gets_a_place_once_it_has_taken_enough_time() {
+    fn a_new_digest_is_admitted_once_it_has_used_enough_time() {
         let mut table = DigestTable::new(0);
         for n in 0..DIGESTS_MIN {
             table.add(&digest(n), &took(10_000));
@@ -260,18 +260,18 @@ mod tests {
         let late = digest("late");
         (0..5_000).for_each(|_| table.add(&late, &took(1_000)));
         let found = all(&table).digests.into_iter().find(|v| v.id == late.id);
-        assert!(found.is_some_and(|v| v.figures.count > 4_000));
+        assert!(found.is_some_and(|v| v.totals.count > 4_000));
     }
 
     #[test]
-    fn a_report_has_the_first_in_its_order_and_the_sum_of_the_rest() {
+    fn a_report_has_the_top_digests_and_the_total_of_the_rest() {
         let mut table = DigestTable::new(0);
         for n in 1..=10u64 {
             let d = digest(n);
             (0..n).for_each(|_| table.add(&d, &took(1_000 / n)));
         }
         let sums = table.report(DigestOrder::Count, 3, None, |s| format!("s{s}"));
-        let mut counts: Vec<_> = sums.digests.iter().map(|d| d.figures.count).collect();
+        let mut counts: Vec<_> = sums.digests.iter().map(|d| d.totals.count).collect();
         counts.sort_unstable();
         assert_eq!(
             (counts, sums.others.count),
@@ -281,7 +281,7 @@ mod tests {
             format!("s{s}")
         });
         assert_eq!(one.digests.len(), 1);
-        let of_four = ShardTally {
+        let of_four = ShardTotals {
             count: 4,
             waited_us: 40,
         };

@@ -1,14 +1,15 @@
-//! Statements for a tracing system: the context that an application sends along, and what OTLP says of them.
+//! Distributed tracing: reads the trace context that an application sends, and encodes statements as OTLP
+//! spans.
 
 use crate::slow::ShardTime;
 use serde_json::{Value, json};
 use std::fmt;
 
-/// Names the header of W3C Trace Context in a comment of a statement (sqlcommenter).
+/// Marks the W3C Trace Context header in a statement comment (sqlcommenter).
 const NAME: &[u8] = b"traceparent='";
-/// Bytes at both ends of a statement in which the comment is looked for.
-const LOOKED_AT: usize = 512;
-/// The flag that says that the trace is recorded.
+/// Bytes at each end of a statement that are searched for the comment.
+const SEARCH_BYTES: usize = 512;
+/// The `sampled` trace flag.
 const SAMPLED: u8 = 1;
 
 /// Bytes as hexadecimal digits.
@@ -35,21 +36,21 @@ impl<const N: usize> HexBytes<N> {
     }
 }
 
-/// What a statement is a part of.
+/// The trace that a statement belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
-    /// The trace.
+    /// Trace id.
     pub trace: HexBytes<16>,
-    /// The span of the application that sent the statement.
+    /// Id of the application span that sent the statement.
     pub parent: Option<HexBytes<8>>,
 }
 
 impl TraceContext {
-    /// The context in a statement's comment, if the application records its trace.
+    /// Extracts the context from a statement's comment; `None` unless the trace is sampled.
     pub fn of(statement: &[u8]) -> Option<Self> {
         let ends = [
-            &statement[statement.len().saturating_sub(LOOKED_AT)..],
-            &statement[..statement.len().min(LOOKED_AT)],
+            &statement[statement.len().saturating_sub(SEARCH_BYTES)..],
+            &statement[..statement.len().min(SEARCH_BYTES)],
         ];
         ends.into_iter().find_map(Self::find)
     }
@@ -59,7 +60,7 @@ impl TraceContext {
         Self::of_header(text.get(at + NAME.len()..)?)
     }
 
-    /// The context in the value of a `traceparent` header, whatever stands behind it.
+    /// Parses the value of a `traceparent` header, ignoring trailing bytes.
     pub fn of_header(value: &[u8]) -> Option<Self> {
         let mut parts = value.split(|b| *b == b'-');
         let (_version, trace) = (parts.next()?, HexBytes::read(parts.next()?)?);
@@ -72,36 +73,36 @@ impl TraceContext {
     }
 }
 
-/// A statement of a trace. Times are in microseconds.
+/// A traced statement. Times are in microseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TracedStatement {
-    /// What it is a part of.
+    /// The trace that the statement belongs to.
     pub context: TraceContext,
-    /// Names its span; the parts of it count on from there.
+    /// Id of the statement's span; child spans use the following ids.
     pub span: u64,
-    /// When it ended, in milliseconds since 1970.
+    /// End time, in Unix milliseconds.
     pub at_ms: u64,
-    /// From its first byte to the end of its answer.
+    /// Time from the first byte of the statement to the end of its response.
     pub total_us: u64,
-    /// Reading and planning it.
+    /// Time spent parsing and planning.
     pub plan_us: u64,
-    /// Waiting for a server connection.
+    /// Time spent waiting for a server connection.
     pub wait_us: u64,
-    /// Waiting until the client took the answer.
+    /// Time spent waiting for the client to read the result.
     pub client_us: u64,
-    /// The proxy's own work where it puts the answers of several shards together.
+    /// Time the proxy spent merging results from several shards.
     pub merge_us: u64,
-    /// The shards' parts.
+    /// Timing of each shard call.
     pub calls: Vec<ShardTime>,
-    /// The statement without its values.
+    /// The statement without literals.
     pub text: String,
-    /// The database that was current.
+    /// The current database.
     pub database: String,
-    /// Who ran it.
+    /// User name.
     pub user: String,
-    /// The shards that took part.
+    /// The shards involved.
     pub shards: Vec<String>,
-    /// The MySQL error that it ended with.
+    /// MySQL error code, if the statement failed.
     pub error: Option<u16>,
 }
 
@@ -115,17 +116,17 @@ fn number(name: &str, value: u64) -> Value {
 }
 
 impl TracedStatement {
-    /// The first word of a digest, which names its spans.
+    /// The span name: the first word of the digest.
     fn name(&self) -> &str {
         self.text.split(' ').next().unwrap_or_default()
     }
 
-    /// When it began, in microseconds since 1970.
+    /// Start time, in Unix microseconds.
     fn start(&self) -> u64 {
         (self.at_ms * 1_000).saturating_sub(self.total_us)
     }
 
-    /// Span number `n` of the statement; its own is 0 and the others are parts of that.
+    /// Builds span `n`. Span 0 is the statement itself, and the others are its children.
     fn span(&self, n: u64, name: &str, from: u64, to: u64) -> Value {
         let id = |n| format!("{:016x}", self.span.wrapping_add(n));
         let application = self.context.parent.map(|p| p.to_string());
@@ -142,10 +143,10 @@ impl TracedStatement {
         })
     }
 
-    fn whole(&self) -> Value {
-        let mut whole = self.span(0, self.name(), self.start(), self.at_ms * 1_000);
-        whole["kind"] = json!(2);
-        whole["attributes"] = json!([
+    fn statement_span(&self) -> Value {
+        let mut statement_span = self.span(0, self.name(), self.start(), self.at_ms * 1_000);
+        statement_span["kind"] = json!(2);
+        statement_span["attributes"] = json!([
             attribute("db.system.name", "mysql"),
             attribute("db.namespace", &self.database),
             attribute("db.query.text", &self.text),
@@ -154,26 +155,26 @@ impl TracedStatement {
             number("shardwright.merge_us", self.merge_us),
         ]);
         if let Some(code) = self.error {
-            whole["status"] = json!({ "code": 2, "message": format!("MySQL error {code}") });
+            statement_span["status"] = json!({ "code": 2, "message": format!("MySQL error {code}") });
         }
-        whole
+        statement_span
     }
 
-    /// The statement, how its time is split, and each shard's part in it.
+    /// Spans for the statement, its phases, and each shard call.
     fn spans(&self) -> Vec<Value> {
         let (start, end) = (self.start(), self.at_ms * 1_000);
         let planned = start + self.plan_us;
         let (waited, sent) = (planned + self.wait_us, end.saturating_sub(self.client_us));
-        // It happens all the time while rows come; what it took stands at the end.
-        let came = sent.saturating_sub(self.merge_us).max(waited);
+        // Merging is interleaved with receiving rows; its total is shown at the end.
+        let received = sent.saturating_sub(self.merge_us).max(waited);
         let parts = [
             ("plan", start, planned),
-            ("wait for a connection", planned, waited),
-            ("on the shards", waited, came),
-            ("merge", came, sent),
-            ("until the client took it", sent, end),
+            ("wait for connection", planned, waited),
+            ("execute on shards", waited, received),
+            ("merge", received, sent),
+            ("send to client", sent, end),
         ];
-        let mut spans = vec![self.whole()];
+        let mut spans = vec![self.statement_span()];
         for (n, (name, from, to)) in (1..).zip(parts) {
             if to > from {
                 spans.push(self.span(n, name, from, to));
@@ -196,7 +197,7 @@ impl TracedStatement {
     }
 }
 
-/// Statements as the body of a request to a collector (OTLP over HTTP, JSON).
+/// Encodes statements as the JSON body of an OTLP/HTTP request.
 pub fn otlp(service: &str, statements: &[TracedStatement]) -> Value {
     let spans: Vec<_> = statements.iter().flat_map(|s| s.spans()).collect();
     json!({
@@ -219,7 +220,7 @@ mod tests {
     const PARENT: &str = "c532cb4098ac3dd2";
 
     #[test]
-    fn only_whole_contexts_of_recorded_traces_count() {
+    fn only_complete_sampled_contexts_are_accepted() {
         let of =
             |comment: &str| TraceContext::of(format!("SELECT 1 /*a='b',{comment}*/").as_bytes());
         let good = of(&format!("traceparent='00-{TRACE}-{PARENT}-01'")).unwrap();
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_has_its_parts_inside_of_it() {
+    fn child_spans_lie_within_the_statement_span() {
         let statement = TracedStatement {
             context: TraceContext::of(format!("x traceparent='00-{TRACE}-{PARENT}-01'").as_bytes())
                 .unwrap(),

@@ -1,39 +1,39 @@
-//! Statistics as proxies give them to each other and to programs: merged by whoever asks.
+//! Digest reports, as exchanged between proxies and returned by the API. The caller merges them.
 
 use crate::digest::DigestId;
-use crate::figures::Figures;
+use crate::figures::StatementTotals;
 use crate::histogram::Buckets;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Precision of a digest's times: one part in 8.
+/// Precision of a digest's latency histogram: one part in 8.
 pub const LATENCY_BITS: u32 = 3;
 
-/// What digests are sorted by, the largest first.
+/// Sort key for digests, in descending order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DigestOrder {
-    /// Time in all.
+    /// Total time.
     #[default]
     Time,
-    /// The slowest statement.
+    /// Maximum latency.
     Slowest,
-    /// Average time.
+    /// Mean latency.
     Mean,
-    /// Statements.
+    /// Number of statements.
     Count,
-    /// Errors.
+    /// Number of errors.
     Errors,
-    /// Rows sent and changed.
+    /// Rows sent plus rows affected.
     Rows,
-    /// Shards of a statement.
+    /// Mean number of shards per statement.
     Shards,
-    /// The last one to end.
+    /// Time of the most recent statement.
     Latest,
 }
 
 impl DigestOrder {
-    /// All of them.
+    /// All sort keys.
     pub const ALL: [DigestOrder; 8] = [
         DigestOrder::Time,
         DigestOrder::Slowest,
@@ -45,8 +45,8 @@ impl DigestOrder {
         DigestOrder::Latest,
     ];
 
-    /// What stands first has the most of this.
-    pub fn rank(self, f: &Figures) -> u64 {
+    /// The value to sort by; larger values come first.
+    pub fn rank(self, f: &StatementTotals) -> u64 {
         match self {
             DigestOrder::Time => f.total_us,
             DigestOrder::Slowest => f.max_us,
@@ -60,65 +60,65 @@ impl DigestOrder {
     }
 }
 
-/// A shard's part in the statements of a digest.
+/// Totals of one digest on one shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShardTally {
-    /// Statements.
+pub struct ShardTotals {
+    /// Number of statements.
     pub count: u64,
-    /// How long they waited for it, in microseconds.
+    /// Total time spent waiting for the shard, in microseconds.
     pub waited_us: u64,
 }
 
-impl ShardTally {
-    /// Adds another one.
-    pub(crate) fn merge(&mut self, other: ShardTally) {
+impl ShardTotals {
+    /// Adds other totals to these.
+    pub(crate) fn merge(&mut self, other: ShardTotals) {
         self.count += other.count;
         self.waited_us += other.waited_us;
     }
 
-    /// The average wait of a statement.
+    /// Mean wait per statement, in microseconds.
     pub fn mean_us(&self) -> u64 {
         self.waited_us / self.count.max(1)
     }
 }
 
-/// A digest and what its statements came to.
+/// A digest and its statistics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestView {
-    /// Its name.
+    /// Digest id.
     pub id: DigestId,
-    /// The database that was current; empty for none.
+    /// The current database; empty for none.
     pub database: String,
-    /// The statement without its values.
+    /// The statement without literals.
     pub text: String,
-    /// The sums.
-    pub figures: Figures,
-    /// How long statements took, in microseconds.
+    /// Totals of the digest's statements.
+    pub totals: StatementTotals,
+    /// Latency histogram, in microseconds.
     pub latency: Buckets<LATENCY_BITS>,
-    /// Which shards took part.
-    pub shards: BTreeMap<String, ShardTally>,
-    /// How often others did.
+    /// Totals per shard.
+    pub shards: BTreeMap<String, ShardTotals>,
+    /// Number of calls to shards not listed in `shards`.
     pub more_shards: u64,
-    /// Who ran it, a few of them.
+    /// Some of the users who ran the statement.
     pub users: BTreeSet<String>,
 }
 
-/// Digests, and all that is not among them.
+/// A list of digests, and the totals of all other statements.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DigestSums {
-    /// The digests.
+pub struct DigestReport {
+    /// The listed digests.
     pub digests: Vec<DigestView>,
-    /// All other statements together.
-    pub others: Figures,
-    /// Digests that have figures of their own, at the worker that has the most.
+    /// Totals of all other statements.
+    pub others: StatementTotals,
+    /// Number of tracked digests on the worker that has the most.
     pub known: u64,
 }
 
-impl DigestSums {
-    /// Puts the sums of workers or proxies together, the first in `order` first.
-    pub fn merged(parts: impl IntoIterator<Item = DigestSums>, order: DigestOrder) -> Self {
+impl DigestReport {
+    /// Merges the reports of several workers or proxies, sorted by `order`.
+    pub fn merged(parts: impl IntoIterator<Item = DigestReport>, order: DigestOrder) -> Self {
         let mut by_id: HashMap<DigestId, DigestView> = HashMap::new();
-        let mut sum = DigestSums::default();
+        let mut sum = DigestReport::default();
         for part in parts {
             sum.others.merge(&part.others);
             sum.known = sum.known.max(part.known);
@@ -130,21 +130,21 @@ impl DigestSums {
             }
         }
         sum.digests = by_id.into_values().collect();
-        let rank = |v: &DigestView| (std::cmp::Reverse(order.rank(&v.figures)), v.id);
+        let rank = |v: &DigestView| (std::cmp::Reverse(order.rank(&v.totals)), v.id);
         sum.digests.sort_by_key(rank);
         sum
     }
 
-    /// Leaves no more than so many, and counts the rest among the others.
+    /// Keeps at most `limit` digests and adds the rest to `others`.
     pub fn truncate(&mut self, limit: usize) {
         let rest = self.digests.split_off(self.digests.len().min(limit));
-        rest.iter().for_each(|v| self.others.merge(&v.figures));
+        rest.iter().for_each(|v| self.others.merge(&v.totals));
     }
 }
 
 impl DigestView {
     fn merge(&mut self, other: DigestView) {
-        self.figures.merge(&other.figures);
+        self.totals.merge(&other.totals);
         self.latency.merge(&other.latency);
         for (shard, tally) in other.shards {
             self.shards.entry(shard).or_default().merge(tally);
@@ -165,21 +165,21 @@ mod tests {
             id: Digest::new("", text.to_string()).id,
             database: String::new(),
             text: text.to_string(),
-            figures: Figures {
+            totals: StatementTotals {
                 count,
                 total_us,
                 ..Default::default()
             },
             latency: Buckets::default(),
-            shards: [("s1".to_string(), ShardTally { count, waited_us })].into(),
+            shards: [("s1".to_string(), ShardTotals { count, waited_us })].into(),
             more_shards: 0,
             users: BTreeSet::new(),
         }
     }
 
     #[test]
-    fn equal_digests_of_two_proxies_become_one() {
-        let part = |digests| DigestSums {
+    fn equal_digests_of_two_proxies_are_merged() {
+        let part = |digests| DigestReport {
             digests,
             ..Default::default()
         };
@@ -187,10 +187,10 @@ mod tests {
             part(vec![view("a", 1, 10), view("b", 1, 15)]),
             part(vec![view("a", 2, 10), view("c", 7, 1)]),
         ];
-        let mut all = DigestSums::merged(parts, DigestOrder::Time);
+        let mut all = DigestReport::merged(parts, DigestOrder::Time);
         let texts: Vec<_> = all.digests.iter().map(|d| d.text.as_str()).collect();
         assert_eq!(texts, ["a", "b", "c"]);
-        let both = ShardTally {
+        let both = ShardTotals {
             count: 3,
             waited_us: 20,
         };
@@ -198,6 +198,6 @@ mod tests {
         all.truncate(2);
         assert_eq!((all.digests.len(), all.others.count), (2, 7));
         let text = serde_json::to_string(&all).unwrap();
-        assert_eq!(serde_json::from_str::<DigestSums>(&text).unwrap(), all);
+        assert_eq!(serde_json::from_str::<DigestReport>(&text).unwrap(), all);
     }
 }

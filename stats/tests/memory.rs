@@ -1,13 +1,13 @@
-//! A storm of digests takes no more memory than it may, and a known digest allocates nothing.
+//! The digest table stays within its memory budget, and counting a tracked digest allocates nothing.
 #![allow(unsafe_code, clippy::unwrap_used, missing_docs)]
 
-use stats::{Digest, DigestTable, Measured};
+use stats::{Digest, DigestTable, Measurement};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// The system's allocator, counting by thread what is allocated and what lives.
-struct Counting;
+/// Wraps the system allocator and counts allocations and live bytes per thread.
+struct CountingAllocator;
 
 thread_local! {
     static CALLS: Cell<u64> = const { Cell::new(0) };
@@ -19,12 +19,12 @@ fn note(bytes: i64) {
     let _ = LIVE.try_with(|l| l.set(l.get() + bytes));
 }
 
-// SAFETY: every call goes to the system's allocator unchanged; the counters are plain thread-local numbers
-// that allocate nothing and are only read while they exist (`try_with`).
-unsafe impl GlobalAlloc for Counting {
+// SAFETY: every call is forwarded unchanged to the system allocator. The counters are plain thread-local
+// integers that allocate nothing and are accessed only while they exist (`try_with`).
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         note(layout.size() as i64);
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the same contract.
         unsafe { System.alloc(layout) }
     }
 
@@ -36,10 +36,10 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-fn took(total_us: u64) -> Measured<'static> {
-    Measured {
+fn took(total_us: u64) -> Measurement<'static> {
+    Measurement {
         total_us,
         shards: &[(1, 10)],
         user: "app",
@@ -54,7 +54,7 @@ fn a_million_digests_stay_within_their_bytes() {
     let mut table = DigestTable::new(BYTES);
     let mut most = 0;
     for n in 0..1_000_000u64 {
-        // Some as long as texts get.
+        // Some statements are near the maximum displayed length.
         let length = if n % 8 == 0 { 980 } else { 10 };
         let text = format!("SELECT a{n} FROM {}", "t".repeat(length));
         let digest = Rc::new(Digest::new("shop", text));

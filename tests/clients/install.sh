@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Brings the drivers of the client tests: PyMySQL with SQLAlchemy and Django, mysql2, go-sql-driver/mysql, Connector/J; and for the pages
-# puppeteer-core, which drives a browser, and axe-core, which checks accessibility.
+# Installs the drivers for the client tests (PyMySQL with SQLAlchemy and Django, mysql2, go-sql-driver/mysql,
+# Connector/J) and, for the dashboard tests, puppeteer-core (browser control) and axe-core (accessibility checks).
 set -euo pipefail
 cd "$(dirname "$0")"
 python=(pymysql cryptography sqlalchemy django)

@@ -1,13 +1,13 @@
-// The dashboard as a person uses it, in a real browser with real statements behind it: every page in both
-// themes and on a phone, its accessibility, a slow statement found and held back, a running one ended.
-// With SHOTS a folder, each page is kept there as a picture.
+// Tests the dashboard in a real browser under real traffic: layout and accessibility of every page in both
+// themes and at phone width, finding and blocking a slow query, and killing a running one.
+// If SHOTS names a directory, a screenshot of each page is saved there.
 "use strict";
 const { readFileSync } = require("node:fs");
 const mysql = require("mysql2/promise");
 const puppeteer = require("puppeteer-core");
 
 const { ADMIN, PORT, CHROMIUM, SHOTS, SHARDWRIGHT_SOAK } = process.env;
-// Turns a hang into a failure; no measure of speed.
+// Turns a hang into a failure; it does not measure speed.
 const DEADLINE_MS = 120000;
 const VIEWS = [["light", 1280], ["dark", 1280], ["light", 390]];
 const at = `http://127.0.0.1:${ADMIN}`;
@@ -42,13 +42,13 @@ async function tables(c) {
   await c.query(`INSERT INTO orders VALUES ${rows.join(", ")}`);
 }
 
-// Statements of several kinds for as long as the test runs.
+// Runs a mix of statements in the background; returns a function that stops them.
 function traffic() {
-  let goes = true;
+  let running = true;
   const one = async (n) => {
     const c = await connect();
     await c.query("USE pages");
-    for (let i = n; goes; i++) {
+    for (let i = n; running; i++) {
       await c.query(`SELECT note FROM orders WHERE id = ${i % 10}`);
       if (i % 20 === 0) await c.query("SELECT user_id, COUNT(*) FROM orders GROUP BY user_id ORDER BY 2 DESC");
       if (i % 30 === 0) await c.query("SELECT nothing FROM orders").catch(() => {});
@@ -58,21 +58,21 @@ function traffic() {
   };
   const all = [1, 2, 3].map(one);
   return () => {
-    goes = false;
+    running = false;
     return Promise.all(all);
   };
 }
 
-async function look(browser, path, theme, width) {
+async function check_page(browser, path, theme, width) {
   const page = await open(browser);
-  const troubles = [];
-  page.on("console", (m) => ["error", "warn"].includes(m.type()) && troubles.push(m.text()));
-  page.on("pageerror", (e) => troubles.push(String(e)));
-  page.on("dialog", (d) => troubles.push(`dialog: ${d.message()}`) && d.dismiss());
+  const errors = [];
+  page.on("console", (m) => ["error", "warn"].includes(m.type()) && errors.push(m.text()));
+  page.on("pageerror", (e) => errors.push(String(e)));
+  page.on("dialog", (d) => errors.push(`dialog: ${d.message()}`) && d.dismiss());
   await page.setViewport({ width, height: 900 });
   await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
-  const answer = await page.goto(at + path, { waitUntil: "load" });
-  assert(answer.ok(), `${path}: ${answer.status()}`);
+  const response = await page.goto(at + path, { waitUntil: "load" });
+  assert(response.ok(), `${path}: ${response.status()}`);
   const wide = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
   assert(wide <= 0, `${path} is ${wide} px too wide at ${width}`);
   const { violations } = await page.evaluate(`${axe}; axe.run({ resultTypes: ["violations"] })`);
@@ -82,12 +82,12 @@ async function look(browser, path, theme, width) {
     const name = `${path.replaceAll("/", "_").slice(0, 20)}-${theme}-${width}.png`;
     await page.screenshot({ path: `${SHOTS}/${name}`, fullPage: true });
   }
-  assert(troubles.length === 0, `${path}: ${troubles.join("\n")}`);
+  assert(errors.length === 0, `${path}: ${errors.join("\n")}`);
   await page.close();
 }
 
-// A slow statement is listed, and its own page says what to do about it.
-async function find_and_hold_back(browser, c) {
+// A slow query is listed, its detail page has a hint, and a rule created there blocks it.
+async function find_and_block(browser, c) {
   await c.query(SLOW);
   const page = await open(browser);
   const link = "td.sql a";
@@ -99,11 +99,11 @@ async function find_and_hold_back(browser, c) {
   const text = await page.$eval("main", (m) => m.innerText);
   assert(text.includes("pages.orders by id"), `no hint about the key: ${text}`);
   assert(!text.includes("onerror"), "a value is shown");
-  await page.type("input[name=reason]", "held back by the test");
+  await page.type("input[name=reason]", "blocked by the test");
   await Promise.all([page.waitForNavigation(), page.click("form[action='/rules'] button")]);
   const refused = await c.query(SLOW).then(() => null, (e) => e);
-  assert(refused && refused.errno === 1227 && refused.message.includes("held back"), `not refused: ${refused}`);
-  await look(browser, "/rules", "light", 1280);
+  assert(refused && refused.errno === 1227 && refused.message.includes("blocked"), `not refused: ${refused}`);
+  await check_page(browser, "/rules", "light", 1280);
   await page.goto(`${at}/rules`);
   await Promise.all([page.waitForNavigation(), page.click("form[action='/rules/drop'] button")]);
   await c.query(SLOW);
@@ -113,8 +113,8 @@ async function find_and_hold_back(browser, c) {
   return path;
 }
 
-// A running statement appears by itself and ends with a button.
-async function end_one(browser, c) {
+// A running query appears without a reload, and the button kills it.
+async function kill_query(browser, c) {
   const page = await open(browser);
   page.on("dialog", (d) => d.accept());
   await page.goto(`${at}/running`);
@@ -133,7 +133,7 @@ async function is_live(browser) {
   await page.waitForSelector(".chart");
   const chart = () => page.evaluate(() => document.querySelector(".chart").innerHTML);
   const first = await chart();
-  await eventually("the overview changes by itself", async () => (await chart()) !== first);
+  await eventually("the overview updates without a reload", async () => (await chart()) !== first);
   const [bytes, paint] = await page.evaluate(() => [
     performance.getEntriesByType("navigation")[0].transferSize,
     performance.getEntriesByName("first-contentful-paint")[0].startTime,
@@ -151,12 +151,12 @@ async function main() {
   const browser = await puppeteer.launch({ executablePath: CHROMIUM, args, timeout: DEADLINE_MS });
   try {
     await is_live(browser);
-    const digest = await find_and_hold_back(browser, c);
-    await end_one(browser, c);
+    const digest = await find_and_block(browser, c);
+    await kill_query(browser, c);
     // `make test` opens each page in one view, `make soak` in all.
     for (const [n, path] of [...PAGES, digest].entries()) {
       const views = SHARDWRIGHT_SOAK || SHOTS ? VIEWS : [VIEWS[n % VIEWS.length]];
-      for (const [theme, width] of views) await look(browser, path, theme, width);
+      for (const [theme, width] of views) await check_page(browser, path, theme, width);
     }
   } finally {
     await browser.close();

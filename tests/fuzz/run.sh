@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs every fuzz target, or those named, for SECONDS each (default 60). Needs stable Rust and a C++
-# compiler. What breaks a target is kept in tests/fuzz/found/; run it again with tests/fuzz/run.sh TARGET FILE.
+# Runs all fuzz targets, or the named ones, for SECONDS_EACH seconds each (default 60). Needs stable Rust and a C++
+# compiler. Failing inputs are saved in tests/fuzz/found/; replay one with tests/fuzz/run.sh TARGET FILE.
 set -euo pipefail
 cd "$(dirname "$0")"
 host=$(rustc -vV | sed -n 's/^host: //p')
@@ -19,6 +19,6 @@ for target in "${@:-packets handshake statements}"; do
     "target/$host/release/$one" "corpus/$one" -max_total_time="${SECONDS_EACH:-60}" -timeout=10 \
       -rss_limit_mb=2048 -artifact_prefix=found/ -print_final_stats=1 2>&1 |
       grep -E 'stat::number_of_executed|ERROR|SUMMARY|panicked|Test unit' || true
-    if [ -n "$(ls found)" ]; then echo "found:"; ls found; exit 1; fi
+    if [ -n "$(ls found)" ]; then echo "failing inputs:"; ls found; exit 1; fi
   done
 done

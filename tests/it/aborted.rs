@@ -1,5 +1,5 @@
-//! Transactions whose home refuses to commit when the other shard has done its part: what others see
-//! meanwhile, and what is left afterwards.
+//! Transactions that abort on the coordinator after the participant has prepared or provisionally committed:
+//! the state that other sessions see in between, and the state left afterwards.
 
 mod all_clear;
 mod anomalies;
@@ -11,7 +11,7 @@ mod inexact;
 mod settings;
 mod statements;
 
-use crate::cluster::Own;
+use crate::cluster::ScopedCluster;
 use crate::cluster::{Cluster, connect, error_of};
 use crate::configured::servers_of;
 use crate::objects::run;
@@ -20,14 +20,14 @@ use mysql_async::prelude::Queryable;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The modes in which transactions are atomic.
+/// The transaction modes that guarantee atomicity.
 pub const MODES: [&str; 2] = ["xa", "compensating"];
 
-/// The test's own: to find the triggers of one relation a server reads all that it has, also those that other
-/// tests would have left.
-fn cluster() -> Arc<Own> {
+/// The calling test's private cluster. To find one table's triggers, a server scans all its triggers, which
+/// on a shared cluster would include those left by other tests.
+fn cluster() -> Arc<ScopedCluster> {
     thread_local! {
-        static OWN: Arc<Own> = Arc::new(Own(Some(Cluster::start("aborted", 2, &[]))));
+        static OWN: Arc<ScopedCluster> = Arc::new(ScopedCluster(Some(Cluster::start("aborted", 2, &[]))));
     }
     OWN.with(Arc::clone)
 }
@@ -36,7 +36,7 @@ async fn two_sessions(mode: &str) -> [Conn; 2] {
     two_sessions_at(&cluster(), mode).await
 }
 
-/// Two sessions of a new database, whose table `t` has row 1 on the first shard and row 2 on the second.
+/// Opens two sessions in a new database whose table `t` has row 1 on the first shard and row 2 on the second.
 pub async fn two_sessions_at(cluster: &Cluster, mode: &str) -> [Conn; 2] {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     let db = format!("db{}", NEXT.fetch_add(1, Ordering::Relaxed));
@@ -49,7 +49,7 @@ pub async fn two_sessions_at(cluster: &Cluster, mode: &str) -> [Conn; 2] {
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY LIST (id) \
         (PARTITION one VALUES IN (1, 10) ON s1, PARTITION two VALUES IN (2, 20) ON s2)";
     run(&mut a, &[table, "INSERT INTO t VALUES (1, 0), (2, 0)"]).await;
-    // Both shards get their triggers now: that needs a moment in which the table is not in use.
+    // Create the undo triggers on both shards now: that requires a moment when the table is not in use.
     for ids in [[1, 2], [2, 1]] {
         let [first, second] = ids.map(|id| format!("UPDATE t SET v = 0 WHERE id = {id}"));
         run(&mut a, &["BEGIN", &first, &second, "COMMIT"]).await;
@@ -57,44 +57,44 @@ pub async fn two_sessions_at(cluster: &Cluster, mode: &str) -> [Conn; 2] {
     [a, b]
 }
 
-/// A connection to a shard, past the proxy, in the database of a session.
-async fn behind(c: &mut Conn, shard: usize) -> Conn {
+/// Connects directly to a shard, bypassing the proxy, and selects the session's database.
+async fn direct(c: &mut Conn, shard: usize) -> Conn {
     let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
-    let mut behind = connect(servers_of(&cluster(), 2)[shard].port).await;
-    run(&mut behind, &[&format!("USE {db}")]).await;
-    behind
+    let mut direct = connect(servers_of(&cluster(), 2)[shard].port).await;
+    run(&mut direct, &[&format!("USE {db}")]).await;
+    direct
 }
 
-/// The decision to abort a session's transaction, whose home is the first shard, written there and not
-/// committed yet: home's own decision waits for it. With it the transaction's name.
-async fn veto(c: &mut Conn) -> (Conn, String) {
+/// Inserts an uncommitted abort record for the session's transaction on its coordinator, the first shard. The
+/// coordinator's own commit record then waits for it. Returns the blocking connection and the transaction id.
+async fn block_decision(c: &mut Conn) -> (Conn, String) {
     let gid: String = c
         .query_first("SELECT @@shardwright_gid")
         .await
         .unwrap()
         .unwrap();
-    let mut home = behind(c, 0).await;
+    let mut coordinator = direct(c, 0).await;
     let abort =
         format!("INSERT INTO shardwright_sys.branch (gid, state) VALUES (X'{gid}', 'aborted')");
-    run(&mut home, &["BEGIN", &abort]).await;
-    (home, gid)
+    run(&mut coordinator, &["BEGIN", &abort]).await;
+    (coordinator, gid)
 }
 
-/// Sends COMMIT, which home refuses when the other shard has prepared or committed, and `meanwhile` has run.
-/// The error, and the transaction's name.
-async fn refused_commit(
+/// Sends COMMIT and makes the coordinator abort it after the participant has prepared or committed and
+/// `meanwhile` has run. Returns the error and the transaction id.
+async fn abort_commit(
     c: &mut Conn,
     meanwhile: impl Future<Output = ()>,
 ) -> ((u16, String), String) {
-    let ((mut veto, gid), mut home) = (veto(c).await, behind(c, 0).await);
+    let ((mut blocker, gid), mut coordinator) = (block_decision(c).await, direct(c, 0).await);
     let (error, ()) = tokio::join!(error_of(c, "COMMIT"), async {
         let waits = format!(
             "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
              WHERE INFO LIKE '%{gid}%committed%' AND ID <> CONNECTION_ID()"
         );
-        crate::atomic::comes_to(&mut home, &waits, 1).await;
+        crate::atomic::wait_for(&mut coordinator, &waits, 1).await;
         meanwhile.await;
-        run(&mut veto, &["COMMIT"]).await;
+        run(&mut blocker, &["COMMIT"]).await;
     });
     (error, gid)
 }

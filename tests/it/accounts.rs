@@ -1,22 +1,22 @@
-//! The proxy's own account on each shard: few rights, one for each start, none left over.
+//! The proxy's accounts on each shard: minimal privileges, new accounts for each start, and none left behind.
 
 use crate::cluster::{Cluster, connect, error_of};
-use crate::shardctl::{fine, json};
+use crate::shardctl::{ctl_ok, json};
 use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 
-/// Processes' own accounts; those of sets of rights have a further number.
+/// Lists the base account of each proxy process. Accounts for privilege sets have an additional suffix.
 const ACCOUNTS: &str = "SELECT User FROM mysql.user WHERE User REGEXP '^shardwright_[0-9]+$'";
-/// The others of users who may do everything: for rows and for structure.
-const OF_EVERYTHING: [&str; 2] = ["1rwd", "1srwd"];
+/// Suffixes of the two accounts that superusers use: one for DML, one for DDL.
+const SUPERUSER_SUFFIXES: [&str; 2] = ["1rwd", "1srwd"];
 
 async fn accounts(shard: &mut Conn) -> Vec<String> {
     shard.query(ACCOUNTS).await.unwrap()
 }
 
-/// The only account, once it is another one than before.
+/// Waits until there is exactly one account and it differs from `before`, and returns it.
 async fn next_account(shard: &mut Conn, before: &str) -> String {
     let until = Instant::now() + DEADLINE;
     loop {
@@ -29,8 +29,8 @@ async fn next_account(shard: &mut Conn, before: &str) -> String {
     }
 }
 
-/// Runs a statement until it works; accounts that change break connections.
-async fn works(port: u16, sql: &str) {
+/// Retries a statement until it succeeds, because replacing an account breaks its connections.
+async fn retry(port: u16, sql: &str) {
     let until = Instant::now() + DEADLINE;
     while let Err(e) = connect(port).await.query_drop(sql).await {
         assert!(Instant::now() < until, "{sql}: {e}");
@@ -55,11 +55,11 @@ async fn database(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn each_start_has_an_account_with_few_rights_and_leaves_none() {
+async fn each_start_has_a_minimal_account_and_leaves_none_behind() {
     let cluster = Cluster::start("acc", 2, &["--meta", "1"]);
     database(&cluster).await;
-    // A proxy that ends without a word is given up sooner than after the usual half minute.
-    fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
+    // Fence a proxy that exits without deregistering sooner than after the default 30 seconds.
+    ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
     let mut shard = connect(cluster.shard_port).await;
     let first = next_account(&mut shard, "").await;
     for (account, needed, forbidden) in [
@@ -69,19 +69,19 @@ async fn each_start_has_an_account_with_few_rights_and_leaves_none() {
             &["SELECT ON `acc", "INSERT", "CREATE,", "DROP"][..],
         ),
         (
-            format!("{first}_{}", OF_EVERYTHING[0]),
+            format!("{first}_{}", SUPERUSER_SUFFIXES[0]),
             "INSERT",
             &["CREATE,", "DROP", "PROCESS"],
         ),
         (
-            format!("{first}_{}", OF_EVERYTHING[1]),
+            format!("{first}_{}", SUPERUSER_SUFFIXES[1]),
             "DROP",
             &["PROCESS"],
         ),
     ] {
         let show = format!("SHOW GRANTS FOR '{account}'@'%'");
         let grants: Vec<String> = shard.query(show).await.unwrap();
-        // What it has on the proxies' own tables is for COMMIT over several shards.
+        // The privileges on `shardwright_sys` are needed for distributed commits.
         let grants = grants.iter().filter(|g| !g.contains("shardwright_sys"));
         let all = grants.map(String::as_str).collect::<Vec<_>>().join("\n");
         assert!(
@@ -100,7 +100,7 @@ async fn each_start_has_an_account_with_few_rights_and_leaves_none() {
     assert_eq!(denied.0, 1142);
     assert!(!denied.1.contains("shardwright_"), "{}", denied.1);
 
-    // Somebody drops it: it comes back.
+    // A dropped account is recreated.
     shard
         .query_drop(format!("DROP USER '{first}'@'%'"))
         .await
@@ -109,16 +109,16 @@ async fn each_start_has_an_account_with_few_rights_and_leaves_none() {
         accounts(&mut shard).await == [first.as_str()]
     })
     .await;
-    works(cluster.port, "SELECT * FROM acc_one.h").await;
+    retry(cluster.port, "SELECT * FROM acc_one.h").await;
 
-    // Fenced, the proxy goes on as another incarnation; the old account is ended.
+    // A fenced proxy continues as a new incarnation, and the old account is dropped.
     let incarnation = json(&cluster, &["proxy", "list"])[0]["incarnation"].to_string();
     assert_eq!(first, format!("shardwright_{incarnation}"));
-    fine(&cluster, &["proxy", "fence", &incarnation, "--yes"]);
+    ctl_ok(&cluster, &["proxy", "fence", &incarnation, "--yes"]);
     let second = next_account(&mut shard, &first).await;
-    works(cluster.port, "SELECT * FROM acc_one.h").await;
+    retry(cluster.port, "SELECT * FROM acc_one.h").await;
 
-    // The next start has its own, and what was defined before still runs.
+    // A restart gets a new account, and views and routines created earlier still run.
     let cluster = cluster.restart(2, &["--meta", "1"]);
     let mut shard = connect(cluster.shard_port).await;
     let third = next_account(&mut shard, &second).await;
@@ -132,7 +132,7 @@ async fn each_start_has_an_account_with_few_rights_and_leaves_none() {
     assert!(text.contains("id + 1"), "{text}");
 
     c.query_drop("DROP DATABASE acc_one").await.unwrap();
-    let accounts = OF_EVERYTHING.map(|set| format!("{third}_{set}"));
+    let accounts = SUPERUSER_SUFFIXES.map(|set| format!("{third}_{set}"));
     for account in std::iter::once(third).chain(accounts) {
         let show = format!("SHOW GRANTS FOR '{account}'@'%'");
         let grants: Vec<String> = shard.query(show).await.unwrap();

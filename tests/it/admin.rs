@@ -1,21 +1,21 @@
-//! The admin port as programs without our client use it.
+//! The admin port as used by plain HTTP clients, without `shardctl`.
 
 use crate::cluster::shared;
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-/// GET of a path that needs no token, with the head of the answer.
+/// Sends a GET for a path that needs no token. Returns the response, including its headers.
 pub fn get(port: u16, path: &str) -> String {
     http(port, &format!("GET {path} HTTP/1.1\r\nHost: localhost"))
 }
 
-/// An answer to a request with this head, whose body is empty.
+/// Sends a request with the given request line and headers and an empty body. Returns the response.
 pub fn http(port: u16, head: &str) -> String {
     send(port, &format!("{head}\r\nConnection: close\r\n\r\n"))
 }
 
-/// An answer to a request as it is.
+/// Sends a raw request and returns the response.
 pub fn send(port: u16, request: &str) -> String {
     let mut s = TcpStream::connect(("127.0.0.1", port)).unwrap();
     s.write_all(request.as_bytes()).unwrap();
@@ -24,7 +24,7 @@ pub fn send(port: u16, request: &str) -> String {
     out
 }
 
-/// The answer to a form that a page of this port has, sent with a cookie.
+/// Submits a dashboard form with a cookie and returns the response.
 pub fn form(port: u16, path: &str, cookie: &str, fields: &str) -> String {
     let request = format!(
         "POST {path} HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\nCookie: {cookie}\r\n\
@@ -35,40 +35,40 @@ pub fn form(port: u16, path: &str, cookie: &str, fields: &str) -> String {
     send(port, &request)
 }
 
-/// The cookie of who logs in with a token.
+/// Logs in with a token and returns the session cookie.
 pub fn cookie_of(port: u16, token: &str) -> String {
-    let entered = form(port, "/login", "", &format!("token={token}"));
-    let cookie = entered.split("set-cookie: ").nth(1);
-    let cookie = cookie.unwrap_or_else(|| panic!("{entered}"));
+    let response = form(port, "/login", "", &format!("token={token}"));
+    let cookie = response.split("set-cookie: ").nth(1);
+    let cookie = cookie.unwrap_or_else(|| panic!("{response}"));
     cookie.split(';').next().unwrap().to_string()
 }
 
-/// What the forms of a page carry, so that no other site can send them.
-pub fn form_secret(page: &str) -> String {
+/// Extracts the CSRF token from the forms of a page.
+pub fn csrf_token(page: &str) -> String {
     let after = page.split("name=\"secret\" value=\"").nth(1);
     after.unwrap_or_else(|| panic!("{page}"))[..32].to_string()
 }
 
 #[test]
-fn a_page_of_another_site_reads_nothing() {
+fn requests_for_a_foreign_host_are_refused() {
     let cluster = shared();
     for path in ["/metrics", "/v1/openapi.json", "/v1/shards"] {
         let head = format!("GET {path} HTTP/1.1\r\nHost: evil.example\r\nX-Shardwright-User: x");
-        let answer = http(cluster.admin, &head);
+        let response = http(cluster.admin, &head);
         let refused = ["HTTP/1.1 421", "HTTP/1.1 409"];
         assert!(
-            refused.iter().any(|r| answer.starts_with(r)),
-            "{path}: {answer}"
+            refused.iter().any(|r| response.starts_with(r)),
+            "{path}: {response}"
         );
     }
     assert!(get(cluster.admin, "/metrics").starts_with("HTTP/1.1 200"));
-    // Probes come under whatever name.
+    // Health probes may use any host name.
     let probe = http(cluster.admin, "GET /healthz HTTP/1.1\r\nHost: evil.example");
     assert!(probe.starts_with("HTTP/1.1 200"), "{probe}");
 }
 
 #[test]
-fn the_metrics_are_those_that_the_documentation_names() {
+fn metrics_match_the_documentation() {
     let page = get(shared().admin, "/metrics");
     assert!(page.contains("application/openmetrics-text"), "{page}");
     assert!(page.ends_with("# EOF\n"), "{page}");
@@ -86,12 +86,12 @@ fn the_metrics_are_those_that_the_documentation_names() {
     assert_eq!(shown, named);
 }
 
-/// They end, and more of them than the port has room for make the next one wait, no more.
+/// Incomplete requests are closed. Exceeding the connection limit only delays the next request.
 #[test]
-fn half_sent_requests_do_not_keep_the_port() {
+fn incomplete_requests_do_not_block_the_port() {
     let servers = crate::configured::servers_of(shared(), 1);
     let users = crate::logins::users();
-    let own = crate::configured::Configured::start("halves", &servers, &users);
+    let own = crate::configured::ProxyProcess::start("halves", &servers, &users);
     let half = || {
         let mut s = TcpStream::connect(("127.0.0.1", own.admin)).unwrap();
         s.write_all(b"GET /healthz HTTP/1.1\r\nHost: loc").unwrap();
@@ -110,7 +110,7 @@ fn half_sent_requests_do_not_keep_the_port() {
 }
 
 #[test]
-fn health_and_metrics_answer() {
+fn health_and_metrics_endpoints_respond() {
     let port = shared().admin;
     assert!(get(port, "/healthz").starts_with("HTTP/1.1 200"));
     assert!(get(port, "/readyz").contains("ready"));
@@ -118,7 +118,7 @@ fn health_and_metrics_answer() {
 }
 
 #[test]
-fn the_port_is_described_and_closed_to_web_pages() {
+fn api_matches_openapi_and_refuses_cross_site_requests() {
     let cluster = shared();
     let page = http(cluster.admin, "GET /v1/shards HTTP/1.1\r\nHost: 127.0.0.1");
     assert!(page.starts_with("HTTP/1.1 409"), "{page}");
@@ -129,25 +129,25 @@ fn the_port_is_described_and_closed_to_web_pages() {
     let document = get(cluster.admin, "/v1/openapi.json");
     let body = document.split("\r\n\r\n").nth(1).unwrap();
     let document: Value = serde_json::from_str(body).unwrap();
-    // Every path that answers without parameters is there, and answers what its schema says.
+    // Every documented GET path without parameters exists, and its response matches its schema.
     for (path, methods) in document["paths"].as_object().unwrap() {
         if path.contains('{') || methods["get"].is_null() {
             continue;
         }
         let head = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Shardwright-User: x");
-        let answer = http(cluster.admin, &head);
-        assert!(answer.starts_with("HTTP/1.1 200"), "{path}: {answer}");
-        let body: Value = serde_json::from_str(answer.split("\r\n\r\n").nth(1).unwrap()).unwrap();
+        let response = http(cluster.admin, &head);
+        assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+        let body: Value = serde_json::from_str(response.split("\r\n\r\n").nth(1).unwrap()).unwrap();
         let schema = &methods["get"]["responses"]["200"]["content"]["application/json"]["schema"];
-        fits(&document, schema, &body, path);
+        validate(&document, schema, &body, path);
     }
 }
 
-/// A value against a schema of our document: types, required fields, no other fields.
-fn fits(document: &Value, schema: &Value, value: &Value, at: &str) {
+/// Validates a value against an OpenAPI schema: types match, required fields are present, and no others are.
+fn validate(document: &Value, schema: &Value, value: &Value, at: &str) {
     if let Some(name) = schema["$ref"].as_str() {
         let name = name.rsplit('/').next().unwrap();
-        return fits(
+        return validate(
             document,
             &document["components"]["schemas"][name],
             value,
@@ -156,7 +156,7 @@ fn fits(document: &Value, schema: &Value, value: &Value, at: &str) {
     }
     if let Some(any) = schema["anyOf"].as_array() {
         if !value.is_null() {
-            fits(document, &any[0], value, at);
+            validate(document, &any[0], value, at);
         }
         return;
     }
@@ -164,7 +164,7 @@ fn fits(document: &Value, schema: &Value, value: &Value, at: &str) {
         Some("array") => {
             let list = value.as_array().unwrap_or_else(|| panic!("{at}: {value}"));
             list.iter()
-                .for_each(|v| fits(document, &schema["items"], v, at));
+                .for_each(|v| validate(document, &schema["items"], v, at));
         }
         Some("object") => {
             let fields = value.as_object().unwrap_or_else(|| panic!("{at}: {value}"));
@@ -173,7 +173,7 @@ fn fits(document: &Value, schema: &Value, value: &Value, at: &str) {
                 .keys()
                 .for_each(|k| assert!(known.contains_key(k), "{at}: {k}"));
             for (name, kind) in known {
-                fits(
+                validate(
                     document,
                     kind,
                     fields.get(name).unwrap_or(&Value::Null),
@@ -184,7 +184,7 @@ fn fits(document: &Value, schema: &Value, value: &Value, at: &str) {
         Some("string") => assert!(value.is_string(), "{at}: {value}"),
         Some("integer") => assert!(value.is_u64(), "{at}: {value}"),
         Some("boolean") => assert!(value.is_boolean(), "{at}: {value}"),
-        // Whatever the resource says.
+        // An empty schema allows any value.
         None => assert_eq!(*schema, serde_json::json!({}), "{at}"),
         Some(other) => panic!("{at}: {other}"),
     }

@@ -1,8 +1,8 @@
-//! The admin port over TLS, as it is reached from other machines.
+//! The admin port over TLS, as remote clients reach it.
 
 use crate::cluster::shared;
-use crate::configured::{Configured, servers_of};
-use crate::folder::{Folder, secret_file};
+use crate::configured::{ProxyProcess, servers_of};
+use crate::folder::{TestDir, secret_file};
 use rustls::{ClientConnection, StreamOwned};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -11,9 +11,9 @@ use std::process::Command;
 
 const TOKEN: &str = "a-token-that-travels-by-tls-alone";
 
-/// The answer to a request that is sent over TLS.
+/// Sends a raw request over TLS and returns the response.
 fn send(port: u16, ca: &Path, request: &str) -> String {
-    let config = tls::trusting(ca).unwrap();
+    let config = tls::client_config(ca).unwrap();
     let client = ClientConnection::new(config, "localhost".try_into().unwrap()).unwrap();
     let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     let mut stream = StreamOwned::new(client, stream);
@@ -24,8 +24,8 @@ fn send(port: u16, ca: &Path, request: &str) -> String {
 }
 
 #[test]
-fn the_admin_port_speaks_tls_to_shardctl_and_browsers() {
-    let dir = Folder::new("admin-tls");
+fn admin_port_serves_tls_to_shardctl_and_browsers() {
+    let dir = TestDir::new("admin-tls");
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
     let cert = secret_file(&dir, "cert.pem", &made.cert.pem());
     let key = secret_file(&dir, "key.pem", &made.signing_key.serialize_pem());
@@ -36,7 +36,7 @@ fn the_admin_port_speaks_tls_to_shardctl_and_browsers() {
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", &token),
     ];
     let servers = servers_of(shared(), 2);
-    let proxy = Configured::start_set("admin-tls", &servers, &crate::logins::users(), &settings);
+    let proxy = ProxyProcess::start_with_env("admin-tls", &servers, &crate::logins::users(), &settings);
     let shardctl = |endpoint: &str, more: &[&str]| {
         let mut shardctl = Command::new(crate::binaries::shardctl());
         let shardctl = shardctl.args(["--token-file", &token, "--endpoint", endpoint]);
@@ -52,8 +52,8 @@ fn the_admin_port_speaks_tls_to_shardctl_and_browsers() {
     }
     for (endpoint, why) in [
         (format!("https://localhost:{}", proxy.admin), "--tls-ca"),
-        ("192.0.2.1:8080".to_string(), "in clear"),
-        (format!("localhost:{}", proxy.admin), "speaks TLS"),
+        ("192.0.2.1:8080".to_string(), "unencrypted"),
+        (format!("localhost:{}", proxy.admin), "uses TLS"),
     ] {
         let (code, text) = shardctl(&endpoint, &[]);
         assert!(code != Some(0) && text.contains(why), "{endpoint}: {text}");
@@ -65,9 +65,9 @@ fn the_admin_port_speaks_tls_to_shardctl_and_browsers() {
          Connection: close\r\n\r\n{fields}",
         fields.len()
     );
-    let entered = send(proxy.admin, Path::new(&cert), &login);
+    let response = send(proxy.admin, Path::new(&cert), &login);
     assert!(
-        entered.starts_with("HTTP/1.1 303") && entered.contains("; Secure"),
-        "{entered}"
+        response.starts_with("HTTP/1.1 303") && response.contains("; Secure"),
+        "{response}"
     );
 }

@@ -1,4 +1,5 @@
-//! What only one connection of a session knows: statements that need it elsewhere are refused, or get it.
+//! Session state that exists on only one shard connection. A statement that needs it on another shard either
+//! gets it or is refused.
 
 use crate::cluster::{connect, database, error_of, shared};
 use mysql_async::Conn;
@@ -15,8 +16,8 @@ async fn numbers(c: &mut Conn, sql: &str) -> Vec<u32> {
     c.query(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"))
 }
 
-/// A sharded table `sh` with the rows 1 to 6.
-async fn six() -> (Conn, String) {
+/// Creates a database with a sharded table `sh` that holds rows 1 to 6.
+async fn six_rows() -> (Conn, String) {
     let (mut c, db) = database().await;
     let table = [
         "CREATE TABLE sh (id INT PRIMARY KEY, a INT) SHARD BY HASH (id)",
@@ -27,8 +28,8 @@ async fn six() -> (Conn, String) {
 }
 
 #[tokio::test]
-async fn large_user_variables_are_not_missed_on_other_shards() {
-    let (mut c, _) = six().await;
+async fn large_user_variables_are_refused_on_other_shards() {
+    let (mut c, _) = six_rows().await;
     run(&mut c, &["SELECT REPEAT('7,', 300000) INTO @ids"]).await;
     for sql in [
         "DELETE FROM sh WHERE FIND_IN_SET(7, @ids) IS NULL",
@@ -47,8 +48,8 @@ async fn large_user_variables_are_not_missed_on_other_shards() {
 }
 
 #[tokio::test]
-async fn temporary_tables_hide_permanent_ones_beside_sharded_rows() {
-    let (mut c, _) = six().await;
+async fn temporary_tables_hide_permanent_ones_in_cross_shard_queries() {
+    let (mut c, _) = six_rows().await;
     let tables = [
         "CREATE TABLE tt (a INT PRIMARY KEY)",
         "INSERT INTO tt VALUES (1)",
@@ -64,7 +65,7 @@ async fn temporary_tables_hide_permanent_ones_beside_sharded_rows() {
             format!("SELECT sh.id FROM sh JOIN {table} ON sh.a = {table}.a"),
             format!("SELECT id FROM sh WHERE a NOT IN (SELECT a FROM {table})"),
         ] {
-            // A refusal would be one that an application can read; the permanent table's rows are wrong.
+            // An application can handle a refusal; returning the permanent table's rows would be wrong.
             assert_eq!(error_of(&mut c, &sql).await.0, 1235, "{sql}");
         }
         let alone = format!("SELECT a FROM {table}");
@@ -73,8 +74,8 @@ async fn temporary_tables_hide_permanent_ones_beside_sharded_rows() {
 }
 
 #[tokio::test]
-async fn temporary_tables_are_made_from_sharded_ones() {
-    let (mut c, _) = six().await;
+async fn temporary_tables_can_be_created_from_sharded_tables() {
+    let (mut c, _) = six_rows().await;
     let tables = [
         "CREATE TEMPORARY TABLE sums AS SELECT a % 2 odd, SUM(a) total FROM sh GROUP BY a % 2",
         "CREATE TEMPORARY TABLE alike LIKE sh",
@@ -90,8 +91,8 @@ async fn temporary_tables_are_made_from_sharded_ones() {
 }
 
 #[tokio::test]
-async fn what_stored_code_sets_holds_on_every_shard() {
-    let (mut c, _) = six().await;
+async fn variables_set_by_stored_programs_apply_on_every_shard() {
+    let (mut c, _) = six_rows().await;
     let code = [
         "CREATE PROCEDURE clock() SET timestamp = UNIX_TIMESTAMP('2001-01-01')",
         "CREATE PROCEDURE odd() BEGIN SET @u = 1.50; SET profiling = 1; END",
@@ -101,11 +102,11 @@ async fn what_stored_code_sets_holds_on_every_shard() {
     let years = numbers(&mut c, "SELECT YEAR(NOW()) FROM sh").await;
     assert_eq!(years, [2001; 6]);
     run(&mut c, &["SET timestamp = DEFAULT"]).await;
-    // What the proxy takes back costs the session nothing else.
+    // When the proxy reverts a setting, the session loses no other state.
     assert_eq!(numbers(&mut c, "SELECT GET_LOCK('apart', 0)").await, [1]);
     run(&mut c, &["CALL odd()"]).await;
-    let kept: Option<String> = c.query_first("SELECT @u").await.unwrap();
-    assert_eq!(kept.as_deref(), Some("1.50"));
+    let value: Option<String> = c.query_first("SELECT @u").await.unwrap();
+    assert_eq!(value.as_deref(), Some("1.50"));
     let mut other = connect(shared().port).await;
     let lock = "SELECT GET_LOCK('apart', 0)";
     assert_eq!(numbers(&mut other, lock).await, [0]);
@@ -115,7 +116,7 @@ async fn what_stored_code_sets_holds_on_every_shard() {
 }
 
 #[tokio::test]
-async fn the_character_set_of_one_database_is_not_anothers() {
+async fn database_character_set_does_not_leak_to_other_sessions() {
     let (_, db) = database().await;
     let mut c = connect(shared().port).await;
     let ascii = format!("{db}_ascii");

@@ -1,8 +1,8 @@
-//! Transactions over several shards are there on all of them or on none: with a proxy, a shard or a message
-//! lost at each step of COMMIT, and whatever the client was told.
+//! Atomicity of distributed transactions: each commits on all shards or on none, whatever the client was
+//! told, even if a proxy, a shard or a message is lost at any step of COMMIT.
 //!
-//! More rounds: SHARDWRIGHT_ATOMIC_ROUNDS=100; more faults at each step: SHARDWRIGHT_INJECTIONS=100.
-//! Histories for Elle: SHARDWRIGHT_HISTORIES=folder.
+//! SHARDWRIGHT_ATOMIC_ROUNDS=100 runs more rounds, SHARDWRIGHT_INJECTIONS=100 injects more faults at each
+//! step, and SHARDWRIGHT_HISTORIES=directory exports histories for Elle.
 
 mod appends;
 pub mod bed;
@@ -27,21 +27,21 @@ mod xa_and_replicas;
 
 use crate::cluster::{connect_as, error_of};
 use crate::wait::DEADLINE;
-use bed::{Bed, keys};
-use line::{Act, Trap};
+use bed::{Testbed, keys};
+use line::{FaultAction, FaultRule};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
-/// Until all that was left behind is ended.
-const SETTLED: Duration = DEADLINE;
+/// Maximum time for recovery to resolve all in-doubt branches.
+const RECOVERY_TIMEOUT: Duration = DEADLINE;
 
-/// How long a request may be on its way whose sender is dead.
-const ON_ITS_WAY: Duration = Duration::from_millis(300);
+/// How long a request may stay in flight after its sender has died.
+const IN_FLIGHT: Duration = Duration::from_millis(300);
 
-/// Waits until a query returns this number.
-pub async fn comes_to(c: &mut Conn, sql: &str, wanted: i64) {
-    let until = std::time::Instant::now() + SETTLED;
+/// Waits until a query returns `wanted`.
+pub async fn wait_for(c: &mut Conn, sql: &str, wanted: i64) {
+    let until = std::time::Instant::now() + RECOVERY_TIMEOUT;
     loop {
         let found: Option<i64> = c.query_first(sql).await.unwrap();
         if found == Some(wanted) {
@@ -55,13 +55,13 @@ pub async fn comes_to(c: &mut Conn, sql: &str, wanted: i64) {
     }
 }
 
-/// Rounds of a fault test.
+/// Number of rounds of a fault test.
 fn rounds() -> u32 {
     crate::tier::count("SHARDWRIGHT_ATOMIC_ROUNDS", 1, 4)
 }
 
 #[tokio::test]
-async fn a_session_chooses_how_its_transactions_end() {
+async fn session_selects_its_transaction_mode() {
     let (mut c, _) = crate::cluster::database().await;
     c.query_drop("CREATE TABLE moves (k INT PRIMARY KEY) SHARD BY HASH (k)")
         .await
@@ -88,10 +88,10 @@ async fn a_session_chooses_how_its_transactions_end() {
     let second = format!("INSERT INTO moves VALUES ({b})");
     let (code, text) = error_of(&mut c, &second).await;
     assert!(code == 1235 && text.contains("single"), "{text}");
-    // One statement for both leaves nothing on the first, and the transaction as it was.
+    // A statement for both shards leaves no change on the first, and the transaction stays intact.
     let (code, text) = error_of(&mut c, "DELETE FROM moves").await;
     assert!(code == 1235 && text.contains("single"), "{text}");
-    // Nor does a read: as it is, merged, or on copies.
+    // Cross-shard reads are refused too: scattered, merged or gathered.
     for read in ["k", "COUNT(*)", "k, ROW_NUMBER() OVER ()"] {
         let (code, text) = error_of(&mut c, &format!("SELECT {read} FROM moves")).await;
         assert!(
@@ -101,7 +101,7 @@ async fn a_session_chooses_how_its_transactions_end() {
     }
     let first = format!("SELECT COUNT(*) FROM moves WHERE k = {a}");
     assert_eq!(c.query_first(first).await.unwrap(), Some(1));
-    // Not in the middle of one.
+    // The mode cannot change inside a transaction.
     assert_eq!(
         error_of(&mut c, "SET shardwright_transaction_mode = xa")
             .await
@@ -132,12 +132,12 @@ async fn a_session_chooses_how_its_transactions_end() {
     assert_eq!(shown(&mut c).await, "auto");
 }
 
-/// After a statement that ran stored code the proxy asks the shard what it changed of the session. The client
-/// has its answer then: what is lost with the shard's connection is told with the next statement, and
-/// nothing of the transaction stays.
+/// After a statement that ran a stored program, the proxy asks the shard what changed in the session. The
+/// client already has its response by then, so a lost shard connection is reported on the next statement, and
+/// the whole transaction is rolled back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_that_is_lost_behind_an_answer_is_not_gone_in_silence() {
-    let mut bed = Bed::new("behind", "xa").await;
+async fn transaction_lost_after_a_response_is_reported_on_next_statement() {
+    let mut bed = Testbed::new("behind", "xa").await;
     let mut dba = crate::cluster::connect(bed.cluster.port).await;
     for sql in [
         "USE bank",
@@ -150,10 +150,10 @@ async fn a_transaction_that_is_lost_behind_an_answer_is_not_gone_in_silence() {
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE bank").await.unwrap();
     c.query_drop("BEGIN").await.unwrap();
-    let (text, after, act) = ("USER_VARIABLES", 0, Act::LoseRequest);
-    bed.traps.arm([Trap { text, after, act }]);
+    let (text, after, action) = ("USER_VARIABLES", 0, FaultAction::LoseRequest);
+    bed.faults.arm([FaultRule { text, after, action }]);
     c.query_drop("INSERT INTO lone VALUES (1)").await.unwrap();
-    assert!(bed.traps.sprung(Duration::from_secs(20)).await);
+    assert!(bed.faults.fired(Duration::from_secs(20)).await);
     let (code, text) = error_of(&mut c, "INSERT INTO lone VALUES (2)").await;
     assert_eq!(code, 1213, "{text}");
     let left: Option<u32> = c.query_first("SELECT COUNT(*) FROM lone").await.unwrap();
@@ -163,7 +163,7 @@ async fn a_transaction_that_is_lost_behind_an_answer_is_not_gone_in_silence() {
 }
 
 #[tokio::test]
-async fn what_servers_begin_and_end_by_themselves_is_one_transaction_still() {
+async fn implicit_begin_and_commit_in_routines_preserve_atomicity() {
     let (mut c, _) = crate::cluster::database().await;
     for sql in [
         "CREATE TABLE moves (k INT PRIMARY KEY) SHARD BY HASH (k)",
@@ -176,7 +176,7 @@ async fn what_servers_begin_and_end_by_themselves_is_one_transaction_still() {
         c.query_drop(sql).await.unwrap();
     }
     let [a, b] = keys(&mut c).await;
-    // A read of all shards comes first: each server opens its part by itself.
+    // Start with a read of all shards, so that each server opens its branch implicitly.
     c.query_drop("SET autocommit = 0").await.unwrap();
     let none: Vec<u32> = c.query("SELECT k FROM moves").await.unwrap();
     assert!(none.is_empty());
@@ -191,7 +191,7 @@ async fn what_servers_begin_and_end_by_themselves_is_one_transaction_still() {
     assert_eq!(status.get::<String, _>("Status").unwrap(), "COMMITTED");
     c.query_drop("SET autocommit = 1").await.unwrap();
 
-    // The shard of `lone` is home, which nothing keeps from committing alone.
+    // The shard of `lone` is the coordinator, where nothing would stop a routine from committing on its own.
     c.query_drop("BEGIN").await.unwrap();
     for sql in [
         "INSERT INTO lone VALUES (1)",
@@ -211,10 +211,10 @@ async fn what_servers_begin_and_end_by_themselves_is_one_transaction_still() {
     c.query_drop("ROLLBACK").await.unwrap();
     let left = "SELECT (SELECT COUNT(*) FROM lone) + (SELECT COUNT(*) FROM moves)";
     assert_eq!(c.query_first::<u32, _>(left).await.unwrap(), Some(2));
-    // Alone it may.
+    // Outside a distributed transaction the routine may commit.
     c.query_drop("CALL calls()").await.unwrap();
 
-    // It would change one of the copies.
+    // This statement would change only one copy of the reference table.
     let (code, text) = error_of(&mut c, "ANALYZE DELETE FROM same").await;
     assert_eq!(code, 1235, "{text}");
 }

@@ -1,9 +1,8 @@
-//! What people tried who wanted to reach more than their rights allow, by way of the accounts and connections
-//! that the proxies have on the shards.
+//! Privilege escalation attempts through the accounts and connections that the proxies have on the shards.
 
 use crate::cluster::{connect, connect_as, database, error_of, shared};
 use crate::configured::verifiers;
-use crate::folder::Folder;
+use crate::folder::TestDir;
 use crate::ports::free_port;
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
@@ -16,7 +15,8 @@ async fn run(c: &mut Conn, statements: &[&str]) {
     }
 }
 
-/// A user who may do everything in a database of this name, and has rights of `others` on another one.
+/// Creates a user with DML and DDL privileges on database `name` and the privileges `others` on `<name>_b`,
+/// and connects as that user.
 async fn attacker(root: &mut Conn, name: &str, others: &str) -> Conn {
     let statements = [
         format!("CREATE DATABASE {name}"),
@@ -34,7 +34,7 @@ async fn attacker(root: &mut Conn, name: &str, others: &str) -> Conn {
 }
 
 #[tokio::test]
-async fn nothing_runs_as_the_proxies_accounts() {
+async fn client_code_never_runs_as_a_proxy_account() {
     let mut root = connect(shared().port).await;
     let mut c = attacker(&mut root, "mallory", "SELECT").await;
     run(
@@ -46,7 +46,7 @@ async fn nothing_runs_as_the_proxies_accounts() {
     )
     .await;
     for (sql, codes, why) in [
-        // A server runs a constant call while it makes the view, as whoever stores it.
+        // A server evaluates a constant call while it creates the view, as the account that creates it.
         (
             "CREATE VIEW v AS SELECT one() AS x",
             [1142, 1227],
@@ -113,7 +113,7 @@ async fn nothing_runs_as_the_proxies_accounts() {
             "{sql}: {code} {text}"
         );
     }
-    // Not even those who may do everything have business there.
+    // Even superusers have no access to `shardwright_sys`.
     for sql in [
         "CREATE TRIGGER shardwright_sys.t BEFORE INSERT ON shardwright_sys.branch FOR EACH ROW SET \
          NEW.state = 1",
@@ -126,9 +126,9 @@ async fn nothing_runs_as_the_proxies_accounts() {
     run(&mut root, &["DROP USER mallory"]).await;
 }
 
-/// Whoever knew the names of the proxies' locks could keep rights from being taken away.
+/// A user who knows the names of the proxy's locks must not be able to block a REVOKE by holding them.
 #[tokio::test]
-async fn rights_end_whatever_locks_are_held() {
+async fn revoke_takes_effect_regardless_of_user_locks() {
     let mut root = connect(shared().port).await;
     let mut c = attacker(&mut root, "trudy", "SELECT, INSERT, UPDATE, DELETE").await;
     run(
@@ -162,24 +162,24 @@ async fn rights_end_whatever_locks_are_held() {
     run(&mut root, &["DROP USER trudy"]).await;
 }
 
-/// What quotes and backslashes mean can change between two statements of one packet.
+/// The meaning of quotes and backslashes can change between two statements of one packet.
 #[tokio::test]
-async fn statements_of_a_packet_are_read_one_after_the_other() {
+async fn statements_of_a_packet_are_tokenized_one_at_a_time() {
     let mut c = connect(shared().port).await;
     let sql = r"SET sql_mode = 'NO_BACKSLASH_ESCAPES'; SELECT 'a\' AS x; SELECT 'b', 2 /* ' */";
-    let mut answers = c.query_iter(sql).await.unwrap();
-    let none: Vec<Row> = answers.collect().await.unwrap();
+    let mut results = c.query_iter(sql).await.unwrap();
+    let none: Vec<Row> = results.collect().await.unwrap();
     assert!(none.is_empty());
-    let first: Vec<String> = answers.collect().await.unwrap();
+    let first: Vec<String> = results.collect().await.unwrap();
     assert_eq!(first, [r"a\"]);
-    let second: Vec<(String, u8)> = answers.collect().await.unwrap();
+    let second: Vec<(String, u8)> = results.collect().await.unwrap();
     assert_eq!(second, [("b".to_string(), 2)]);
 }
 
-/// Two clusters that manage accounts on one server would end each other's.
+/// Two clusters that manage accounts on the same server would drop each other's accounts.
 #[test]
 fn a_server_belongs_to_one_cluster() {
-    let dir = Folder::new("second-cluster");
+    let dir = TestDir::new("second-cluster");
     let ([native, _], at) = (verifiers("pw"), dir.display());
     let text = format!(
         "[proxy]\nlisten = \"127.0.0.1:{}\"\n[meta]\ndir = \"{at}/meta\"\n\
@@ -196,14 +196,14 @@ fn a_server_belongs_to_one_cluster() {
         .args(["proxy", "--config", file.to_str().unwrap()])
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&ended.stderr) + String::from_utf8_lossy(&ended.stdout);
+    let output = String::from_utf8_lossy(&ended.stderr) + String::from_utf8_lossy(&ended.stdout);
     let why = "s1 belongs to another Shardwright cluster";
-    assert!(!ended.status.success() && said.contains(why), "{said}");
+    assert!(!ended.status.success() && output.contains(why), "{output}");
 }
 
-/// A temporary table hides a permanent one of its name, also one that somebody makes later.
+/// A temporary table hides a permanent table of the same name, even one that is created later.
 #[tokio::test]
-async fn a_temporary_table_is_not_mixed_up_with_a_later_one() {
+async fn temporary_table_is_not_confused_with_a_later_permanent_table() {
     let (mut c, name) = database().await;
     let mut other = connect(shared().port).await;
     run(
@@ -229,10 +229,10 @@ async fn a_temporary_table_is_not_mixed_up_with_a_later_one() {
     assert_eq!(rows, Some(3));
 }
 
-/// Who may write changes what was named, and sees nothing of it; who may read changes nothing, by no function
-/// either, and keeps nobody from writing.
+/// A user with only write privileges can change rows but not read them. A user with only SELECT cannot change
+/// rows, even through a function, and cannot block writers.
 #[tokio::test]
-async fn reading_is_no_writing_and_writing_no_reading() {
+async fn read_and_write_privileges_do_not_imply_each_other() {
     let mut root = connect(shared().port).await;
     let make = [
         "CREATE DATABASE vault",
@@ -277,14 +277,14 @@ async fn reading_is_no_writing_and_writing_no_reading() {
         .unwrap();
     assert_eq!(rows, [(1, 44), (2, 44)]);
 
-    // A session stays where it was when its rights go, and can do what needs none.
+    // A session keeps its current database after a REVOKE, and can run statements that need no privilege.
     run(&mut reader, &["USE vault"]).await;
     run(&mut root, &["REVOKE SELECT ON vault.* FROM vreader"]).await;
     let one: Option<u32> = reader.query_first("SELECT 1").await.unwrap();
     assert_eq!(one, Some(1));
     assert_eq!(error_of(&mut reader, "SELECT * FROM t").await.0, 1142);
 
-    // Rights on * are rights on all databases: none is called so.
+    // A grant on `*` applies to all databases, so no database may have that name.
     assert_eq!(error_of(&mut root, "CREATE DATABASE `*`").await.0, 1102);
     let drop = [
         "DROP DATABASE vault",
@@ -294,9 +294,10 @@ async fn reading_is_no_writing_and_writing_no_reading() {
     run(&mut root, &drop).await;
 }
 
-/// A view and a text that is prepared run on a connection of the proxies, whose user is none of the client's.
+/// Views and prepared statements run on a shard connection whose user is the proxy's account, not the
+/// client's.
 #[tokio::test]
-async fn nobody_is_taken_for_the_proxies_account() {
+async fn user_function_never_returns_the_proxy_account() {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -315,9 +316,9 @@ async fn nobody_is_taken_for_the_proxies_account() {
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-/// The account for structure has the rows wherever its user may change tables.
+/// The DDL account can read rows in every database where its user may alter tables.
 #[tokio::test]
-async fn a_new_table_is_not_filled_with_the_rights_for_structure() {
+async fn create_table_select_does_not_read_with_the_ddl_account() {
     let mut root = connect(shared().port).await;
     let mut c = attacker(&mut root, "builder", "CREATE, ALTER, DROP").await;
     let objects = [
@@ -338,7 +339,7 @@ async fn a_new_table_is_not_filled_with_the_rights_for_structure() {
 }
 
 #[tokio::test]
-async fn a_reader_gets_checksums_and_no_variables_of_the_proxy() {
+async fn reader_can_checksum_but_cannot_set_internal_variables() {
     let mut root = connect(shared().port).await;
     let mut c = attacker(&mut root, "summer", "SELECT").await;
     let table = "CREATE TABLE summer_b.t (id INT PRIMARY KEY) SHARD BY HASH (id)";

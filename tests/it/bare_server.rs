@@ -1,29 +1,29 @@
 //! A MariaDB server that no proxy manages.
 
-use crate::cluster::servers_are_copies;
-use crate::folder::Folder;
+use crate::cluster::cached_install_env;
+use crate::folder::TestDir;
 use crate::ports::free_port;
 use crate::wait::DEADLINE;
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Killed when dropped.
+/// A running server, killed when dropped.
 pub struct BareServer {
     pub port: u16,
     process: Child,
-    _dir: Folder,
+    _dir: TestDir,
 }
 
 impl BareServer {
     /// Starts an empty server with a row-based binlog, and waits until it listens.
     pub fn start(name: &str) -> BareServer {
-        let (dir, port) = (Folder::new(name), free_port());
+        let (dir, port) = (TestDir::new(name), free_port());
         let command = |program| {
             let mut command = Command::new(program);
             let at = dir.display();
             command
-                .envs(servers_are_copies())
+                .envs(cached_install_env())
                 .args(["--no-defaults", "--innodb-log-file-size=16M"])
                 .args([format!("--datadir={at}/data"), format!("--tmpdir={at}")])
                 .stdout(Stdio::null())
@@ -53,7 +53,7 @@ impl BareServer {
         };
         let until = Instant::now() + DEADLINE;
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert!(Instant::now() < until, "server {name} does not start");
+            assert!(Instant::now() < until, "server {name} did not start");
             std::thread::sleep(Duration::from_millis(20));
         }
         server

@@ -1,5 +1,5 @@
-//! MARIADB_CLIENT_CACHE_METADATA on the wire: definitions of columns are left out where a plain server leaves
-//! them out. mysql_async asks for it, so all tests that use that driver read such answers too.
+//! MARIADB_CLIENT_CACHE_METADATA on the wire: the proxy omits column definitions exactly where a plain server
+//! does. `mysql_async` requests this capability, so all tests that use that driver exercise it too.
 
 use crate::cluster::{plain, shared};
 use crate::protocol::Raw;
@@ -16,7 +16,7 @@ const CAPABILITIES: u64 = CLIENT_PROTOCOL_41
     | MARIADB_CLIENT_PROGRESS
     | MARIADB_CLIENT_CACHE_METADATA;
 
-/// Of one result: the packet with the count of its columns, and its rows.
+/// The column count packet and the number of rows of one result set.
 type Shape = (Vec<u8>, usize);
 
 struct Client {
@@ -30,9 +30,9 @@ impl Client {
     fn packet(&mut self) -> Vec<u8> {
         let (seq, payload) = self.raw.read_numbered().expect("a packet");
         self.seq += 1;
-        assert_eq!(seq, self.seq, "behind {:?}", self.seen.last());
+        assert_eq!(seq, self.seq, "after {:?}", self.seen.last());
         if payload.starts_with(&[0xff; 3]) {
-            // A report of progress, which only the plain server sends.
+            // Skip progress reports, which only the plain server sends.
             return self.packet();
         }
         assert_ne!(payload[0], 0xff, "{}", String::from_utf8_lossy(&payload));
@@ -43,7 +43,7 @@ impl Client {
         self.capabilities & CLIENT_DEPRECATE_EOF == 0
     }
 
-    /// Rows up to their end, and its status.
+    /// Reads the rows of a result set. Returns their number and the final status flags.
     fn rows(&mut self) -> (usize, u16) {
         let mut rows = 0;
         loop {
@@ -55,7 +55,7 @@ impl Client {
         }
     }
 
-    fn ask(&mut self, what: &str, command: &[u8], is_cursor: bool) {
+    fn request(&mut self, what: &str, command: &[u8], is_cursor: bool) {
         self.raw.send(0, command);
         self.seq = 0;
         let (mut shapes, mut status) = (Vec::new(), SERVER_MORE_RESULTS_EXISTS);
@@ -75,16 +75,16 @@ impl Client {
     }
 
     fn query(&mut self, sql: &str) {
-        self.ask(sql, &[b"\x03", sql.as_bytes()].concat(), false);
+        self.request(sql, &[b"\x03", sql.as_bytes()].concat(), false);
     }
 
     fn prepare(&mut self, sql: &str) {
         self.raw.send(0, &[b"\x16", sql.as_bytes()].concat());
-        let answer = self.raw.answer(Expect::Prepare, self.capabilities);
-        assert_eq!(answer[0].1[0], 0, "{sql}");
+        let response = self.raw.read_response(Expect::Prepare, self.capabilities);
+        assert_eq!(response[0].1[0], 0, "{sql}");
     }
 
-    /// The statement that was prepared last.
+    /// Executes the most recently prepared statement.
     fn execute(&mut self, what: &str, is_cursor: bool) {
         let command = [
             0x17,
@@ -98,10 +98,10 @@ impl Client {
             0,
             0,
         ];
-        self.ask(what, &command, is_cursor);
+        self.request(what, &command, is_cursor);
     }
 
-    fn talk(&mut self) {
+    fn run_scenario(&mut self) {
         for sql in [
             "CREATE DATABASE cached; USE cached",
             "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9)) COMMENT 'shard by hash(id)'",
@@ -141,7 +141,7 @@ impl Client {
 }
 
 #[test]
-fn definitions_of_columns_are_sent_when_they_change() {
+fn column_definitions_are_sent_only_when_they_change() {
     for capabilities in [CAPABILITIES, CAPABILITIES | CLIENT_DEPRECATE_EOF] {
         let [ours, theirs] = [shared().port, plain().shard_port].map(|port| {
             let mut client = Client {
@@ -150,7 +150,7 @@ fn definitions_of_columns_are_sent_when_they_change() {
                 seq: 0,
                 seen: Vec::new(),
             };
-            client.talk();
+            client.run_scenario();
             client.seen
         });
         for (ours, theirs) in ours.iter().zip(&theirs) {
@@ -159,9 +159,9 @@ fn definitions_of_columns_are_sent_when_they_change() {
     }
 }
 
-/// A server that is asked for this cursor crashes.
+/// A server crashes when asked to open this cursor.
 #[test]
-fn what_a_delete_returns_comes_at_once_for_who_wishes_a_cursor() {
+fn delete_returning_ignores_a_cursor_request() {
     let mut client = Client {
         raw: Raw::log_in_with(shared().port, CAPABILITIES, 45),
         capabilities: CAPABILITIES,
@@ -171,6 +171,6 @@ fn what_a_delete_returns_comes_at_once_for_who_wishes_a_cursor() {
     client.query("CREATE DATABASE returned; USE returned; CREATE TABLE t SELECT 1 AS id");
     client.prepare("DELETE FROM t RETURNING id");
     let with_cursor = [0x17, 0xff, 0xff, 0xff, 0xff, 1, 1, 0, 0, 0];
-    client.ask("a cursor", &with_cursor, false);
+    client.request("a cursor", &with_cursor, false);
     assert_eq!(client.seen[1].1[0].1, 1);
 }

@@ -1,32 +1,32 @@
-//! Client libraries that nobody here wrote: each runs the same scenario with its own driver.
+//! Third-party client libraries: each runs the same scenario with its own driver.
 //!
-//! `tests/clients/install.sh` brings them; a driver that is not installed fails its test unless
-//! SHARDWRIGHT_CLIENTS says which ones there are (`make test` installs all five).
+//! `tests/clients/install.sh` installs them. A missing driver fails its test unless SHARDWRIGHT_CLIENTS lists
+//! the available drivers and omits it (`make test` installs all five).
 
 use crate::cluster::shared;
 use std::process::Command;
 
-fn wanted(name: &str) -> bool {
+fn is_enabled(name: &str) -> bool {
     let list = std::env::var("SHARDWRIGHT_CLIENTS").unwrap_or_else(|_| "all".to_string());
     list == "all" || list.split(',').any(|c| c == name)
 }
 
-/// A driver and the command of its scenario.
+/// A driver's name, and the program and arguments that run its scenario.
 pub type Driver = (&'static str, &'static str, &'static [&'static str]);
 
-/// All drivers but mysql_async, which the other tests use.
+/// All drivers except `mysql_async`, which the other tests use.
 pub const DRIVERS: [Driver; 4] = [PYTHON, NODE, GO, JAVA];
 const PYTHON: Driver = ("python", "python3", &["scenario.py"]);
-/// Mappers, which write their own SQL: tables come with a COMMENT that says how they are sharded.
+/// ORMs, which generate their own SQL. Their tables declare the sharding rule in a COMMENT.
 const ORMS: Driver = ("python", "python3", &["orms.py"]);
 const NODE: Driver = ("node", "node", &["scenario.js"]);
 const GO: Driver = ("go", "go", &["-C", "go", "run", "."]);
 const JAVA: Driver = ("java", "java", &["-cp", "build/*:build", "Scenario"]);
 
-/// Runs a driver's scenario as a user.
+/// Runs a driver's scenario as the given user.
 pub fn run((name, program, args): Driver, port: u16, user: &str, password: &str) {
-    if !wanted(name) {
-        eprintln!("{name} is left out by SHARDWRIGHT_CLIENTS");
+    if !is_enabled(name) {
+        eprintln!("{name} is skipped: it is not in SHARDWRIGHT_CLIENTS");
         return;
     }
     let out = Command::new(program)

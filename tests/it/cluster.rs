@@ -1,6 +1,6 @@
-//! Servers for the tests: one quickstart of two shards for all, and one plain server to compare with.
+//! Test clusters: a shared two-shard quickstart, and a plain server to compare results with.
 
-use crate::folder::{Folder, of_this_run};
+use crate::folder::{TestDir, run_dir};
 use crate::ports::{free_block, free_port};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
@@ -9,10 +9,10 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// What a quickstart keeps the machine's time zones in.
+/// The file in which a quickstart caches the machine's time zones.
 const TIME_ZONES: &str = "time_zones.sql";
 
-/// A running quickstart. It ends with the test process, whose end closes its standard input.
+/// A running quickstart. It stops when the test process exits, which closes its standard input.
 pub struct Cluster {
     /// Port of the proxy.
     pub port: u16,
@@ -20,31 +20,31 @@ pub struct Cluster {
     pub admin: u16,
     /// Port of the first shard.
     pub shard_port: u16,
-    /// Its folder.
-    pub dir: Folder,
+    /// The quickstart's data directory.
+    pub dir: TestDir,
     _stdin: ChildStdin,
     child: std::sync::Mutex<Child>,
 }
 
 impl Cluster {
-    /// Starts one in a folder of its own.
+    /// Starts a quickstart in a new directory; `more` holds extra command-line arguments.
     pub fn start(name: &str, shards: u16, more: &[&str]) -> Cluster {
-        Self::start_in(Folder::new(name), shards, more)
+        Self::start_in(TestDir::new(name), shards, more)
     }
 
-    /// Ends it and starts it again over the same data.
+    /// Stops the quickstart and starts it again on the same data.
     pub fn restart(self, shards: u16, more: &[&str]) -> Cluster {
         Self::start_in(self.end(), shards, more)
     }
 
-    #[allow(clippy::zombie_processes)] // waited for in stop(), or ended with the test process
-    fn start_in(dir: Folder, shards: u16, more: &[&str]) -> Cluster {
+    #[allow(clippy::zombie_processes)] // waited for in stop(), or exits with the test process
+    fn start_in(dir: TestDir, shards: u16, more: &[&str]) -> Cluster {
         let (port, admin) = (free_port(), free_port());
-        // The first quickstart of a run makes them, for all that follow.
-        let zones = of_this_run().join(TIME_ZONES);
+        // The first quickstart of a test run generates the time zone file; later ones reuse it.
+        let zones = run_dir().join(TIME_ZONES);
         let _ = std::fs::hard_link(&zones, dir.join(TIME_ZONES));
         let mut child = Command::new(crate::binaries::SHARDWRIGHT)
-            .envs(servers_are_copies())
+            .envs(cached_install_env())
             .args(["quickstart", "--until-stdin-closes", "--no-demo"])
             .args([
                 "--shards",
@@ -59,7 +59,7 @@ impl Cluster {
                 &admin.to_string(),
             ])
             .args(["--server-ports-from", &free_block().to_string()])
-            // Many servers run at once: none needs the room of a production server.
+            // Many servers run at once, and none needs a production-sized redo log.
             .args(["--shard-option", "innodb-log-file-size=16M"])
             .args(more)
             .stdin(Stdio::piped())
@@ -90,12 +90,12 @@ impl Cluster {
         panic!("quickstart did not become ready: {seen:?}");
     }
 
-    /// The process of the proxy.
+    /// Process id of the proxy.
     pub fn pid(&self) -> i32 {
         self.child.lock().unwrap().id() as i32
     }
 
-    /// Kills it, and starts it again at once, before anybody has noticed that it is gone.
+    /// Kills the quickstart and restarts it immediately, before its death has been detected.
     pub fn kill_and_start(self, shards: u16) -> Cluster {
         let Cluster { dir, child, .. } = self;
         let mut child = child.into_inner().unwrap();
@@ -105,19 +105,19 @@ impl Cluster {
         again
     }
 
-    /// Ends a shard's server with kill -9.
+    /// Kills a shard's server with `kill -9`.
     pub fn kill_shard(&self, name: &str) {
         let pid = std::fs::read_to_string(self.dir.join(format!("shards/{name}/pid"))).unwrap();
         let kill = Command::new("kill").args(["-9", pid.trim()]).status();
         assert!(kill.unwrap().success());
     }
 
-    /// Ends it, waits, and removes its folder.
+    /// Stops the quickstart, waits for it to exit, and removes its directory.
     pub fn stop(self) {
         drop(self.end());
     }
 
-    fn end(self) -> Folder {
+    fn end(self) -> TestDir {
         let Cluster {
             dir, _stdin, child, ..
         } = self;
@@ -127,11 +127,12 @@ impl Cluster {
     }
 }
 
-/// The environment in which `mariadb-install-db` makes a server once in a run, and copies it after that.
-pub fn servers_are_copies() -> [(&'static str, String); 2] {
+/// Environment variables that make `mariadb-install-db` initialize one data directory per test run and copy
+/// it afterwards.
+pub fn cached_install_env() -> [(&'static str, String); 2] {
     let ours = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/once");
     let path = format!("{ours}:{}:/usr/sbin", std::env::var("PATH").unwrap());
-    let made = of_this_run().join("new-servers").display().to_string();
+    let made = run_dir().join("new-servers").display().to_string();
     [("PATH", path), ("SHARDWRIGHT_NEW_SERVERS", made)]
 }
 
@@ -141,23 +142,23 @@ pub fn shared() -> &'static Cluster {
     SHARED.get_or_init(|| Cluster::start("shared", 2, &["--tls-self-signed"]))
 }
 
-/// A plain server: the shard of a cluster of its own.
+/// A plain server to compare with: the only shard of a separate cluster, reached through `shard_port`.
 pub fn plain() -> &'static Cluster {
     static PLAIN: OnceLock<Cluster> = OnceLock::new();
     PLAIN.get_or_init(|| Cluster::start("plain", 1, &[]))
 }
 
-/// A connection to a port on loopback, as root without a password.
+/// Connects to a loopback port as root without a password.
 pub async fn connect(port: u16) -> Conn {
     connect_as(port, "root", "").await
 }
 
-/// A connection to a port on loopback.
+/// Connects to a loopback port as the given user.
 pub async fn connect_as(port: u16, user: &str, password: &str) -> Conn {
     try_connect(port, user, password).await.unwrap()
 }
 
-/// The same where nobody may listen yet.
+/// Like [`connect_as`], but returns the error, for ports that may not be listening yet.
 pub async fn try_connect(
     port: u16,
     user: &str,
@@ -172,7 +173,8 @@ pub async fn try_connect(
     Conn::new(opts).await
 }
 
-/// A connection to the shared proxy with a new database of its own, which is current.
+/// Connects to the shared proxy, then creates and selects a new database. Returns the connection and the
+/// database name.
 pub async fn database() -> (Conn, String) {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     let name = format!("db{}", NEXT.fetch_add(1, Ordering::Relaxed));
@@ -184,7 +186,7 @@ pub async fn database() -> (Conn, String) {
     (c, name)
 }
 
-/// Code of the server error that a statement gives.
+/// Runs a statement that must fail with a server error, and returns the error code and message.
 pub async fn error_of(c: &mut Conn, sql: &str) -> (u16, String) {
     match c.query_drop(sql).await {
         Err(mysql_async::Error::Server(e)) => (e.code, e.message),
@@ -192,7 +194,8 @@ pub async fn error_of(c: &mut Conn, sql: &str) -> (u16, String) {
     }
 }
 
-/// A cluster whose servers take packets beyond the protocol's 16 MiB, and a connection with a database.
+/// Starts a cluster whose servers accept packets above the protocol's 16 MiB frame size, and connects to a
+/// new database in it.
 pub async fn with_large_packets() -> (Cluster, Conn) {
     let cluster = Cluster::start(
         "large-packets",
@@ -204,10 +207,10 @@ pub async fn with_large_packets() -> (Cluster, Conn) {
     (cluster, c)
 }
 
-/// A cluster that ends with the thread of its test.
-pub struct Own(pub Option<Cluster>);
+/// A cluster that is stopped when dropped, for example when its test's thread ends.
+pub struct ScopedCluster(pub Option<Cluster>);
 
-impl std::ops::Deref for Own {
+impl std::ops::Deref for ScopedCluster {
     type Target = Cluster;
 
     fn deref(&self) -> &Cluster {
@@ -215,7 +218,7 @@ impl std::ops::Deref for Own {
     }
 }
 
-impl Drop for Own {
+impl Drop for ScopedCluster {
     fn drop(&mut self) {
         self.0.take().unwrap().stop();
     }

@@ -1,5 +1,5 @@
-//! What one plain server answers, the proxy answers the same: rows, columns, affected rows, ids,
-//! warnings and errors, as text and prepared.
+//! Differential tests: the proxy must return the same rows, columns, affected rows, insert ids, warnings and
+//! errors as a single plain server, for both text and prepared statements.
 
 mod types;
 
@@ -7,11 +7,11 @@ use crate::cluster::{connect, plain, shared};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
-/// Everything that a client can see of an answer.
+/// Everything that a client can observe of a statement's result.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Seen {
     Error(u16, String, String),
-    Answer {
+    Success {
         columns: Vec<(String, String, u8, u16, u16, u8)>,
         rows: Vec<Vec<Value>>,
         affected: u64,
@@ -21,26 +21,26 @@ pub enum Seen {
     },
 }
 
-/// NOT_NULL_FLAG, PART_KEY_FLAG, and what else says that a column is a key: on their way through a temporary
-/// table columns lose it. There they also gain or lose that they have no default.
+/// NOT_NULL_FLAG, NO_DEFAULT_VALUE_FLAG and the key flags, which depend on the execution plan. A column that
+/// passes through a temporary table loses its key flags, and may gain or lose NO_DEFAULT_VALUE_FLAG.
 const PLAN_FLAGS: u16 = 1 | NO_DEFAULT_FLAG | PART_KEY_FLAG | 1 << 15 | KEY_FLAGS;
 const PART_KEY_FLAG: u16 = 1 << 14;
 const NO_DEFAULT_FLAG: u16 = 1 << 12;
-/// The column numbers its rows.
+/// The column is AUTO_INCREMENT.
 const AUTO_INCREMENT_FLAG: u16 = 1 << 9;
 
 /// PRI_KEY_FLAG, UNIQUE_KEY_FLAG and MULTIPLE_KEY_FLAG.
 const KEY_FLAGS: u16 = 2 | 4 | 8;
 
-/// Decimals of a value that has none of its own.
+/// The `decimals` of a column without a fixed scale.
 const DECIMALS_UNKNOWN: u8 = 39;
 const DECIMALS_UNKNOWN_ON_MYSQL: u8 = 31;
 
 impl Seen {
-    /// For people, values whole.
+    /// Formats the result for failure messages, without truncating values.
     pub fn shown(&self) -> String {
         match self {
-            Seen::Answer {
+            Seen::Success {
                 rows,
                 columns,
                 affected,
@@ -61,11 +61,11 @@ impl Seen {
         }
     }
 
-    /// Without what depends on how a server finds the rows: the number of warnings, whether a column of an
-    /// outer join says that it is never NULL, and one of a derived table that it is part of a key.
-    pub fn without_chance(&self) -> Seen {
+    /// Removes what depends on the server's execution plan: the warning count, the NOT NULL flag of outer
+    /// join columns, and the key flags of derived table columns.
+    pub fn normalized(&self) -> Seen {
         let mut out = self.clone();
-        if let Seen::Answer {
+        if let Seen::Success {
             columns,
             warnings,
             info,
@@ -74,7 +74,8 @@ impl Seen {
         {
             for c in columns {
                 c.3 &= !PLAN_FLAGS;
-                // Texts have 0 or "unknown", by whether they went through a temporary table.
+                // String columns report 0 or "unknown", depending on whether they passed through a temporary
+                // table.
                 c.5 %= DECIMALS_UNKNOWN;
             }
             *warnings = 0;
@@ -89,11 +90,11 @@ impl Seen {
 }
 
 impl Seen {
-    /// There, columns also lose that they are keys on their way through a temporary table, and what a user
-    /// variable was once decides its type.
-    pub fn without_chance_on_mysql(&self) -> Seen {
-        let mut out = self.without_chance();
-        if let Seen::Answer { columns, rows, .. } = &mut out {
+    /// Like [`Self::normalized`], for MySQL. There, columns also lose their key flags in a temporary table,
+    /// and the type of a user variable depends on its earlier value.
+    pub fn normalized_for_mysql(&self) -> Seen {
+        let mut out = self.normalized();
+        if let Seen::Success { columns, rows, .. } = &mut out {
             for (i, c) in columns.iter_mut().enumerate() {
                 c.3 &= !KEY_FLAGS & !PART_KEY_FLAG & !AUTO_INCREMENT_FLAG;
                 c.5 %= DECIMALS_UNKNOWN_ON_MYSQL;
@@ -110,8 +111,8 @@ impl Seen {
 }
 
 impl Seen {
-    /// True for an error "at row 2 of shard s1", which says that one server's number is another.
-    fn counts_rows_of_shard(&self) -> bool {
+    /// Whether this is an error "at row 2 of shard s1", whose row number differs from a single server's.
+    fn has_shard_row_number(&self) -> bool {
         let Seen::Error(_, _, text) = self else {
             return false;
         };
@@ -121,7 +122,7 @@ impl Seen {
 
     fn without_keys(&self) -> Seen {
         let mut out = self.clone();
-        if let Seen::Answer { columns, .. } = &mut out {
+        if let Seen::Success { columns, .. } = &mut out {
             columns
                 .iter_mut()
                 .for_each(|c| c.3 &= !KEY_FLAGS & !PART_KEY_FLAG);
@@ -130,7 +131,8 @@ impl Seen {
     }
 }
 
-/// What a client sees of one statement; rows sorted if they have no order.
+/// Runs a statement and returns what the client observes. `sorted` sorts the rows, for results without a
+/// defined order.
 pub async fn see(c: &mut Conn, sql: &str, prepared: bool, params: Params, sorted: bool) -> Seen {
     let result: Result<Seen, mysql_async::Error> = async {
         let mut seen = if prepared {
@@ -150,7 +152,7 @@ pub async fn see(c: &mut Conn, sql: &str, prepared: bool, params: Params, sorted
         if sorted {
             rows.sort_by_key(|r| r.iter().map(|v| v.as_sql(false)).collect::<Vec<_>>());
         }
-        Ok(Seen::Answer {
+        Ok(Seen::Success {
             columns: seen.0,
             rows,
             affected: c.affected_rows(),
@@ -182,7 +184,8 @@ fn columns(list: &[mysql_async::Column]) -> Vec<(String, String, u8, u16, u16, u
         .collect()
 }
 
-/// Without BINARY_FLAG of numbers, which says whether they went through a temporary table.
+/// A column's flags, without BINARY_FLAG for numbers, where it only tells whether they passed through a
+/// temporary table.
 fn flags(c: &mysql_async::Column) -> u16 {
     const BINARY: u16 = 1 << 7;
     match c.column_type().is_numeric_type() {
@@ -191,16 +194,17 @@ fn flags(c: &mysql_async::Column) -> u16 {
     }
 }
 
-/// More than the runs after which a single-shard read may be pipelined.
+/// Executions of each read, as text and prepared: more than a single-shard read needs before it may be
+/// pipelined.
 const READ_RUNS: [usize; 2] = [5, 5];
 
 /// A connection to the proxy and one to a plain server.
 pub struct Pair {
     ours: Conn,
     theirs: Conn,
-    /// Rows without ORDER BY come in an order that says nothing.
+    /// Ignore the order of rows for statements without ORDER BY.
     any_order: bool,
-    /// An error is a difference, even if both give it.
+    /// Treat an error as a difference, even if both sides return it.
     without_errors: bool,
     /// Executions of each read, as text and prepared.
     runs: [usize; 2],
@@ -215,7 +219,7 @@ impl Pair {
         Self::between(ours.await, theirs.await, database).await
     }
 
-    /// One between a proxy and a server; the database is made on both.
+    /// Pairs a proxy connection with a server connection, and creates `database` on both.
     pub async fn between(ours: Conn, theirs: Conn, database: &str) -> Pair {
         let mut pair = Pair {
             ours,
@@ -238,7 +242,7 @@ impl Pair {
         self
     }
 
-    /// For statements that must all be answered.
+    /// Requires every statement to succeed.
     pub fn without_errors(mut self) -> Pair {
         self.without_errors = true;
         self
@@ -251,23 +255,23 @@ impl Pair {
         if self.without_errors && matches!(theirs, Seen::Error(..)) {
             return self.different.push(format!("{sql}\n  theirs: {theirs:?}"));
         }
-        // What no server would run may be refused as "not supported" before a server sees it.
-        // A syntax error that the tokenizer finds has words of its own.
+        // A statement that no server would run may be refused as "not supported" before a server sees it. A
+        // syntax error found by the tokenizer has its own message.
         if let (Seen::Error(1235 | 1064, ..), Seen::Error(..)) = (&ours, &theirs) {
             return;
         }
         let agree = match (self.any_order, &theirs) {
-            // Temporary tables that a session made can be read twice here where the values are few.
+            // The proxy can read a session's temporary table twice in one statement if there are few values.
             (true, Seen::Error(1137, ..)) => true,
-            // Which of several rows is in the way first.
+            // Either side may report a different duplicate row first.
             (true, Seen::Error(1062, ..)) => matches!(ours, Seen::Error(1062, ..)),
-            (_, Seen::Error(code, state, text)) if ours.counts_rows_of_shard() => {
+            (_, Seen::Error(code, state, text)) if ours.has_shard_row_number() => {
                 let head = |text: &str| text.split(" at row ").next().map(str::to_string);
                 matches!(&ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
             }
-            (true, _) => ours.without_chance_on_mysql() == theirs.without_chance_on_mysql(),
-            // Whether a derived table is one of its own when it runs decides what its columns remember. So
-            // does the order of a join, which a server chooses by the numbers of rows; copies have fewer.
+            (true, _) => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
+            // Column flags depend on whether a derived table is materialized. They also depend on the join
+            // order, which a server chooses by row counts, and temporary tables have fewer rows.
             (false, _) if sql.contains("FROM (SELECT") || sql.contains("any join order") => {
                 ours.without_keys() == theirs.without_keys()
             }
@@ -281,7 +285,7 @@ impl Pair {
         self.compared += 1;
     }
 
-    /// At least so many answers were compared and all were the same.
+    /// Asserts that no results differed and that more than `at_least` were compared.
     pub fn check(&self, at_least: usize) {
         let list = self.different.join("\n");
         assert!(list.is_empty(), "{} differ:\n{list}", self.different.len());
@@ -292,7 +296,7 @@ impl Pair {
         self.compare(sql, false, false).await;
     }
 
-    /// Reads, which may be run twice.
+    /// Compares a read, which is safe to repeat, several times in both protocols.
     pub async fn read(&mut self, sql: &str) {
         for (protocol, prepared) in [false, true].into_iter().enumerate() {
             let (before, runs) = (self.compared, self.runs[protocol]);
@@ -305,14 +309,15 @@ impl Pair {
 }
 
 impl Pair {
-    /// Each line of a corpus; `sorted:` in front of it says that its rows have no order.
+    /// Compares each line of a corpus. The prefix `sorted:` marks a statement whose rows have no defined
+    /// order.
     pub async fn corpus(&mut self, text: &str) {
         for line in text.lines().map(str::trim) {
             if line == "-- reads: cross-shard" {
-                // These are never pipelined: one run plans them, and one finds the cached plan.
+                // Cross-shard reads are never pipelined: one run plans them, and one finds the cached plan.
                 self.runs = crate::tier::by_tier([2, 1], READ_RUNS);
             }
-            // MySQL knows no RETURNING, and the ids of such an INSERT are gone.
+            // MySQL has no RETURNING, and the ids of such an INSERT would be used up.
             let unknown = self.any_order && line.contains(" RETURNING ");
             if line.is_empty() || line.starts_with("--") || unknown {
                 continue;
@@ -326,33 +331,33 @@ impl Pair {
     }
 }
 
-/// Statements over a hash table, a range table, a reference table and a single table.
+/// Statements on a hash-sharded, a range-sharded, a reference and an unsharded table.
 const CORPUS: &str = include_str!("../compare/one_shard.sql");
 
-/// Reads of several shards, put together on one.
-pub const SEVERAL: &str = include_str!("../compare/several_shards.sql");
+/// Cross-shard queries that are gathered on one shard.
+pub const GATHER: &str = include_str!("../compare/several_shards.sql");
 
-/// Reads whose parts are merged.
+/// Cross-shard queries whose partial results are merged.
 pub const MERGE: &str = include_str!("../compare/merge.sql");
 
-/// Statements that look at one sharding key at a time, and some that only seem to.
+/// Statements that process one sharding key at a time, and some that only appear to.
 pub const BY_KEY: &str = include_str!("../compare/by_key.sql");
 
-/// Writes that run on copies.
+/// Staged writes.
 pub const WRITES: &str = include_str!("../compare/writes.sql");
 
 #[tokio::test]
-async fn writes_over_several_shards_agree() {
+async fn cross_shard_writes_agree() {
     let mut p = Pair::new("writes").await;
     p.corpus(WRITES).await;
     p.check(150);
 }
 
 #[tokio::test]
-async fn changes_on_copies_keep_their_order() {
+async fn staged_writes_preserve_row_order() {
     let mut p = Pair::new("in_order").await;
     p.corpus(include_str!("../compare/in_order.sql")).await;
-    // The order is not known here, or which rows come back.
+    // For these statements the proxy cannot determine the row order, or which rows are returned.
     for sql in [
         "DELETE FROM tree ORDER BY -id LIMIT 3",
         "DELETE FROM falls WHERE ROWNUM() <= 2 ORDER BY k, id",
@@ -371,7 +376,7 @@ async fn changes_on_copies_keep_their_order() {
 }
 
 #[tokio::test]
-async fn columns_of_the_query_in_on_duplicate_key_update_agree() {
+async fn select_columns_in_on_duplicate_key_update_agree() {
     let mut p = Pair::new("of_query").await;
     p.corpus(include_str!("../compare/of_query.sql")).await;
     let sql = "INSERT INTO t SELECT id, a FROM s ON DUPLICATE KEY UPDATE v = DEFAULT(a)";
@@ -381,7 +386,7 @@ async fn columns_of_the_query_in_on_duplicate_key_update_agree() {
 }
 
 #[tokio::test]
-async fn duplicates_that_get_another_key_move() {
+async fn upserts_that_change_the_sharding_key_move_rows() {
     let mut p = Pair::new("upsert").await;
     p.corpus(include_str!("../compare/upsert.sql")).await;
     let sql = "INSERT INTO t (v, id) VALUES (?, ?), (?, ?) ON DUPLICATE KEY UPDATE id = id + ?";
@@ -391,14 +396,14 @@ async fn duplicates_that_get_another_key_move() {
     p.read("SELECT * FROM t ORDER BY id").await;
     p.check(50);
 
-    // Copies do not know in which order a foreign key needs the rows.
+    // A staged write cannot tell in which order a foreign key needs the rows.
     let tree = "CREATE TABLE tree (k INT, n INT, up INT, PRIMARY KEY (k, n), \
                 FOREIGN KEY (k, up) REFERENCES tree (k, n)) SHARD BY HASH (k)";
     p.ours.query_drop(tree).await.unwrap();
     let sql = "INSERT INTO tree VALUES (1, 1, NULL) ON DUPLICATE KEY UPDATE k = k + 1";
     assert_eq!(crate::cluster::error_of(&mut p.ours, sql).await.0, 1235);
 
-    // Rows with other keys are neither copied nor locked.
+    // Rows with other keys are neither fetched nor locked.
     let mut other = connect(shared().port).await;
     let hold = "BEGIN; UPDATE upsert.t SET v = 1 WHERE id = 101; \
                 UPDATE upsert.u SET m = 8 WHERE k = 'b' AND id = 9";
@@ -413,14 +418,14 @@ async fn duplicates_that_get_another_key_move() {
 }
 
 #[tokio::test]
-async fn triggers_that_stay_on_their_shard_agree() {
+async fn shard_local_triggers_agree() {
     let mut p = Pair::new("with_triggers").await;
     p.corpus(include_str!("../compare/triggers.sql")).await;
     p.check(30);
 }
 
 #[tokio::test]
-async fn rows_that_are_left_out_or_mended_agree() {
+async fn ignored_and_adjusted_rows_agree() {
     let mut p = Pair::new("left_out").await;
     p.corpus(include_str!("../compare/left_out.sql")).await;
     for id in 40..46 {
@@ -447,14 +452,14 @@ async fn merged_reads_agree() {
 }
 
 #[tokio::test]
-async fn reads_of_several_shards_agree() {
+async fn gathered_reads_agree() {
     let mut p = Pair::new("several").await;
-    p.corpus(SEVERAL).await;
+    p.corpus(GATHER).await;
     p.check(700);
 }
 
 #[tokio::test]
-async fn the_hard_cases_are_all_answered_and_agree() {
+async fn hard_cases_all_succeed_and_agree() {
     let corpus = include_str!("../compare/hard_cases.sql");
     let statements = corpus.lines().skip_while(|l| !l.starts_with("-- Joins"));
     assert!(statements.filter(|l| !l.starts_with("--")).count() >= 75);
@@ -464,14 +469,14 @@ async fn the_hard_cases_are_all_answered_and_agree() {
 }
 
 #[tokio::test]
-async fn the_corpus_agrees() {
+async fn single_shard_corpus_agrees() {
     let mut p = Pair::new("corpus").await;
     p.corpus(CORPUS).await;
     p.check(500);
 }
 
 #[tokio::test]
-async fn changes_of_structure_in_a_session_agree() {
+async fn schema_changes_in_a_session_agree() {
     for (name, corpus) in [
         ("structure", include_str!("../compare/structure.sql")),
         ("temporary", include_str!("../compare/temporary.sql")),
@@ -483,7 +488,7 @@ async fn changes_of_structure_in_a_session_agree() {
 }
 
 #[tokio::test]
-async fn functions_counts_and_locks_over_several_shards_agree() {
+async fn cross_shard_functions_expressions_and_table_locks_agree() {
     for name in ["stored_functions", "expressions", "locked_tables"] {
         let file = format!("{}/tests/compare/{name}.sql", env!("CARGO_MANIFEST_DIR"));
         let mut p = Pair::new(name).await;
@@ -493,7 +498,7 @@ async fn functions_counts_and_locks_over_several_shards_agree() {
 }
 
 #[tokio::test]
-async fn parameters_of_added_columns_and_of_searches_agree() {
+async fn parameters_in_added_columns_and_fulltext_searches_agree() {
     let mut p = Pair::new("parameters").await;
     p.corpus(
         "CREATE TABLE t (id INT PRIMARY KEY, g INT, b TEXT, FULLTEXT (b)) COMMENT 'shard by hash(id)'
@@ -520,8 +525,8 @@ async fn parameters_of_added_columns_and_of_searches_agree() {
         let params = Params::Positional(values);
         let ours = see(&mut p.ours, sql, true, params.clone(), false).await;
         let theirs = see(&mut p.theirs, sql, true, params, false).await;
-        assert!(matches!(theirs, Seen::Answer { .. }), "{theirs:?}");
-        assert_eq!(ours.without_chance(), theirs.without_chance(), "{sql}");
+        assert!(matches!(theirs, Seen::Success { .. }), "{theirs:?}");
+        assert_eq!(ours.normalized(), theirs.normalized(), "{sql}");
         p.same("SELECT FOUND_ROWS()").await;
     }
     p.check(4);

@@ -1,7 +1,7 @@
-//! Transactions over several shards without XA, as clients see them.
+//! Distributed transactions in mode `compensating` (without XA), as clients see them.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
-use crate::configured::{Configured, Server, servers_of, verifiers};
+use crate::configured::{ProxyProcess, Server, servers_of, verifiers};
 use crate::protocol::Raw;
 use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
@@ -14,8 +14,8 @@ fn cluster() -> &'static Cluster {
     CLUSTER.get_or_init(|| Cluster::start("without-xa", 2, &[]))
 }
 
-/// A session in a database of its own, which ends transactions without XA; a connection to each shard, and a
-/// key of table `t` on each.
+/// Returns a session in mode `compensating` in a new database, a direct connection to each shard, and a key
+/// of table `t` on each shard.
 async fn session(name: &str) -> (Conn, [Conn; 2], [u32; 2]) {
     session_at(cluster(), name).await
 }
@@ -30,11 +30,11 @@ async fn session_at(cluster: &Cluster, name: &str) -> (Conn, [Conn; 2], [u32; 2]
     ] {
         c.query_drop(sql).await.unwrap();
     }
-    let mut behind = Vec::new();
+    let mut direct = Vec::new();
     for server in servers_of(cluster, 2) {
         let mut shard = connect(server.port).await;
         shard.query_drop(format!("USE {name}")).await.unwrap();
-        behind.push(shard);
+        direct.push(shard);
     }
     let mut keys = [0, 0];
     for id in 1..50 {
@@ -43,7 +43,7 @@ async fn session_at(cluster: &Cluster, name: &str) -> (Conn, [Conn; 2], [u32; 2]
         let shard = lines.iter().find(|(name, _)| name == "shards").unwrap();
         keys[usize::from(shard.1 != "s1")] = id;
     }
-    (c, behind.try_into().ok().unwrap(), keys)
+    (c, direct.try_into().ok().unwrap(), keys)
 }
 
 async fn run(c: &mut Conn, all: &[&str]) {
@@ -58,20 +58,20 @@ async fn number(c: &mut Conn, sql: &str) -> Option<i64> {
 }
 
 #[tokio::test]
-async fn images_are_kept_of_the_table_behind_a_view() {
+async fn writes_through_a_view_are_undo_logged() {
     let (mut c, [_, mut second], [one, two]) = session("behind_view").await;
     let insert = format!("INSERT INTO w VALUES ({one}, 1), ({two}, 2)");
     let view = "CREATE VIEW w AS SELECT id, v FROM t";
     run(&mut c, &[view, &insert, "UPDATE w SET v = v + 1"]).await;
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(5));
-    // A view that is only read needs none.
+    // A view that is only read needs no undo log.
     run(&mut c, &["UPDATE t SET v = (SELECT MAX(v) FROM w)"]).await;
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(6));
-    forgotten(&mut second, "behind_view").await;
+    wait_for_purge(&mut second, "behind_view").await;
 }
 
-/// Waits until a shard has no images any more.
-async fn forgotten(shard: &mut Conn, database: &str) {
+/// Waits until the database's undo tables on a shard are empty.
+async fn wait_for_purge(shard: &mut Conn, database: &str) {
     let sql = format!(
         "SELECT CONCAT('shardwright_sys.', TABLE_NAME) FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_COMMENT LIKE '% {database}.%'"
@@ -91,25 +91,25 @@ async fn forgotten(shard: &mut Conn, database: &str) {
 async fn a_transaction_commits_everywhere_and_leaves_nothing_behind() {
     let (mut c, [_, mut second], [a, b]) = session("everywhere").await;
     let insert = format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)");
-    // A statement is a transaction; then one of several statements.
+    // First an autocommit statement, then a multi-statement transaction.
     run(&mut c, &[&insert, "BEGIN"]).await;
     run(&mut c, &[&format!("UPDATE t SET v = v + 1 WHERE id = {a}")]).await;
     run(&mut c, &[&format!("UPDATE t SET v = v + 1 WHERE id = {b}")]).await;
     run(&mut c, &["COMMIT"]).await;
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(4));
-    forgotten(&mut second, "everywhere").await;
-    // What is rolled back leaves nothing either, and what one shard does later is not kept.
+    wait_for_purge(&mut second, "everywhere").await;
+    // A rollback leaves no undo records either, and a later single-shard write is not logged.
     run(&mut c, &["BEGIN", "UPDATE t SET v = 0", "ROLLBACK"]).await;
     run(&mut c, &[&format!("UPDATE t SET v = 7 WHERE id = {b}")]).await;
-    forgotten(&mut second, "everywhere").await;
+    wait_for_purge(&mut second, "everywhere").await;
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(9));
 }
 
 #[tokio::test]
-async fn what_home_refuses_is_undone_on_the_others() {
-    // Its own: home is read-only for a moment, for all sessions.
+async fn participants_are_undone_when_coordinator_cannot_commit() {
+    // Use a private cluster: the coordinator is briefly read-only for all sessions.
     let cluster = Cluster::start("refused", 2, &[]);
-    let (mut c, [mut home, mut second], [a, b]) = session_at(&cluster, "refused").await;
+    let (mut c, [mut coordinator, mut second], [a, b]) = session_at(&cluster, "refused").await;
     run(
         &mut c,
         &[&format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)")],
@@ -118,10 +118,10 @@ async fn what_home_refuses_is_undone_on_the_others() {
     run(&mut c, &["BEGIN"]).await;
     run(&mut c, &[&format!("UPDATE t SET v = 5 WHERE id = {a}")]).await;
     run(&mut c, &[&format!("UPDATE t SET v = 5 WHERE id = {b}")]).await;
-    // Home takes no commits of ordinary accounts for a while.
-    home.query_drop("SET GLOBAL read_only = 1").await.unwrap();
+    // While read-only, the coordinator rejects commits of ordinary accounts.
+    coordinator.query_drop("SET GLOBAL read_only = 1").await.unwrap();
     let (code, text) = error_of(&mut c, "COMMIT").await;
-    home.query_drop("SET GLOBAL read_only = 0").await.unwrap();
+    coordinator.query_drop("SET GLOBAL read_only = 0").await.unwrap();
     assert!(text.contains("rolled back"), "{code} {text}");
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(2));
     let left = "SELECT COUNT(*) FROM shardwright_sys.provisional";
@@ -145,7 +145,7 @@ async fn tables_that_cannot_be_undone_are_refused_at_the_statement() {
     let second = format!("INSERT INTO no_key VALUES ({b}, 1)");
     let (code, text) = error_of(&mut c, &second).await;
     assert!(code == 1235 && text.contains("no primary key"), "{text}");
-    // The transaction goes on.
+    // The transaction continues.
     run(
         &mut c,
         &[&format!("INSERT INTO t VALUES ({b}, 1)"), "COMMIT"],
@@ -156,8 +156,8 @@ async fn tables_that_cannot_be_undone_are_refused_at_the_statement() {
 }
 
 #[tokio::test]
-async fn tables_change_while_images_of_them_are_kept() {
-    // Its own: nothing can be undone on a shard while a table with images is locked there.
+async fn undo_logged_tables_can_be_altered_and_dropped() {
+    // Use a private cluster: nothing can be undone on a shard while an undo-logged table is locked there.
     let cluster = Cluster::start("changes", 2, &[]);
     let (mut c, [_, mut second], [a, b]) = session_at(&cluster, "changes").await;
     run(
@@ -191,17 +191,17 @@ async fn tables_change_while_images_of_them_are_kept() {
 }
 
 #[tokio::test]
-async fn changes_by_an_amount_are_noted_as_such() {
+async fn relative_updates_are_flagged_in_the_undo_log() {
     let (mut c, [_, mut second], [a, b]) = session("amounts").await;
     run(
         &mut c,
         &[&format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)")],
     )
     .await;
-    let images = "SELECT CONCAT('shardwright_sys.', TABLE_NAME) FROM information_schema.TABLES \
+    let undo_table = "SELECT CONCAT('shardwright_sys.', TABLE_NAME) FROM information_schema.TABLES \
                   WHERE TABLE_COMMENT LIKE '% amounts.t'";
-    let images: String = second.query_first(images).await.unwrap().unwrap();
-    forgotten(&mut second, "amounts").await;
+    let undo_table: String = second.query_first(undo_table).await.unwrap().unwrap();
+    wait_for_purge(&mut second, "amounts").await;
     run(
         &mut c,
         &["BEGIN", &format!("UPDATE t SET v = 2 WHERE id = {a}")],
@@ -217,7 +217,7 @@ async fn changes_by_an_amount_are_noted_as_such() {
     let level = "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
     second.query_drop(level).await.unwrap();
     let noted =
-        format!("SELECT undo_relative FROM {images} WHERE undo_op = 'after' ORDER BY undo_seq");
+        format!("SELECT undo_relative FROM {undo_table} WHERE undo_op = 'after' ORDER BY undo_seq");
     let noted: Vec<u8> = second.query(noted).await.unwrap();
     assert_eq!(noted, [1, 1, 0, 1]);
     run(&mut c, &["ROLLBACK"]).await;
@@ -229,9 +229,10 @@ async fn changes_by_an_amount_are_noted_as_such() {
     }
 }
 
-/// A transaction of which the second shard has committed its part, while its proxy died before home did.
-/// What `others` do is there at the same moment, so that no undo comes first.
-async fn abandoned(second: &mut Conn, end: &str, write: &str, others: &[&str]) -> String {
+/// Simulates a transaction that the second shard has provisionally committed and whose proxy died before the
+/// coordinator committed. `others` are committed atomically with it, so that no undo can run first. Returns
+/// the transaction id.
+async fn leave_in_doubt(second: &mut Conn, end: &str, write: &str, others: &[&str]) -> String {
     let gid = format!("0000000000ff00000001{end:0>12}");
     run(
         second,
@@ -249,8 +250,9 @@ async fn abandoned(second: &mut Conn, end: &str, write: &str, others: &[&str]) -
     gid
 }
 
-/// Waits until a transaction is listed so; `None`: until it is not any more.
-async fn listed(c: &mut Conn, gid: &str, how: Option<&str>) {
+/// Waits until SHOW GLOBAL TRANSACTIONS lists the transaction with the text `how`, or, for `None`, no longer
+/// lists it.
+async fn wait_for_listing(c: &mut Conn, gid: &str, how: Option<&str>) {
     let until = Instant::now() + DEADLINE;
     loop {
         let rows: Vec<(String, String, String, String, String)> =
@@ -266,27 +268,27 @@ async fn listed(c: &mut Conn, gid: &str, how: Option<&str>) {
 }
 
 #[tokio::test]
-async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person() {
+async fn orphaned_branch_is_undone_and_conflicts_need_manual_resolution() {
     let (mut c, [_, mut second], [a, b]) = session("parked").await;
     let insert = format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)");
     run(&mut c, &[&insert]).await;
     let value = format!("SELECT v FROM t WHERE id = {b}");
     let write = format!("UPDATE t SET v = 5 WHERE id = {b}");
-    let gid = abandoned(&mut second, "1", &write, &[]).await;
-    // It may not be listed yet, or not any more.
+    let gid = leave_in_doubt(&mut second, "1", &write, &[]).await;
+    // The transaction may not be listed yet, or may already be gone.
     eventually(&format!("{gid} is undone"), async || {
         number(&mut c, &value).await == Some(1)
     })
     .await;
-    listed(&mut c, &gid, None).await;
-    let guard = crate::undo::twins::guard_table(&mut second, "t").await;
-    let past_the_guard = [
-        &*format!("DELETE FROM {guard} WHERE gid IS NOT NULL"),
+    wait_for_listing(&mut c, &gid, None).await;
+    let locks = crate::undo::twins::lock_table_of(&mut second, "t").await;
+    let dirty_write = [
+        &*format!("DELETE FROM {locks} WHERE gid IS NOT NULL"),
         &*format!("UPDATE t SET v = 9 WHERE id = {b}"),
     ];
     for (end, decision, left) in [("2", "UNDO", 1), ("3", "KEEP", 9)] {
-        let gid = abandoned(&mut second, end, &write, &past_the_guard).await;
-        listed(&mut c, &gid, Some("somebody else has changed v since")).await;
+        let gid = leave_in_doubt(&mut second, end, &write, &dirty_write).await;
+        wait_for_listing(&mut c, &gid, Some("another transaction has since changed column v")).await;
         assert_eq!(
             number(&mut c, &value).await,
             Some(9),
@@ -298,15 +300,16 @@ async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person()
         )
         .await;
         assert_eq!(c.affected_rows(), 1);
-        listed(&mut c, &gid, None).await;
+        wait_for_listing(&mut c, &gid, None).await;
         assert_eq!(number(&mut c, &value).await, Some(left), "{decision}");
     }
 }
 
-/// Each of them has the table in use when it finds that the triggers are missing, and the next is waiting.
+/// Each transaction is already using the table when it finds the triggers missing, and the next one is
+/// waiting.
 #[tokio::test]
-async fn triggers_are_made_although_every_transaction_reads_before_it_writes() {
-    // Its own: a server makes the triggers of one table at a time.
+async fn triggers_are_created_even_if_every_transaction_reads_first() {
+    // Use a private cluster: a server creates triggers for one table at a time.
     let cluster = Cluster::start("readers", 2, &[]);
     let (mut c, _, [a, b]) = session_at(&cluster, "readers").await;
     for id in [a, b] {
@@ -332,16 +335,16 @@ async fn triggers_are_made_although_every_transaction_reads_before_it_writes() {
                 Err(e) => panic!("{e}"),
             }
         }
-        panic!("the triggers are never made");
+        panic!("the triggers were never created");
     };
     tokio::join!(client(), client(), client());
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(6));
     cluster.stop();
 }
 
-/// A server says that something of a session changed when its connection meets our triggers first.
+/// A server reports a session state change when a connection first runs the undo triggers.
 #[tokio::test]
-async fn other_sessions_keep_no_connection_for_the_triggers() {
+async fn undo_triggers_do_not_pin_connections() {
     let (mut c, _, [one, two]) = session("unpinned").await;
     let insert = format!("INSERT INTO t VALUES ({one}, 0), ({two}, 0)");
     run(&mut c, &[&insert]).await;
@@ -368,7 +371,7 @@ async fn other_sessions_keep_no_connection_for_the_triggers() {
 }
 
 #[tokio::test]
-async fn nobody_is_shown_the_triggers() {
+async fn undo_triggers_are_hidden_from_clients() {
     let (mut c, [_, mut second], [a, b]) = session("hidden").await;
     let insert = format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)");
     let own = "CREATE TABLE single (id INT)";
@@ -388,7 +391,7 @@ async fn nobody_is_shown_the_triggers() {
 }
 
 #[tokio::test]
-async fn rows_with_which_others_go_are_deleted_at_home_alone() {
+async fn cascading_deletes_are_allowed_only_on_the_coordinator() {
     let (mut c, _, [a, b]) = session("cascades").await;
     run(
         &mut c,
@@ -412,13 +415,13 @@ async fn rows_with_which_others_go_are_deleted_at_home_alone() {
 }
 
 #[tokio::test]
-async fn a_transaction_keeps_no_more_than_can_be_undone_in_time() {
+async fn undo_log_rows_are_limited() {
     let [native, _] = verifiers("pw");
     let settings = format!(
         "[transactions]\nmode = \"compensating\"\nundo_rows_max = 3\n\
          [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
     );
-    let proxy = Configured::start("undo-limits", &servers_of(cluster(), 2), &settings);
+    let proxy = ProxyProcess::start("undo-limits", &servers_of(cluster(), 2), &settings);
     let mut c = connect_as(proxy.port, "app", "pw").await;
     let rows: Vec<String> = (1..=20).map(|id| format!("({id})")).collect();
     run(
@@ -428,7 +431,7 @@ async fn a_transaction_keeps_no_more_than_can_be_undone_in_time() {
             "USE limited",
             "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)",
             "BEGIN",
-            // One statement may go beyond.
+            // A single statement may exceed the limit.
             &format!("INSERT INTO t VALUES {}", rows.join(", ")),
         ],
     )
@@ -440,14 +443,14 @@ async fn a_transaction_keeps_no_more_than_can_be_undone_in_time() {
 }
 
 #[tokio::test]
-async fn bytes_and_seconds_are_limited_too() {
+async fn undo_log_bytes_and_duration_are_limited() {
     let [native, _] = verifiers("pw");
     for (limit, value) in [("undo_bytes_max", 2_000), ("undo_open_s_max", 2)] {
         let settings = format!(
             "[transactions]\nmode = \"compensating\"\n{limit} = {value}\n\
              [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
         );
-        let proxy = Configured::start(limit, &servers_of(cluster(), 2), &settings);
+        let proxy = ProxyProcess::start(limit, &servers_of(cluster(), 2), &settings);
         let mut c = connect_as(proxy.port, "app", "pw").await;
         let rows: Vec<String> = (1..=100)
             .map(|id| format!("({id}, REPEAT('x', 200))"))
@@ -465,14 +468,14 @@ async fn bytes_and_seconds_are_limited_too() {
         }
         let (code, text) = error_of(&mut c, "DELETE FROM t").await;
         assert!(code == 1235 && text.contains(limit), "{text}");
-        // Nothing of the refused statement stays, and the next transaction begins anew.
+        // The refused statement leaves no change, and the limits reset for the next transaction.
         run(&mut c, &["COMMIT", "DELETE FROM t WHERE id <= 10"]).await;
         assert_eq!(number(&mut c, "SELECT COUNT(*) FROM t").await, Some(90));
     }
 }
 
 #[tokio::test]
-async fn who_has_replicas_is_served_without_xa() {
+async fn shards_with_replicas_use_compensation_instead_of_xa() {
     let cluster = Cluster::start("replicated", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -485,19 +488,19 @@ async fn who_has_replicas_is_served_without_xa() {
     )
     .await;
     let servers = servers_of(&cluster, 2);
-    // COM_REGISTER_SLAVE: who says so is a replica to its server, for as long as the connection lives.
+    // After COM_REGISTER_SLAVE the server counts the connection as a replica for as long as it stays open.
     let register = |port: u16| {
         let mut replica = Raw::log_in_at(port);
         let mut request = vec![0x15];
         request.extend(u32::from(port).to_le_bytes());
-        // No host, user or password; a port, a rank, and the primary's number.
+        // Empty host, user and password; then the port, the rank and the primary's server id.
         request.extend([0; 3 + 2 + 4 + 4]);
         replica.send(0, &request);
         assert_eq!(replica.read().unwrap()[0], 0);
         replica
     };
     let replicas: Vec<Raw> = servers.iter().map(|s| register(s.port)).collect();
-    let kept = "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'auto'";
+    let count_triggers = "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'auto'";
     let (until, mut id) = (Instant::now() + DEADLINE, 0);
     loop {
         id += 10;
@@ -509,13 +512,13 @@ async fn who_has_replicas_is_served_without_xa() {
         .await;
         let mut triggers = Some(0);
         for server in &servers {
-            let of_shard = number(&mut connect(server.port).await, kept).await;
+            let of_shard = number(&mut connect(server.port).await, count_triggers).await;
             triggers = triggers.max(of_shard);
         }
         if triggers == Some(3) {
             break;
         }
-        assert!(Instant::now() < until, "the replicas are not seen");
+        assert!(Instant::now() < until, "the replicas were not detected");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert_eq!(
@@ -536,7 +539,7 @@ async fn xa_with_replicas_lifts_the_refusal(servers: &[Server], xa: &str) {
             "[transactions]\nxa_with_replicas = {is_set}\n\
              [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
         );
-        let proxy = Configured::start(&format!("xa-with-replicas-{is_set}"), servers, &text);
+        let proxy = ProxyProcess::start(&format!("xa-with-replicas-{is_set}"), servers, &text);
         let mut c = connect_as(proxy.port, "app", "pw").await;
         match is_set {
             true => run(&mut c, &[xa]).await,

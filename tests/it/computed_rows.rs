@@ -1,4 +1,4 @@
-//! New rows whose values, sharding keys too, come from sequences and from defaults that are expressions.
+//! Inserted rows whose values, including sharding keys, come from sequences or expression defaults.
 
 use crate::cluster::{connect_as, database, error_of, shared};
 use crate::compare::Pair;
@@ -13,7 +13,7 @@ async fn run(c: &mut Conn, list: &[&str]) {
 }
 
 #[tokio::test]
-async fn sequences_and_defaults_give_what_they_give_on_one_server() {
+async fn sequences_and_defaults_match_a_single_server() {
     let mut pair = Pair::new("computed_rows").await;
     pair.corpus(include_str!("../compare/computed_rows.sql"))
         .await;
@@ -21,30 +21,31 @@ async fn sequences_and_defaults_give_what_they_give_on_one_server() {
 }
 
 #[tokio::test]
-async fn a_sequence_is_asked_where_it_is() {
+async fn sequence_is_read_on_its_own_shard() {
     let (mut c, db) = database().await;
-    let apart = format!("{db}_apart");
+    let other_db = format!("{db}_apart");
     run(
         &mut c,
         &[
-            &format!("CREATE DATABASE {apart} DEFAULT SHARD s2"),
-            &format!("CREATE SEQUENCE {apart}.s"),
+            &format!("CREATE DATABASE {other_db} DEFAULT SHARD s2"),
+            &format!("CREATE SEQUENCE {other_db}.s"),
             "CREATE SEQUENCE s START WITH 100",
             "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
             "CREATE TABLE lone (id INT PRIMARY KEY) SHARD BY SINGLE ON s1",
-            &format!("INSERT INTO lone VALUES (NEXTVAL({apart}.s))"),
+            &format!("INSERT INTO lone VALUES (NEXTVAL({other_db}.s))"),
         ],
     )
     .await;
-    let insert = format!("INSERT INTO t VALUES (NEXT VALUE FOR {apart}.s, ?) RETURNING id");
+    let insert = format!("INSERT INTO t VALUES (NEXT VALUE FOR {other_db}.s, ?) RETURNING id");
     for id in 2..10 {
         assert_eq!(c.exec_first(&insert, (id * 2,)).await.unwrap(), Some(id));
         let found = c.exec_first("SELECT v FROM t WHERE id = ?", (id,));
         assert_eq!(found.await.unwrap(), Some(id * 2));
     }
-    let both = format!("INSERT INTO t VALUES (NEXTVAL(s), NEXTVAL({apart}.s))");
+    let both = format!("INSERT INTO t VALUES (NEXTVAL(s), NEXTVAL({other_db}.s))");
     assert_eq!(error_of(&mut c, &both).await.0, 1235);
-    // The session's own lock, or its own sequence, is not on the connection that computes the rows.
+    // The connection that computes the rows has neither the session's table locks nor its temporary
+    // sequences.
     for (begin, end) in [
         ("LOCK TABLES t WRITE", "UNLOCK TABLES"),
         ("CREATE TEMPORARY TABLE own (a INT)", "DROP TABLE own"),
@@ -61,22 +62,22 @@ async fn a_sequence_is_asked_where_it_is() {
         &[
             &format!("CREATE USER {user} IDENTIFIED BY 'pw'"),
             &format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {db}.* TO {user}"),
-            &format!("GRANT SELECT ON {apart}.* TO {user}"),
+            &format!("GRANT SELECT ON {other_db}.* TO {user}"),
         ],
     )
     .await;
     let mut limited = connect_as(shared().port, &user, "pw").await;
     let own = [&format!("USE {db}"), "INSERT INTO t VALUES (NEXTVAL(s), 0)"];
     run(&mut limited, &own).await;
-    let foreign = format!("INSERT INTO t VALUES (NEXTVAL({apart}.s), 0)");
+    let foreign = format!("INSERT INTO t VALUES (NEXTVAL({other_db}.s), 0)");
     assert_eq!(error_of(&mut limited, &foreign).await.0, 1142);
-    run(&mut c, &[&format!("SET @first = NEXTVAL({apart}.s)")]).await;
-    let next = format!("SELECT @first, NEXTVAL({apart}.s)");
+    run(&mut c, &[&format!("SET @first = NEXTVAL({other_db}.s)")]).await;
+    let next = format!("SELECT @first, NEXTVAL({other_db}.s)");
     assert_eq!(c.query_first(next).await.unwrap(), Some((10, 11)));
 }
 
 #[tokio::test]
-async fn a_row_is_where_its_random_default_says() {
+async fn row_is_routed_by_its_random_default() {
     let (mut c, _) = database().await;
     let create = "CREATE TABLE t (id UUID PRIMARY KEY DEFAULT UUID(), n INT) SHARD BY HASH (id)";
     run(&mut c, &[create]).await;

@@ -1,51 +1,51 @@
-//! A proxy from a configuration file, over servers that run already.
+//! A proxy started from a configuration file, in front of servers that are already running.
 
 use crate::cluster::Cluster;
-use crate::folder::Folder;
+use crate::folder::TestDir;
 use crate::ports::free_port;
 use std::fmt::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-/// How long a start may take.
+/// Maximum time for the proxy to start.
 const START: Duration = crate::wait::DEADLINE;
 
 /// A running `shardwright proxy`, killed when dropped.
-pub struct Configured {
-    /// Port for clients.
+pub struct ProxyProcess {
+    /// Port for MySQL clients.
     pub port: u16,
     /// Port of the admin endpoint.
     pub admin: u16,
     child: Child,
-    dir: Folder,
+    dir: TestDir,
 }
 
-/// A server that a proxy is to use.
+/// A shard's server in the proxy's configuration.
 pub struct Server {
     /// Port on loopback.
     pub port: u16,
-    /// Account.
+    /// Account with which the proxy logs in.
     pub user: &'static str,
-    /// Its password.
+    /// Password of that account.
     pub password: &'static str,
-    /// The account makes others, one for each start of the proxy.
+    /// Whether this is a manager account, which creates a new account for each start of the proxy.
     pub manages: bool,
 }
 
-/// The network in which a proxy runs.
-pub struct Site {
-    /// What is put in front of its command.
+/// The network namespace in which a proxy runs.
+pub struct Netns {
+    /// Command prefix that enters the namespace.
     pub enter: Vec<String>,
-    /// Where clients reach it.
+    /// Address at which clients reach the proxy.
     pub host: &'static str,
-    /// A loopback address that it has there.
+    /// A loopback address inside the namespace.
     pub loopback: &'static str,
 }
 
-impl Site {
-    /// That of the test.
-    pub const HERE: Site = Site {
+impl Netns {
+    /// The namespace of the test process.
+    pub const LOCAL: Netns = Netns {
         enter: Vec::new(),
         host: "127.0.0.1",
         loopback: "127.0.0.1",
@@ -59,7 +59,7 @@ impl Site {
     }
 }
 
-/// The shards of a quickstart.
+/// The servers of a quickstart's first `shards` shards.
 pub fn servers_of(cluster: &Cluster, shards: u16) -> Vec<Server> {
     let port = |n| std::fs::read_to_string(cluster.dir.join(format!("shards/s{n}/port"))).unwrap();
     (1..=shards)
@@ -72,49 +72,49 @@ pub fn servers_of(cluster: &Cluster, shards: u16) -> Vec<Server> {
         .collect()
 }
 
-/// What `shardwright hash-password` prints for a password: the two verifiers, native first.
+/// The two password verifiers that `shardwright hash-password` prints, the native one first.
 pub fn verifiers(password: &str) -> [String; 2] {
     wire::password::verifiers(password).unwrap()
 }
 
-impl Configured {
-    /// Starts one; `users` is the text of the `[[users]]` tables.
-    pub fn start(name: &str, servers: &[Server], users: &str) -> Configured {
-        Self::start_with(name, servers, users, "")
+impl ProxyProcess {
+    /// Starts a proxy; `users` is the text of the `[[users]]` tables.
+    pub fn start(name: &str, servers: &[Server], users: &str) -> ProxyProcess {
+        Self::start_with_meta(name, servers, users, "")
     }
 
-    /// The same with settings of the environment.
-    pub fn start_set(
+    /// Like [`Self::start`], with additional environment variables.
+    pub fn start_with_env(
         name: &str,
         servers: &[Server],
         users: &str,
         settings: &[(&str, &str)],
-    ) -> Configured {
-        Self::start_at(&Site::HERE, name, servers, users, "", settings)
+    ) -> ProxyProcess {
+        Self::start_at(&Netns::LOCAL, name, servers, users, "", settings)
     }
 
-    /// The same with a `[meta]` section of these lines instead of an embedded node.
-    pub fn start_with(name: &str, servers: &[Server], users: &str, meta: &str) -> Configured {
-        Self::start_at(&Site::HERE, name, servers, users, meta, &[])
+    /// Like [`Self::start`], with `meta` as the body of the `[meta]` section instead of an embedded node.
+    pub fn start_with_meta(name: &str, servers: &[Server], users: &str, meta: &str) -> ProxyProcess {
+        Self::start_at(&Netns::LOCAL, name, servers, users, meta, &[])
     }
 
-    /// All of that, in any network.
+    /// Starts a proxy with all options, in the given network namespace.
     pub fn start_at(
-        site: &Site,
+        netns: &Netns,
         name: &str,
         servers: &[Server],
         users: &str,
         meta: &str,
         settings: &[(&str, &str)],
-    ) -> Configured {
-        let dir = Folder::new(name);
+    ) -> ProxyProcess {
+        let dir = TestDir::new(name);
         let made = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
         std::fs::write(dir.join("cert.pem"), made.cert.pem()).unwrap();
         std::fs::write(dir.join("key.pem"), made.signing_key.serialize_pem()).unwrap();
         let (port, admin, at) = (free_port(), free_port(), dir.display());
         let embedded = format!("dir = \"{at}/meta\"\n");
         let meta = if meta.is_empty() { &embedded } else { meta };
-        let Site { host, loopback, .. } = *site;
+        let Netns { host, loopback, .. } = *netns;
         let mut text = format!(
             "[proxy]\nlisten = \"{host}:{port}\"\n\
              explicit_ids = true\ntls_cert = \"{at}/cert.pem\"\n\
@@ -134,21 +134,21 @@ impl Configured {
         text.push_str(users);
         let file = dir.join("shardwright.toml");
         std::fs::write(&file, text).unwrap();
-        let mut child = site
+        let mut child = netns
             .command(crate::binaries::SHARDWRIGHT)
             .args(["proxy", "--config", file.to_str().unwrap()])
             .env("SHARDWRIGHT_ADMIN__CONNECTIONS_MAX", "20")
-            .env("SHARDWRIGHT_ADMIN__HEAD_TIMEOUT_MS", "1000")
+            .env("SHARDWRIGHT_ADMIN__HEADER_TIMEOUT_MS", "1000")
             .envs(settings.iter().copied())
             .spawn()
             .unwrap();
         let until = Instant::now() + START;
         while std::net::TcpStream::connect((host, port)).is_err() {
-            assert!(Instant::now() < until, "the proxy does not listen");
-            assert!(child.try_wait().unwrap().is_none(), "the proxy ended");
+            assert!(Instant::now() < until, "the proxy is not listening");
+            assert!(child.try_wait().unwrap().is_none(), "the proxy exited");
             std::thread::sleep(Duration::from_millis(20));
         }
-        Configured {
+        ProxyProcess {
             port,
             admin,
             child,
@@ -157,24 +157,24 @@ impl Configured {
     }
 }
 
-impl Configured {
-    /// Its process.
+impl ProxyProcess {
+    /// Process id of the proxy.
     pub fn pid(&self) -> i32 {
         self.child.id() as i32
     }
 
-    /// True if its process is gone.
-    pub fn has_ended(&mut self) -> bool {
+    /// Whether the process has exited.
+    pub fn has_exited(&mut self) -> bool {
         self.child.try_wait().unwrap().is_some()
     }
 
-    /// Its configuration file.
+    /// Path of the configuration file.
     pub fn file(&self) -> PathBuf {
         self.dir.join("shardwright.toml")
     }
 }
 
-impl Drop for Configured {
+impl Drop for ProxyProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -1,5 +1,5 @@
-//! SHOW STATUS: what servers count of a session is that of one server, and what they count for themselves is
-//! added up.
+//! SHOW STATUS: session counters match those of a single server, and global counters are summed over the
+//! shards.
 
 use crate::cluster::{Cluster, connect, plain, shared};
 use mysql_async::prelude::Queryable;
@@ -18,9 +18,9 @@ async fn value(c: &mut Conn, name: &str) -> String {
     value
 }
 
-/// The usual way to see what a query costs.
+/// Session counters are the usual way to measure the cost of a query.
 #[tokio::test]
-async fn what_a_query_reads() {
+async fn session_counters_match_a_single_server() {
     let mut seen = Vec::new();
     for port in [shared().port, plain().shard_port] {
         let mut c = connect(port).await;
@@ -58,9 +58,10 @@ async fn what_a_query_reads() {
     assert_eq!(seen[0][0].1["Handler_read_rnd_next"], "210");
 }
 
-/// Two connections are one session's, and what other sessions do on shared ones is nobody's here.
+/// A session's counters cover its connections to both shards, and exclude other sessions' work on shared
+/// connections.
 #[tokio::test]
-async fn parts_of_a_session_are_added_up() {
+async fn session_counters_are_summed_over_shards() {
     let mut c = connect(shared().port).await;
     c.query_drop("CREATE DATABASE parts").await.unwrap();
     c.query_drop("USE parts").await.unwrap();
@@ -72,7 +73,7 @@ async fn parts_of_a_session_are_added_up() {
         .unwrap();
     assert_eq!(value(&mut c, "Handler_read_rnd_next").await, "0");
     let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-    assert!(warnings[0].2.contains("from here on"), "{warnings:?}");
+    assert!(warnings[0].2.contains("from now on"), "{warnings:?}");
     c.query_drop("SELECT COUNT(*) FROM parts.t WHERE id % 2 = 0")
         .await
         .unwrap();
@@ -86,7 +87,7 @@ async fn parts_of_a_session_are_added_up() {
 }
 
 #[tokio::test]
-async fn servers_are_added_up() {
+async fn global_counters_are_summed_over_shards() {
     let cluster = Cluster::start("counters", 2, &[]);
     let mut c = connect(cluster.port).await;
     let mut sum = 0;
@@ -104,9 +105,9 @@ async fn servers_are_added_up() {
     cluster.stop();
 }
 
-/// People ask for it to see whether they are encrypted.
+/// Users query these variables to check that their own connection is encrypted.
 #[tokio::test]
-async fn tls_is_that_of_the_client() {
+async fn tls_status_describes_the_client_connection() {
     let mut c = connect(shared().port).await;
     assert_eq!(value(&mut c, "Ssl_cipher").await, "");
     let opts = OptsBuilder::default()

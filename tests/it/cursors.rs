@@ -1,4 +1,4 @@
-//! A client that asks for a cursor over several shards gets all rows at once.
+//! A client that requests a cursor for a cross-shard query gets all rows at once.
 
 use crate::cluster::{plain, shared};
 use crate::protocol::Raw;
@@ -6,16 +6,16 @@ use wire::caps::SERVER_STATUS_CURSOR_EXISTS;
 use wire::framer::Expect;
 use wire::reply::decode_eof;
 
-/// The statement that was prepared last.
+/// Statement id that refers to the most recently prepared statement.
 const LAST: [u8; 4] = [0xff; 4];
 
 fn send(raw: &mut Raw, command: &[&[u8]], expect: Expect) {
     raw.send(0, &command.concat());
-    let answer = &raw.answer(expect, 0)[0].1;
-    assert_eq!(answer[0], 0, "{}", String::from_utf8_lossy(answer));
+    let response = &raw.read_response(expect, 0)[0].1;
+    assert_eq!(response[0], 0, "{}", String::from_utf8_lossy(response));
 }
 
-/// The packets up to an EOF, and its status.
+/// Reads packets up to an EOF packet. Returns them and the EOF's status flags.
 fn packets(raw: &mut Raw) -> (Vec<Vec<u8>>, u16) {
     let mut all = Vec::new();
     loop {
@@ -39,7 +39,7 @@ fn rows(raw: &mut Raw, sql: &str, is_cursor: bool) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn folded_numbers_are_rounded_as_in_the_table_of_a_cursor() {
+fn merged_aggregates_are_rounded_as_in_a_server_cursor() {
     let row = |i: i32| {
         format!(
             "({}, {i}, {}, {}, {}.17, {i}e0 / 7)",

@@ -1,15 +1,17 @@
-//! Structure: rules, refusals, jobs that reach every shard, and data that survives a restart.
+//! DDL: sharding rules, refused statements, DDL jobs that reach every shard, and persistence across a
+//! restart.
 
 use crate::cluster::{Cluster, connect, database, error_of};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn rows_without_a_column_list_are_placed_by_the_order_that_the_catalog_knows() {
+async fn insert_without_a_column_list_is_routed_by_the_catalogs_column_order() {
     let (mut c, db) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
         .unwrap();
-    // As an ALTER TABLE that a statement waits for: the shards have another order by now.
+    // Simulates an ALTER TABLE that finishes while a statement waits: the shards now have a different column
+    // order.
     for shard in ["s1", "s2"] {
         let path = crate::cluster::shared()
             .dir
@@ -45,7 +47,7 @@ async fn rows_without_a_column_list_are_placed_by_the_order_that_the_catalog_kno
 }
 
 #[tokio::test]
-async fn an_index_over_a_prefix_of_the_key_is_not_unique_over_shards() {
+async fn unique_index_on_a_sharding_key_prefix_is_refused() {
     let (mut c, _) = database().await;
     c.query_drop("CREATE TABLE x (n VARCHAR(9) COLLATE utf8mb4_bin PRIMARY KEY) SHARD BY HASH (n)")
         .await
@@ -60,12 +62,12 @@ async fn an_index_over_a_prefix_of_the_key_is_not_unique_over_shards() {
             "{text}"
         );
     }
-    // It was refused before any shard was asked.
+    // The index was refused before any shard was contacted.
     c.query_drop("DROP TABLE x").await.unwrap();
 }
 
 #[tokio::test]
-async fn rules_that_cannot_be_are_refused_and_leave_nothing() {
+async fn invalid_sharding_rules_are_refused_and_create_nothing() {
     let (mut c, db) = database().await;
     let bad = [
         (
@@ -73,13 +75,13 @@ async fn rules_that_cannot_be_are_refused_and_leave_nothing() {
             "unique key u",
         ),
         (
-            // Equal prefixes of keys on different shards: no shard could tell.
+            // No shard could detect equal key prefixes on different shards.
             "CREATE TABLE x (n VARCHAR(9) NOT NULL, UNIQUE KEY u (n(3))) SHARD BY HASH (n)",
             "unique key u (n(3)) does not contain",
         ),
         (
             "CREATE TABLE x (id INT PRIMARY KEY) SHARD BY HASH (nope)",
-            "no column nope",
+            "unknown column nope",
         ),
         (
             "CREATE TABLE x (id FLOAT PRIMARY KEY) SHARD BY HASH (id)",
@@ -128,7 +130,7 @@ async fn rules_that_cannot_be_are_refused_and_leave_nothing() {
 }
 
 #[tokio::test]
-async fn alter_keeps_the_sharding_key_as_it_is() {
+async fn alter_cannot_break_the_sharding_key() {
     let (mut c, _) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
@@ -153,7 +155,7 @@ async fn alter_keeps_the_sharding_key_as_it_is() {
 }
 
 #[tokio::test]
-async fn a_job_that_fails_on_one_shard_says_so_and_goes_on_when_repeated() {
+async fn ddl_job_that_fails_on_one_shard_is_reported_and_resumes_on_retry() {
     let cluster = Cluster::start("jobs", 2, &[]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE d").await.unwrap();
@@ -161,7 +163,7 @@ async fn a_job_that_fails_on_one_shard_says_so_and_goes_on_when_repeated() {
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT, KEY i (v)) SHARD BY HASH (id)")
         .await
         .unwrap();
-    // The second shard alone does not have the index any more: what the first has done cannot be undone.
+    // Drop the index on the second shard only. The job then fails there, and cannot be reverted on the first.
     let text = std::fs::read_to_string(cluster.dir.join("shards/s2/port")).unwrap();
     let mut s2 = connect(text.trim().parse().unwrap()).await;
     s2.query_drop("ALTER TABLE d.t DROP INDEX i").await.unwrap();
@@ -181,7 +183,7 @@ async fn a_job_that_fails_on_one_shard_says_so_and_goes_on_when_repeated() {
         .await
         .unwrap();
     drop((c, s2));
-    // The catalog and the rows are there again after a restart.
+    // The catalog and the rows survive a restart.
     let again = cluster.restart(2, &[]);
     let mut c = connect(again.port).await;
     let rows: Vec<u32> = c.query("SELECT id FROM d.t").await.unwrap();
@@ -193,7 +195,7 @@ async fn a_job_that_fails_on_one_shard_says_so_and_goes_on_when_repeated() {
 }
 
 #[tokio::test]
-async fn refusals_say_what_to_do() {
+async fn refusals_name_the_unsupported_feature() {
     let (mut c, _) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
@@ -231,7 +233,7 @@ async fn refusals_say_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_table_on_all_shards_can_be_like_one_on_a_single_shard() {
+async fn sharded_table_can_be_created_like_an_unsharded_one() {
     let (mut c, _db) = database().await;
     for sql in [
         "CREATE TABLE model (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(9) DEFAULT 'x')",
@@ -241,13 +243,13 @@ async fn a_table_on_all_shards_can_be_like_one_on_a_single_shard() {
     ] {
         c.query_drop(sql).await.unwrap();
     }
-    // With ids of its own.
+    // The new table has its own AUTO_INCREMENT counter.
     let row: Option<(u32, String)> = c.query_first("SELECT id, v FROM d").await.unwrap();
     assert_eq!(row, Some((1, "x".to_string())));
 }
 
 #[tokio::test]
-async fn tables_change_their_names_on_all_shards_at_once() {
+async fn rename_table_is_atomic_across_shards() {
     const SWAPS: u32 = 20;
     let (mut c, db) = database().await;
     let tables = [
@@ -275,7 +277,7 @@ async fn tables_change_their_names_on_all_shards_at_once() {
         for _ in 0..SWAPS {
             let swap = "RENAME TABLE ra TO rtmp, rb TO ra, rtmp TO rb";
             c.query_drop(swap).await.unwrap();
-            // The second one from here has begun after the swap.
+            // The second insert from now is certain to have started after the swap.
             let before = *progress.borrow();
             progress.wait_for(|n| *n >= before + 2).await.unwrap();
         }
@@ -302,7 +304,8 @@ async fn tables_change_their_names_on_all_shards_at_once() {
         c.query_drop(sql).await.unwrap();
     }
 
-    // Its rows are elsewhere: who waits for the name would look for them where the old one's were.
+    // `other` has a different sharding rule, so a statement waiting for `ra` would be routed to the wrong
+    // shards.
     let swap = "RENAME TABLE ra TO old, other TO ra";
     let (code, text) = error_of(&mut c, swap).await;
     assert!(code == 1235 && text.contains("sharding rule"), "{text}");

@@ -1,9 +1,9 @@
-//! Deadlocks over several shards and proxies: one transaction of each gives way, soon and as a whole, and
-//! nobody else; waits that end by themselves are left alone.
+//! Deadlocks across shards and proxies: exactly one victim is rolled back, promptly and completely. Ordinary
+//! lock waits are not interrupted.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
-use crate::configured::Configured;
-use crate::peers::{Many, signal};
+use crate::configured::ProxyProcess;
+use crate::peers::{MultiProxy, signal};
 use crate::wait::{DEADLINE, eventually, until_row_lock_waits};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-/// Row n is on shard n, and so is row 10 * n.
+/// Rows n and 10 * n are on shard n.
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY LIST (id) \
     (PARTITION a VALUES IN (1, 10) ON s1, PARTITION b VALUES IN (2, 20) ON s2, \
      PARTITION c VALUES IN (3, 30) ON s3)";
@@ -19,8 +19,8 @@ const ROWS: &str = "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (10, 0), (20, 0
 
 /// Three shards behind two proxies.
 struct Proxies {
-    many: Option<Many>,
-    second: Option<Configured>,
+    many: Option<MultiProxy>,
+    second: Option<ProxyProcess>,
 }
 
 impl Drop for Proxies {
@@ -32,7 +32,7 @@ impl Drop for Proxies {
     }
 }
 
-/// Those that other tests use now, or new ones: they end with the last test that does.
+/// Returns the shared proxies, starting them if needed. They stop when the last test releases them.
 fn proxies() -> Arc<Proxies> {
     static SHARED: Mutex<Weak<Proxies>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -46,31 +46,31 @@ fn proxies() -> Arc<Proxies> {
 
 impl Proxies {
     fn start(name: &str) -> Self {
-        let many = Many::start_over(name, 3);
+        let many = MultiProxy::with_shards(name, 3);
         let second = many.add("second", "");
         let (many, second) = (Some(many), Some(second));
         Self { many, second }
     }
 
-    fn second(&self) -> &Configured {
+    fn second(&self) -> &ProxyProcess {
         self.second.as_ref().unwrap()
     }
 
-    /// Sessions of a new database with the table, in turn at the first proxy and at the second.
+    /// Creates a database with the test table and opens `N` sessions, alternating between the two proxies.
     async fn sessions<const N: usize>(self: Arc<Self>) -> (Database, [Conn; N]) {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         let name = format!("d{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let ports = (self.many.as_ref().unwrap().first.port, self.second().port);
         let mut c = connect(ports.0).await;
-        let (create, choose) = (format!("CREATE DATABASE {name}"), format!("USE {name}"));
-        run(&mut c, &[&create, &choose, TABLE, ROWS]).await;
+        let (create, use_db) = (format!("CREATE DATABASE {name}"), format!("USE {name}"));
+        run(&mut c, &[&create, &use_db, TABLE, ROWS]).await;
         let mut all = Vec::new();
         for n in 0..N {
             let mut c = match n % 2 {
                 0 => connect(ports.0).await,
                 _ => connect_as(ports.1, "app", "pw").await,
             };
-            run(&mut c, &[&choose]).await;
+            run(&mut c, &[&use_db]).await;
             all.push(c);
         }
         (
@@ -106,7 +106,7 @@ impl Database {
         sql: &str,
     ) -> Option<(u16, String)> {
         self.until_lock_waits(count).await;
-        code(c, sql).await
+        error_code(c, sql).await
     }
 
     async fn until_row_1_is_locked(&self) {
@@ -122,7 +122,7 @@ impl Database {
     }
 }
 
-/// Sessions at the shared proxies, which stay for as long as the first value does.
+/// Opens sessions on the shared proxies, which keep running while the returned `Database` is alive.
 async fn sessions<const N: usize>() -> (Database, [Conn; N]) {
     let proxies = tokio::task::spawn_blocking(proxies).await.unwrap();
     proxies.sessions().await
@@ -136,8 +136,8 @@ async fn run(c: &mut Conn, list: &[&str]) {
     }
 }
 
-/// The code and state of the error that a statement gives, if it does.
-async fn code(c: &mut Conn, sql: &str) -> Option<(u16, String)> {
+/// Runs a statement and returns its error code and SQLSTATE, or `None` on success.
+async fn error_code(c: &mut Conn, sql: &str) -> Option<(u16, String)> {
     match c.query_drop(sql).await {
         Ok(()) => None,
         Err(mysql_async::Error::Server(e)) => Some((e.code, e.state)),
@@ -151,64 +151,65 @@ async fn values(c: &mut Conn) -> Vec<(u32, u32)> {
     rows
 }
 
-fn victim() -> Option<(u16, String)> {
+fn victim_error() -> Option<(u16, String)> {
     Some((1213, "40001".to_string()))
 }
 
-fn add(id: u32) -> String {
+fn increment(id: u32) -> String {
     format!("UPDATE t SET v = v + 1 WHERE id = {id}")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_two_shards_who_has_changed_least_gives_way() {
-    let (_kept, []) = sessions().await;
+async fn two_shard_deadlock_rolls_back_the_smaller_transaction() {
+    let (_proxies_guard, []) = sessions().await;
     for heavy in 0..2 {
         let (_proxies, mut all) = sessions::<2>().await;
-        // By primary key, or the few rows that there are would all be locked.
-        run(&mut all[heavy], &["BEGIN", &add(10), &add(20), &add(30)]).await;
+        // Update by primary key; a scan of this small table would lock every row.
+        run(&mut all[heavy], &["BEGIN", &increment(10), &increment(20), &increment(30)]).await;
         run(&mut all[1 - heavy], &["BEGIN"]).await;
         let [a, b] = &mut all;
-        run(a, &[&add(1)]).await;
-        run(b, &[&add(2)]).await;
-        let (to_2, to_1) = (add(2), add(1));
-        let (ra, rb) = tokio::join!(code(a, &to_2), code(b, &to_1));
+        run(a, &[&increment(1)]).await;
+        run(b, &[&increment(2)]).await;
+        let (to_2, to_1) = (increment(2), increment(1));
+        let (ra, rb) = tokio::join!(error_code(a, &to_2), error_code(b, &to_1));
         let (light, other) = match heavy {
             0 => (rb, ra),
             _ => (ra, rb),
         };
         assert_eq!(
             (light, other),
-            (victim(), None),
+            (victim_error(), None),
             "session {heavy} has changed more"
         );
-        // The victim's transaction is over, on every shard, and its session goes on without one.
+        // The victim's transaction is rolled back on every shard, and its session continues in autocommit
+        // mode.
         run(&mut all[1 - heavy], &["SET innodb_lock_wait_timeout = 1"]).await;
         let rows = values(&mut all[1 - heavy]).await;
-        assert_eq!(rows, [], "nothing of either is committed");
+        assert_eq!(rows, [], "neither transaction has committed");
         run(&mut all[heavy], &["COMMIT"]).await;
         let rows = values(&mut all[1 - heavy]).await;
         assert_eq!(rows, [(1, 1), (2, 1), (10, 1), (20, 1), (30, 1)]);
-        run(&mut all[1 - heavy], &[&add(1), "ROLLBACK"]).await;
+        run(&mut all[1 - heavy], &[&increment(1), "ROLLBACK"]).await;
         assert_eq!(values(&mut all[heavy]).await[0], (1, 2), "autocommit again");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_three_shards_and_two_proxies_one_gives_way() {
+async fn deadlock_across_three_shards_and_two_proxies_has_one_victim() {
     let (db, [mut a, mut b, mut c]) = sessions::<3>().await;
     for (n, session) in [(1, &mut a), (2, &mut b), (3, &mut c)] {
-        run(session, &["BEGIN", &add(n), &add(n * 10)]).await;
+        run(session, &["BEGIN", &increment(n), &increment(n * 10)]).await;
     }
-    let (two, three, one) = (add(2), add(3), add(1));
+    let (two, three, one) = (increment(2), increment(3), increment(1));
     let wait = async {
         let (ra, rb, rc) = tokio::join!(
             async {
-                let r = code(&mut a, &two).await;
+                let r = error_code(&mut a, &two).await;
                 run(&mut a, &["COMMIT"]).await;
                 r
             },
             async {
-                let r = code(&mut b, &three).await;
+                let r = error_code(&mut b, &three).await;
                 run(&mut b, &["COMMIT"]).await;
                 r
             },
@@ -221,40 +222,40 @@ async fn over_three_shards_and_two_proxies_one_gives_way() {
         [ra, rb, rc]
     };
     let results = tokio::time::timeout(DEADLINE, wait).await.unwrap();
-    let ended: Vec<_> = results.iter().flatten().collect();
-    assert_eq!(ended, [&victim().unwrap()], "{results:?}");
+    let errors: Vec<_> = results.iter().flatten().collect();
+    assert_eq!(errors, [&victim_error().unwrap()], "{results:?}");
     let sum: u32 = values(&mut a).await.iter().map(|(_, v)| v).sum();
-    assert_eq!(sum, 6, "two of three are there whole");
+    assert_eq!(sum, 6, "two of the three transactions committed completely");
 }
 
-/// One that runs on copies locks rows on several shards as it reads them.
+/// A staged write locks rows on several shards while it reads them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_on_copies_gives_way_too() {
+async fn staged_write_can_be_a_deadlock_victim() {
     let (db, [mut a, mut b]) = sessions::<2>().await;
-    run(&mut a, &["BEGIN", &add(1), &add(10)]).await;
-    run(&mut b, &["BEGIN", &add(2), &add(20), &add(3)]).await;
-    let (all, one) = ("UPDATE t SET v = v + 10 ORDER BY id LIMIT 5", add(1));
-    let (ra, rb) = tokio::join!(code(&mut a, all), db.after_lock_waits(1, &mut b, &one));
-    let mut ended = [ra, rb];
-    ended.sort();
-    assert_eq!(ended, [None, victim()]);
+    run(&mut a, &["BEGIN", &increment(1), &increment(10)]).await;
+    run(&mut b, &["BEGIN", &increment(2), &increment(20), &increment(3)]).await;
+    let (all, one) = ("UPDATE t SET v = v + 10 ORDER BY id LIMIT 5", increment(1));
+    let (ra, rb) = tokio::join!(error_code(&mut a, all), db.after_lock_waits(1, &mut b, &one));
+    let mut errors = [ra, rb];
+    errors.sort();
+    assert_eq!(errors, [None, victim_error()]);
     run(&mut a, &["COMMIT"]).await;
     run(&mut b, &["COMMIT"]).await;
     let sum: u32 = values(&mut a).await.iter().map(|(_, v)| v).sum();
-    assert!([4, 52].contains(&sum), "one of two is there whole: {sum}");
+    assert!([4, 52].contains(&sum), "exactly one transaction committed completely: {sum}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_of_one_shard_may_be_a_link() {
+async fn single_shard_transaction_can_be_part_of_a_cycle() {
     let (db, [mut a, mut b, mut single]) = sessions::<3>().await;
-    run(&mut a, &["BEGIN", &add(2), &add(30)]).await;
-    run(&mut b, &["BEGIN", &add(1), &add(3)]).await;
-    run(&mut single, &["BEGIN", &add(10)]).await;
-    // a waits for `single`, that for b, and b for a.
-    let (ten, one, two) = (add(10), add(1), add(2));
+    run(&mut a, &["BEGIN", &increment(2), &increment(30)]).await;
+    run(&mut b, &["BEGIN", &increment(1), &increment(3)]).await;
+    run(&mut single, &["BEGIN", &increment(10)]).await;
+    // `a` waits for `single`, `single` for `b`, and `b` for `a`.
+    let (ten, one, two) = (increment(10), increment(1), increment(2));
     let all = async {
         tokio::join!(
-            code(&mut a, &ten),
+            error_code(&mut a, &ten),
             async {
                 let r = db.after_lock_waits(1, &mut single, &one).await;
                 run(&mut single, &["COMMIT"]).await;
@@ -268,18 +269,18 @@ async fn a_transaction_of_one_shard_may_be_a_link() {
         )
     };
     let (ra, rs, rb) = tokio::time::timeout(DEADLINE, all).await.unwrap();
-    assert_eq!(rs, None, "a transaction of one shard is never ended");
+    assert_eq!(rs, None, "a single-shard transaction is never the victim");
     let errors: Vec<_> = [ra, rb].into_iter().filter(Option::is_some).collect();
-    assert_eq!(errors, [victim()]);
+    assert_eq!(errors, [victim_error()]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn honest_waits_are_left_alone_however_long() {
+async fn long_lock_waits_without_a_cycle_are_not_interrupted() {
     let (db, [mut sleeps, mut a, mut b, mut c]) = sessions::<4>().await;
-    run(&mut sleeps, &["BEGIN", &add(1), &add(2)]).await;
-    run(&mut a, &["BEGIN", &add(3)]).await;
-    run(&mut b, &["BEGIN", &add(30), &add(20)]).await;
-    let (one, two, three) = (add(1), add(2), "UPDATE t SET v = v + 1".to_string());
+    run(&mut sleeps, &["BEGIN", &increment(1), &increment(2)]).await;
+    run(&mut a, &["BEGIN", &increment(3)]).await;
+    run(&mut b, &["BEGIN", &increment(30), &increment(20)]).await;
+    let (one, two, three) = (increment(1), increment(2), "UPDATE t SET v = v + 1".to_string());
     let holds = async {
         db.until_lock_waits(3).await;
         // Ten rounds of the deadlock detector.
@@ -287,7 +288,7 @@ async fn honest_waits_are_left_alone_however_long() {
         run(&mut sleeps, &["COMMIT"]).await;
     };
     let first = async {
-        let r = code(&mut a, &one).await;
+        let r = error_code(&mut a, &one).await;
         run(&mut a, &["COMMIT"]).await;
         r
     };
@@ -296,7 +297,8 @@ async fn honest_waits_are_left_alone_however_long() {
         run(&mut b, &["COMMIT"]).await;
         r
     };
-    // A write to all shards, which waits for all of them; before the others it would be in a real deadlock.
+    // This write to all shards waits for all three transactions. Started earlier, it would cause a real
+    // deadlock.
     let last = db.after_lock_waits(2, &mut c, &three);
     let (_, ra, rb, rc) = tokio::join!(holds, first, second, last);
     assert_eq!((ra, rb, rc), (None, None, None));
@@ -305,67 +307,67 @@ async fn honest_waits_are_left_alone_however_long() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn statements_on_several_shards_give_way_whole() {
+async fn cross_shard_victim_statements_are_rolled_back_completely() {
     let statements = [
         ("UPDATE t SET v = v + 1", true),
         ("UPDATE t SET v = v + 1", false),
-        // On copies of rows that are locked.
+        // Staged writes, which lock the rows they read.
         ("UPDATE t SET v = v + 1 ORDER BY id LIMIT 6", true),
         ("UPDATE t SET v = v + 1 ORDER BY id LIMIT 6", false),
         ("SELECT id FROM t FOR UPDATE", false),
         ("SELECT id FROM t ORDER BY v, id FOR UPDATE", false),
     ];
-    let (_kept, []) = sessions().await;
+    let (_proxies_guard, []) = sessions().await;
     for (sql, autocommit) in statements {
         let (db, [mut a, mut b]) = sessions::<2>().await;
-        run(&mut b, &["BEGIN", &add(30), &add(2)]).await;
+        run(&mut b, &["BEGIN", &increment(30), &increment(2)]).await;
         if !autocommit {
             run(&mut a, &["BEGIN"]).await;
         }
-        let one = add(1);
+        let one = increment(1);
         let close_cycle = async {
             db.until_row_1_is_locked().await;
             db.after_lock_waits(1, &mut b, &one).await
         };
-        let both = async { tokio::join!(code(&mut a, sql), close_cycle) };
+        let both = async { tokio::join!(error_code(&mut a, sql), close_cycle) };
         let results = tokio::time::timeout(DEADLINE, both).await;
-        assert_eq!(results.unwrap(), (victim(), None), "{sql}, {autocommit}");
+        assert_eq!(results.unwrap(), (victim_error(), None), "{sql}, {autocommit}");
         run(&mut b, &["COMMIT"]).await;
         assert_eq!(values(&mut a).await, [(1, 1), (2, 1), (30, 1)], "{sql}");
-        // Its connections are as they should be.
+        // The victim's connections are still usable.
         run(&mut a, &["BEGIN", "UPDATE t SET v = 7", "ROLLBACK"]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn locks_of_transactions_that_only_read_count_too() {
+async fn locks_of_read_only_transactions_are_considered() {
     let (db, [mut a, mut b, mut reader]) = sessions::<3>().await;
-    // A server does not say which of its readers is in the way.
+    // A server does not report which read-only transaction holds a lock.
     let shared = "SELECT v FROM t WHERE id = 10 LOCK IN SHARE MODE";
     run(&mut reader, &["BEGIN", shared]).await;
     for c in [&mut a, &mut b] {
         let list = [1, 2].map(|id| format!("SELECT v FROM t WHERE id = {id} LOCK IN SHARE MODE"));
         run(c, &["BEGIN", &list[0], &list[1]]).await;
     }
-    let (one, two) = (add(1), add(2));
+    let (one, two) = (increment(1), increment(2));
     let done = AtomicU32::new(0);
     let ends = async {
         db.until_lock_waits(2).await;
         // Four rounds of the deadlock detector.
         tokio::time::sleep(Duration::from_secs(2)).await;
-        // As long as it is there, it may be the one in the way, who only works.
+        // While `reader` is open it could be the blocker, and it is not waiting, so no victim is chosen.
         assert_eq!(done.load(Ordering::Relaxed), 0);
         run(&mut reader, &["COMMIT"]).await;
     };
     let both = async {
         tokio::join!(
             async {
-                let r = code(&mut a, &one).await;
+                let r = error_code(&mut a, &one).await;
                 done.fetch_add(1, Ordering::Relaxed);
                 r
             },
             async {
-                let r = code(&mut b, &two).await;
+                let r = error_code(&mut b, &two).await;
                 done.fetch_add(1, Ordering::Relaxed);
                 r
             },
@@ -374,22 +376,22 @@ async fn locks_of_transactions_that_only_read_count_too() {
     };
     let (ra, rb, ()) = tokio::time::timeout(DEADLINE, both).await.unwrap();
     let errors: Vec<_> = [ra, rb].into_iter().filter(Option::is_some).collect();
-    assert_eq!(errors, [victim()]);
+    assert_eq!(errors, [victim_error()]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_wait_timeout_ends_the_statement_alone() {
+async fn lock_wait_timeout_rolls_back_only_the_statement() {
     let (_proxies, [mut a, mut b]) = sessions::<2>().await;
-    run(&mut b, &["BEGIN", &add(2)]).await;
+    run(&mut b, &["BEGIN", &increment(2)]).await;
     run(
         &mut a,
-        &["SET innodb_lock_wait_timeout = 1", "BEGIN", &add(1)],
+        &["SET innodb_lock_wait_timeout = 1", "BEGIN", &increment(1)],
     )
     .await;
-    run(&mut a, &["SAVEPOINT before_all", &add(3)]).await;
-    // On one shard, on all, and as rows that are merged.
+    run(&mut a, &["SAVEPOINT before_all", &increment(3)]).await;
+    // Single-shard, scatter and merged statements.
     let waiting = [
-        add(2),
+        increment(2),
         "UPDATE t SET v = v + 5".to_string(),
         "SELECT id FROM t FOR UPDATE".to_string(),
         "SELECT id FROM t ORDER BY v FOR UPDATE".to_string(),
@@ -401,43 +403,43 @@ async fn a_lock_wait_timeout_ends_the_statement_alone() {
     }
     run(
         &mut a,
-        &[&add(30), "ROLLBACK TO before_all", &add(10), "COMMIT"],
+        &[&increment(30), "ROLLBACK TO before_all", &increment(10), "COMMIT"],
     )
     .await;
     assert_eq!(values(&mut a).await, [(1, 1), (10, 1)]);
-    // A statement of its own leaves nothing.
+    // An autocommit statement that times out leaves no changes.
     for sql in &waiting[1..] {
         assert_eq!(error_of(&mut a, sql).await.0, 1205, "{sql}");
     }
     assert_eq!(values(&mut a).await, [(1, 1), (10, 1)]);
     run(&mut b, &["ROLLBACK"]).await;
     run(&mut b, &["UPDATE t SET v = 3"]).await;
-    // And a transaction that is rolled back after one.
-    run(&mut b, &["BEGIN", &add(2)]).await;
-    run(&mut a, &["BEGIN", &add(1), &add(3)]).await;
-    assert_eq!(error_of(&mut a, &add(2)).await.0, 1205);
+    // ROLLBACK after a timeout undoes the whole transaction.
+    run(&mut b, &["BEGIN", &increment(2)]).await;
+    run(&mut a, &["BEGIN", &increment(1), &increment(3)]).await;
+    assert_eq!(error_of(&mut a, &increment(2)).await.0, 1205);
     run(&mut a, &["ROLLBACK"]).await;
     run(&mut b, &["ROLLBACK"]).await;
     assert_eq!(values(&mut b).await.iter().map(|(_, v)| v).sum::<u32>(), 18);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_fails_on_one_shard_is_undone_on_all_and_savepoints_stay() {
+async fn statement_failure_is_rolled_back_on_all_shards_and_keeps_savepoints() {
     let (_proxies, [mut c]) = sessions::<1>().await;
     run(
         &mut c,
         &[
             "DELETE FROM t WHERE id IN (1, 3)",
             "BEGIN",
-            &add(10),
+            &increment(10),
             "SAVEPOINT one",
         ],
     )
     .await;
-    run(&mut c, &[&add(20), "SAVEPOINT two", &add(30)]).await;
+    run(&mut c, &[&increment(20), "SAVEPOINT two", &increment(30)]).await;
     let before = [(10, 1), (20, 1), (30, 1)];
     for _ in 0..2 {
-        // Row 2 is there.
+        // Row 2 already exists.
         let sql = "INSERT INTO t VALUES (1, 5), (3, 5), (2, 5)";
         assert_eq!(error_of(&mut c, sql).await.0, 1062);
         assert_eq!(values(&mut c).await, before);
@@ -458,23 +460,23 @@ async fn what_fails_on_one_shard_is_undone_on_all_and_savepoints_stay() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_that_does_not_answer_ends_nobody() {
+async fn no_victim_is_chosen_while_a_proxy_is_unresponsive() {
     let start = || Arc::new(Proxies::start("deadlocks-frozen"));
     let proxies = tokio::task::spawn_blocking(start).await.unwrap();
     let (db, [mut a, mut b]) = proxies.clone().sessions().await;
-    run(&mut b, &["BEGIN", &add(2)]).await;
+    run(&mut b, &["BEGIN", &increment(2)]).await;
     run(
         &mut a,
-        &["SET innodb_lock_wait_timeout = 4", "BEGIN", &add(1)],
+        &["SET innodb_lock_wait_timeout = 4", "BEGIN", &increment(1)],
     )
     .await;
-    let waits = tokio::spawn(async move { code(&mut b, &add(1)).await });
+    let waits = tokio::spawn(async move { error_code(&mut b, &increment(1)).await });
     db.until_lock_waits(1).await;
     signal("-STOP", proxies.second().pid());
     assert_eq!(
-        error_of(&mut a, &add(2)).await.0,
+        error_of(&mut a, &increment(2)).await.0,
         1205,
-        "the server's own limit"
+        "expected the server's lock wait timeout"
     );
     run(&mut a, &["ROLLBACK"]).await;
     signal("-CONT", proxies.second().pid());
@@ -482,21 +484,21 @@ async fn a_proxy_that_does_not_answer_ends_nobody() {
     assert_eq!(other.unwrap().unwrap(), None);
 }
 
-/// Provokes deadlocks one after the other and says how long each stood; SHARDWRIGHT_DEADLOCKS is how many.
+/// Provokes `SHARDWRIGHT_DEADLOCKS` deadlocks in sequence and prints how long detection took.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadlocks_are_found_repeatedly() {
     let count: usize = crate::tier::count("SHARDWRIGHT_DEADLOCKS", 2, 10);
     let (_proxies, [mut a, mut b]) = sessions::<2>().await;
     let mut times = Vec::new();
     for _ in 0..count {
-        run(&mut a, &["BEGIN", &add(1)]).await;
-        run(&mut b, &["BEGIN", &add(2)]).await;
+        run(&mut a, &["BEGIN", &increment(1)]).await;
+        run(&mut b, &["BEGIN", &increment(2)]).await;
         let started = Instant::now();
-        let (to_2, to_1) = (add(2), add(1));
-        let (ra, rb) = tokio::join!(code(&mut a, &to_2), code(&mut b, &to_1));
+        let (to_2, to_1) = (increment(2), increment(1));
+        let (ra, rb) = tokio::join!(error_code(&mut a, &to_2), error_code(&mut b, &to_1));
         times.push(started.elapsed());
         let errors: Vec<_> = [ra, rb].into_iter().filter(Option::is_some).collect();
-        assert_eq!(errors, [victim()]);
+        assert_eq!(errors, [victim_error()]);
         run(&mut a, &["COMMIT"]).await;
         run(&mut b, &["COMMIT"]).await;
     }

@@ -1,8 +1,8 @@
-//! Definitions of tables as they are read from real servers.
+//! Reading table definitions from real servers, and keeping the catalog in sync with them.
 
 use crate::cluster::{connect, plain};
 use crate::configured::servers_of;
-use crate::shardctl::{dba, fine, json, refused};
+use crate::shardctl::{ctl_cluster, ctl_ok, json, refused};
 use catalog::TableName;
 use catalog::definition::{Action, Column, Generated, TableDefinition, Trigger, UniqueKey};
 use mysql_async::prelude::Queryable;
@@ -43,7 +43,7 @@ fn nullable(name: &str, data_type: &str, default: Option<&str>) -> Column {
     }
 }
 
-/// Columns as both kinds of server give them; MySQL has dropped the display width of integers.
+/// The expected columns on both MariaDB and MySQL, without the integer display widths that MySQL has dropped.
 fn columns() -> Vec<Column> {
     let text = |c: Column, collation: &str, default: &str| Column {
         collation: collation.into(),
@@ -87,8 +87,8 @@ fn columns() -> Vec<Column> {
     ]
 }
 
-/// The same without what servers print each in their own way.
-fn plainly(mut table: TableDefinition) -> TableDefinition {
+/// Removes formatting differences between MariaDB and MySQL from a definition.
+fn normalize(mut table: TableDefinition) -> TableDefinition {
     let bare = |text: String| {
         let text = text.to_ascii_lowercase();
         let inner = text.strip_prefix('(').and_then(|t| t.strip_suffix(')'));
@@ -117,7 +117,7 @@ fn unique(name: &str, columns: &[&str], partial: &[&str]) -> UniqueKey {
     }
 }
 
-/// Reads tables of a server in both ways, and compares with what they were made of.
+/// Reads a server's tables one by one and per database, and compares them with the DDL that created them.
 pub async fn check(port: u16, user: &str, password: &str) {
     let mut c = connect(port).await;
     c.query_drop("CREATE DATABASE definitions").await.unwrap();
@@ -147,7 +147,7 @@ pub async fn check(port: u16, user: &str, password: &str) {
     for (name, info) in &all {
         let name = TableName::new("definitions", name);
         let alone = schema::read::table(&mut conn, &name).await.unwrap();
-        assert_eq!(alone.as_ref(), Some(info), "one at a time and all at once");
+        assert_eq!(alone.as_ref(), Some(info), "per-table and per-database reads differ");
     }
     let nothing = TableName::new("definitions", "nothing");
     assert_eq!(
@@ -157,7 +157,7 @@ pub async fn check(port: u16, user: &str, password: &str) {
 
     let t = all["t"].clone();
     assert_eq!(t.indexes, ["slow", "up"]);
-    let t = plainly(t.definition);
+    let t = normalize(t.definition);
     assert_eq!(t.columns, columns());
     let expected = [
         unique("PRIMARY", &["id"], &[]),
@@ -178,14 +178,14 @@ pub async fn check(port: u16, user: &str, password: &str) {
         (key.on_update, key.on_delete),
         (Action::Cascade, Action::SetNull)
     );
-    let trigger = |name: &str, event: &str, is_harmless| Trigger {
+    let trigger = |name: &str, event: &str, preserves_session| Trigger {
         name: name.into(),
         event: event.into(),
-        is_harmless,
-        of_row: None,
+        preserves_session,
+        analysis: None,
     };
     let mut t = t;
-    let first = t.triggers[1].of_row.take().unwrap();
+    let first = t.triggers[1].analysis.take().unwrap();
     assert!(first.definer.starts_with("root@"), "{}", first.definer);
     assert_eq!((&*first.body, first.order), ("SET NEW.q = 1", 1));
     let expected = [
@@ -202,25 +202,25 @@ pub async fn check(port: u16, user: &str, password: &str) {
     assert_eq!(seen, ["id", "n"]);
     let parent = TableName::new("definitions", "parent");
     assert_eq!(
-        schema::read::referring(&mut conn, &parent).await.unwrap(),
+        schema::read::referencing_foreign_keys(&mut conn, &parent).await.unwrap(),
         ["up"]
     );
     c.query_drop("DROP DATABASE definitions").await.unwrap();
 }
 
 #[tokio::test]
-async fn a_definition_is_read_as_it_was_made() {
+async fn table_definitions_match_their_ddl() {
     check(plain().shard_port, "root", "").await;
 }
 
-/// What an inspection finds wrong with the tables of a database.
+/// Returns the critical findings of `shardctl inspect` for the tables of a database.
 fn drift(database: &str) -> Vec<String> {
     let list = loop {
-        let report = json(dba(), &["inspect"]);
+        let report = json(ctl_cluster(), &["inspect"]);
         let list = report["findings"].as_array().unwrap().clone();
-        // Another test may change tables meanwhile: nothing is compared then.
+        // Drift is not checked while another test is changing tables, so retry.
         let is_changing =
-            |f: &serde_json::Value| f["text"].as_str().unwrap().contains("is being changed");
+            |f: &serde_json::Value| f["text"].as_str().unwrap().contains("change is in progress");
         if !list.iter().any(is_changing) {
             break list;
         }
@@ -230,13 +230,13 @@ fn drift(database: &str) -> Vec<String> {
         let subject = f["subject"].as_str().unwrap();
         f["severity"] == "critical" && subject.starts_with(&format!("table {database}."))
     };
-    let said = |f: serde_json::Value| format!("{}: {}", f["subject"], f["text"]);
-    list.into_iter().filter(of).map(said).collect()
+    let describe = |f: serde_json::Value| format!("{}: {}", f["subject"], f["text"]);
+    list.into_iter().filter(of).map(describe).collect()
 }
 
 #[tokio::test]
-async fn the_catalog_knows_a_table_as_statements_leave_it() {
-    let mut c = connect(dba().port).await;
+async fn catalog_matches_the_shards_after_each_ddl_statement() {
+    let mut c = connect(ctl_cluster().port).await;
     c.query_drop("CREATE DATABASE known").await.unwrap();
     c.query_drop("USE known").await.unwrap();
     for sql in [
@@ -268,32 +268,32 @@ async fn the_catalog_knows_a_table_as_statements_leave_it() {
 }
 
 #[tokio::test]
-async fn what_was_changed_behind_the_proxy_is_taken_over_when_the_shards_agree() {
-    let mut c = connect(dba().port).await;
+async fn table_refresh_adopts_direct_changes_when_the_shards_agree() {
+    let mut c = connect(ctl_cluster().port).await;
     c.query_drop("CREATE DATABASE taken").await.unwrap();
     c.query_drop("USE taken").await.unwrap();
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
         .unwrap();
-    let ports = servers_of(dba(), 2);
-    let mut behind = [connect(ports[0].port).await, connect(ports[1].port).await];
-    behind[0]
+    let ports = servers_of(ctl_cluster(), 2);
+    let mut shards = [connect(ports[0].port).await, connect(ports[1].port).await];
+    shards[0]
         .query_drop("ALTER TABLE taken.t ADD w INT")
         .await
         .unwrap();
     let found = drift("taken");
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(
-        found[0].contains("it has a column w, which the catalog has not"),
+        found[0].contains("extra column w (not in the catalog)"),
         "{found:?}"
     );
     let refresh = ["table", "refresh", "taken.t"];
     refused(
-        dba(),
+        ctl_cluster(),
         &refresh,
-        "the shards differ; on s2: it has no column w, which s1 has",
+        "the shards differ; on s2: missing column w (present in s1)",
     );
-    behind[1]
+    shards[1]
         .query_drop("ALTER TABLE taken.t ADD w INT")
         .await
         .unwrap();
@@ -302,19 +302,19 @@ async fn what_was_changed_behind_the_proxy_is_taken_over_when_the_shards_agree()
         found.len() == 2
             && found
                 .iter()
-                .all(|f| f.contains("which the catalog has not")),
+                .all(|f| f.contains("(not in the catalog)")),
         "{found:?}"
     );
-    let said = fine(dba(), &[&refresh[..], &["--dry-run"]].concat());
-    assert!(said.contains("it has a column w"), "{said}");
+    let output = ctl_ok(ctl_cluster(), &[&refresh[..], &["--dry-run"]].concat());
+    assert!(output.contains("extra column w"), "{output}");
     assert_eq!(
         drift("taken").len(),
         2,
-        "it was only said what would happen"
+        "a dry run changes nothing"
     );
-    fine(dba(), &refresh);
+    ctl_ok(ctl_cluster(), &refresh);
     assert_eq!(drift("taken"), Vec::<String>::new());
-    assert!(fine(dba(), &refresh).contains("nothing has changed"));
+    assert!(ctl_ok(ctl_cluster(), &refresh).contains("nothing has changed"));
     // An INSERT without a column list fills the new column too.
     c.query_drop("INSERT INTO t VALUES (1, 2, 3)")
         .await
@@ -323,15 +323,15 @@ async fn what_was_changed_behind_the_proxy_is_taken_over_when_the_shards_agree()
         c.query_first("SELECT w FROM t WHERE id = 1").await.unwrap(),
         Some(3)
     );
-    for shard in &mut behind {
+    for shard in &mut shards {
         shard
             .query_drop("ALTER TABLE taken.t MODIFY id BIGINT")
             .await
             .unwrap();
     }
-    refused(dba(), &refresh, "where rows belong depends on it");
+    refused(ctl_cluster(), &refresh, "row placement depends on it");
     refused(
-        dba(),
+        ctl_cluster(),
         &["table", "refresh", "taken.nothing"],
         "does not exist",
     );

@@ -1,5 +1,5 @@
-//! What drivers rely on beyond what the common ones do: each conversation is held packet by packet with the
-//! proxy and with a plain server, and both must say the same.
+//! Less common protocol features that drivers rely on. Each exchange runs against the proxy and a plain
+//! server, and the responses must match packet by packet.
 
 use crate::cluster::{connect, plain, shared};
 use crate::protocol::Raw;
@@ -22,17 +22,17 @@ const CAPABILITIES: u64 = CLIENT_PROTOCOL_41
 
 type Packets = Vec<(u8, Vec<u8>)>;
 
-/// Holds a conversation with both and compares all packets.
-fn same(capabilities: u64, talk: impl Fn(&mut Raw, &mut Vec<Packets>)) -> Vec<Packets> {
-    let said = [shared().port, plain().shard_port].map(|port| {
+/// Runs `talk` against the proxy and a plain server, asserts equal responses and returns them.
+fn compare(capabilities: u64, talk: impl Fn(&mut Raw, &mut Vec<Packets>)) -> Vec<Packets> {
+    let seen = [shared().port, plain().shard_port].map(|port| {
         let mut client = Raw::log_in_with(port, capabilities, 45);
-        let mut said = Vec::new();
-        talk(&mut client, &mut said);
-        said
+        let mut seen = Vec::new();
+        talk(&mut client, &mut seen);
+        seen
     });
-    let [ours, theirs] = said;
+    let [ours, theirs] = seen;
     for (i, (a, b)) in ours.iter().zip(&theirs).enumerate() {
-        assert_eq!(a, b, "answer {i}");
+        assert_eq!(a, b, "response {i}");
     }
     ours
 }
@@ -45,8 +45,8 @@ fn prepare(text: &str) -> Vec<u8> {
     [b"\x16", text.as_bytes()].concat()
 }
 
-/// COM_STMT_EXECUTE with one BIGINT, and bytes behind it.
-fn execute(id: u32, value: i64, behind: &[u8]) -> Vec<u8> {
+/// Builds a COM_STMT_EXECUTE with one BIGINT parameter and optional trailing bytes.
+fn execute(id: u32, value: i64, trailing: &[u8]) -> Vec<u8> {
     let head = [
         &[0x17][..],
         &id.to_le_bytes(),
@@ -54,19 +54,19 @@ fn execute(id: u32, value: i64, behind: &[u8]) -> Vec<u8> {
         &[0, 1, 8, 0],
     ]
     .concat();
-    [&head[..], &value.to_le_bytes(), behind].concat()
+    [&head[..], &value.to_le_bytes(), trailing].concat()
 }
 
-/// Without the statement's number, which is a server's own.
-fn numberless(expect: Expect, mut packets: Packets) -> Packets {
+/// Zeroes the statement id, which differs between servers.
+fn without_id(expect: Expect, mut packets: Packets) -> Packets {
     if expect == Expect::Prepare && packets[0].1[0] == 0 {
         packets[0].1[1..5].fill(0);
     }
     packets
 }
 
-/// Without the flag that says that no index was used, which depends on how many rows there are.
-fn without_chance(mut packets: Packets) -> Packets {
+/// Clears the no-index-used status flag, which depends on the row count.
+fn mask_index_flag(mut packets: Packets) -> Packets {
     const NO_INDEX_USED: u16 = 0x20;
     let payload = &mut packets[0].1;
     if payload[0] == 0 {
@@ -85,64 +85,64 @@ fn code(packets: &Packets) -> u16 {
 }
 
 #[test]
-fn the_last_prepared_statement_has_a_number_of_its_own() {
+fn statement_id_minus_one_means_the_last_prepared_statement() {
     const LAST: u32 = u32::MAX;
     for capabilities in [CAPABILITIES, CAPABILITIES | CLIENT_DEPRECATE_EOF] {
-        let said = same(capabilities, |r, said| {
-            let exchange = |r: &mut Raw, said: &mut Vec<Packets>, packets: &[(Vec<u8>, Expect)]| {
-                // All in one go, as connectors of MariaDB do.
+        let seen = compare(capabilities, |r, seen| {
+            let exchange = |r: &mut Raw, seen: &mut Vec<Packets>, packets: &[(Vec<u8>, Expect)]| {
+                // Pipeline all packets, as MariaDB connectors do.
                 packets.iter().for_each(|(p, _)| r.send(0, p));
                 let answers = packets.iter();
-                said.extend(
-                    answers.map(|(_, expect)| numberless(*expect, r.answer(*expect, capabilities))),
+                seen.extend(
+                    answers.map(|(_, expect)| without_id(*expect, r.read_response(*expect, capabilities))),
                 );
             };
             let run = || (execute(LAST, 5, &[]), Expect::Result);
-            exchange(r, said, &[run()]);
+            exchange(r, seen, &[run()]);
             exchange(
                 r,
-                said,
+                seen,
                 &[(prepare("SELECT ? + 1"), Expect::Prepare), run()],
             );
-            exchange(r, said, &[(query("SELECT 7"), Expect::Result), run()]);
-            exchange(r, said, &[(prepare("SELEC"), Expect::Prepare), run()]);
-            // Bytes behind the last parameter are nobody's.
+            exchange(r, seen, &[(query("SELECT 7"), Expect::Result), run()]);
+            exchange(r, seen, &[(prepare("SELEC"), Expect::Prepare), run()]);
+            // Bytes after the last parameter are ignored.
             exchange(
                 r,
-                said,
+                seen,
                 &[
                     (prepare("SELECT ?"), Expect::Prepare),
                     (execute(LAST, 6, b"behind"), Expect::Result),
                 ],
             );
             r.send(0, b"\x19\xff\xff\xff\xff");
-            exchange(r, said, &[run()]);
+            exchange(r, seen, &[run()]);
         });
-        assert_eq!(code(&said[0]), 1243);
-        assert_eq!(code(&said[6]), 1243);
-        assert_eq!(code(&said[9]), 1243);
+        assert_eq!(code(&seen[0]), 1243);
+        assert_eq!(code(&seen[6]), 1243);
+        assert_eq!(code(&seen[9]), 1243);
     }
 }
 
 #[test]
-fn as_many_placeholders_as_there_can_be() {
+fn maximum_number_of_placeholders_is_accepted() {
     let list = vec!["?"; 65_535].join(",");
     let text = format!("SELECT 1 IN ({list})");
     for capabilities in [CAPABILITIES, CAPABILITIES | CLIENT_DEPRECATE_EOF] {
-        let said = same(capabilities, |r, said| {
+        let seen = compare(capabilities, |r, seen| {
             r.send(0, &prepare(&text));
-            let mut answer = r.answer(Expect::Prepare, capabilities);
+            let mut answer = r.read_response(Expect::Prepare, capabilities);
             answer[0].1.truncate(1);
-            said.push(answer);
+            seen.push(answer);
             r.send(0, &query("SELECT 2"));
-            said.push(r.answer(Expect::Result, capabilities));
+            seen.push(r.read_response(Expect::Result, capabilities));
         });
-        assert!(said[0].len() > 65_535);
+        assert!(seen[0].len() > 65_535);
     }
 }
 
 #[test]
-fn a_text_of_comments_is_a_statement_and_one_of_nothing_is_none() {
+fn comment_only_query_succeeds_and_empty_query_fails() {
     let texts = [
         "-- hello\n",
         "/* a */",
@@ -153,21 +153,21 @@ fn a_text_of_comments_is_a_statement_and_one_of_nothing_is_none() {
         ";",
         " ;; ",
     ];
-    let said = same(CAPABILITIES, |r, said| {
+    let seen = compare(CAPABILITIES, |r, seen| {
         for text in texts {
             r.send(0, &query(text));
-            said.push(r.answer(Expect::Result, CAPABILITIES));
+            seen.push(r.read_response(Expect::Result, CAPABILITIES));
         }
         r.send(0, &prepare("/* x */"));
-        let mut answer = r.answer(Expect::Prepare, CAPABILITIES);
+        let mut answer = r.read_response(Expect::Prepare, CAPABILITIES);
         answer[0].1.drain(1..5);
-        said.push(answer);
+        seen.push(answer);
     });
-    assert_eq!(code(said.iter().rev().nth(1).unwrap()), 1065);
+    assert_eq!(code(seen.iter().rev().nth(1).unwrap()), 1065);
 }
 
 #[tokio::test]
-async fn a_local_file_is_asked_for_where_it_can_be_sent() {
+async fn local_infile_requires_the_client_capability() {
     for port in [shared().port, plain().shard_port] {
         let mut c = connect(port).await;
         c.query_drop("CREATE DATABASE IF NOT EXISTS local_file")
@@ -180,24 +180,24 @@ async fn a_local_file_is_asked_for_where_it_can_be_sent() {
         let load = "LOAD DATA LOCAL INFILE 'x' REPLACE INTO TABLE local_file.t";
         for more in [0, CLIENT_DEPRECATE_EOF] {
             for text in [load.to_string(), format!("SELECT 5; {load}; SELECT 6")] {
-                // Who did not offer files is not asked for one.
-                let unable = CAPABILITIES | more;
-                let said = same(unable, |r, said| {
+                // A client without CLIENT_LOCAL_FILES is not asked for a file.
+                let basic = CAPABILITIES | more;
+                let seen = compare(basic, |r, seen| {
                     r.send(0, &query(&text));
-                    said.push(r.answer(Expect::Result, unable));
+                    seen.push(r.read_response(Expect::Result, basic));
                 });
-                assert_eq!(code(&said[0]), 4166);
-                let able = unable | CLIENT_LOCAL_FILES;
-                same(able, |r, said| {
+                assert_eq!(code(&seen[0]), 4166);
+                let caps = basic | CLIENT_LOCAL_FILES;
+                compare(caps, |r, seen| {
                     r.send(0, &query(&text));
-                    let asked = r.answer(Expect::Result, able);
+                    let asked = r.read_response(Expect::Result, caps);
                     let seq = asked.last().unwrap().0 + 1;
-                    said.push(asked);
+                    seen.push(asked);
                     r.send(seq, b"1\n2\n");
                     r.send(seq + 1, b"");
-                    said.push(r.answer(Expect::Result, able));
+                    seen.push(r.read_response(Expect::Result, caps));
                     r.send(0, &query("SELECT COUNT(*) FROM local_file.t"));
-                    said.push(r.answer(Expect::Result, able));
+                    seen.push(r.read_response(Expect::Result, caps));
                 });
             }
         }
@@ -207,35 +207,35 @@ async fn a_local_file_is_asked_for_where_it_can_be_sent() {
 }
 
 #[tokio::test]
-async fn a_session_that_waits_for_a_file_can_be_killed() {
+async fn session_waiting_for_a_local_file_can_be_killed() {
     let mut c = connect(shared().port).await;
     c.query_drop("CREATE DATABASE IF NOT EXISTS local_wait")
         .await
         .unwrap();
     let sql = "CREATE TABLE IF NOT EXISTS local_wait.t (a INT PRIMARY KEY)";
     c.query_drop(sql).await.unwrap();
-    let able = CAPABILITIES | CLIENT_LOCAL_FILES;
-    let mut r = Raw::log_in_with(shared().port, able, 45);
+    let caps = CAPABILITIES | CLIENT_LOCAL_FILES;
+    let mut r = Raw::log_in_with(shared().port, caps, 45);
     r.send(0, &query("SELECT CONNECTION_ID()"));
-    let answer = r.answer(Expect::Result, able);
+    let answer = r.read_response(Expect::Result, caps);
     let id = String::from_utf8(answer[3].1[1..].to_vec()).unwrap();
     let load = "LOAD DATA LOCAL INFILE 'x' INTO TABLE local_wait.t";
-    // KILL QUERY: what still comes of the file is dropped, and the statement has failed.
+    // KILL QUERY discards the rest of the file and fails the statement.
     r.send(0, &query(load));
-    let seq = r.answer(Expect::Result, able).last().unwrap().0 + 1;
+    let seq = r.read_response(Expect::Result, caps).last().unwrap().0 + 1;
     r.send(seq, b"1\n");
     c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
     r.send(seq + 1, b"2\n");
     r.send(seq + 2, b"");
-    assert_eq!(code(&r.answer(Expect::Result, able)), 1317);
+    assert_eq!(code(&r.read_response(Expect::Result, caps)), 1317);
     let rows: Option<u32> = c
         .query_first("SELECT COUNT(*) FROM local_wait.t")
         .await
         .unwrap();
     assert_eq!(rows, Some(0));
-    // KILL: at once.
+    // KILL closes the connection immediately.
     r.send(0, &query(load));
-    r.answer(Expect::Result, able);
+    r.read_response(Expect::Result, caps);
     c.query_drop(format!("KILL {id}")).await.unwrap();
     let gone = tokio::task::spawn_blocking(move || r.read().is_none())
         .await
@@ -244,7 +244,7 @@ async fn a_session_that_waits_for_a_file_can_be_killed() {
 }
 
 #[test]
-fn the_collation_of_the_login_is_the_sessions() {
+fn handshake_collation_becomes_the_session_collation() {
     let refused = |answer: &[u8]| {
         let err = (answer[0] == 0xff).then(|| ErrPacket::decode(answer).unwrap());
         err.map(|e| e.code)
@@ -263,10 +263,10 @@ fn the_collation_of_the_login_is_the_sessions() {
                 0,
                 &query(&format!("SELECT {names}, @@collation_connection, 'ae'")),
             );
-            Ok(r.answer(Expect::Result, CAPABILITIES))
+            Ok(r.read_response(Expect::Result, CAPABILITIES))
         });
         match number {
-            // As SET NAMES: a quote could be half of a character.
+            // Refused as for SET NAMES: a quote could be part of a multi-byte character.
             1 | 13 | 28 | 95 => assert_eq!(seen[0], Err(1235), "{number}"),
             _ => assert_eq!(seen[0], seen[1], "{number}"),
         }
@@ -279,7 +279,7 @@ fn the_collation_of_the_login_is_the_sessions() {
 }
 
 #[test]
-fn extensions_of_mariadb_are_offered_as_far_as_they_go() {
+fn only_supported_mariadb_capabilities_are_offered() {
     let offered = [shared().port, plain().shard_port].map(|port| {
         Greeting::decode(&Raw::connect(port).read().unwrap())
             .unwrap()
@@ -314,7 +314,7 @@ async fn tables(db: &str) {
     }
 }
 
-/// A row of an INT and a VARCHAR; `None` is NULL.
+/// Encodes a bulk row of an INT and a VARCHAR; `None` is NULL.
 fn row(a: i32, b: Option<&str>) -> Vec<u8> {
     let mut out = vec![0];
     out.extend_from_slice(&a.to_le_bytes());
@@ -334,52 +334,52 @@ fn bulk(rows: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn ids_that_a_bulk_gives_are_not_generated_ones() {
+async fn explicit_ids_in_a_bulk_execute_do_not_set_last_insert_id() {
     tables("bulk_ids").await;
-    let able = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
-    let talk = move |r: &mut Raw, said: &mut Vec<Packets>| {
+    let caps = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
+    let talk = move |r: &mut Raw, seen: &mut Vec<Packets>| {
         let create = "CREATE TABLE bulk_ids.t (id INT AUTO_INCREMENT PRIMARY KEY, b TEXT) \
                       COMMENT 'shard by hash(id)'";
         for text in [create, "DO LAST_INSERT_ID(7)"] {
             r.send(0, &query(text));
-            r.answer(Expect::Result, able);
+            r.read_response(Expect::Result, caps);
         }
         r.send(0, &prepare("INSERT INTO bulk_ids.t VALUES (?, ?)"));
-        r.answer(Expect::Prepare, able);
+        r.read_response(Expect::Prepare, caps);
         r.send(0, &bulk(&[row(50, None), row(51, None)]));
-        said.push(r.answer(Expect::Result, able));
+        seen.push(r.read_response(Expect::Result, caps));
         r.send(0, &query("SELECT LAST_INSERT_ID()"));
-        let packets = r.answer(Expect::Result, able);
-        said.push(vec![packets[packets.len() - 2].clone()]);
+        let packets = r.read_response(Expect::Result, caps);
+        seen.push(vec![packets[packets.len() - 2].clone()]);
     };
-    let said = tokio::task::spawn_blocking(move || same(able, talk));
-    said.await.unwrap();
+    let seen = tokio::task::spawn_blocking(move || compare(caps, talk));
+    seen.await.unwrap();
 }
 
 #[tokio::test]
-async fn a_bulk_is_one_statement_wherever_its_rows_go() {
+async fn bulk_execute_is_atomic_across_shards() {
     tables("bulk").await;
-    let talk = |r: &mut Raw, said: &mut Vec<Packets>| {
-        let able = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
+    let talk = |r: &mut Raw, seen: &mut Vec<Packets>| {
+        let caps = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
         let mut run = |text: &str, rows: &[Vec<u8>]| {
             r.send(0, &prepare(text));
-            said.push(numberless(Expect::Prepare, r.answer(Expect::Prepare, able)));
+            seen.push(without_id(Expect::Prepare, r.read_response(Expect::Prepare, caps)));
             r.send(0, &bulk(rows));
-            said.push(without_chance(r.answer(Expect::Result, able)));
+            seen.push(mask_index_flag(r.read_response(Expect::Result, caps)));
             for table in ["single", "spread"] {
                 let text = format!(
                     "SELECT COUNT(*), SUM(a), GROUP_CONCAT(b ORDER BY b) FROM bulk.{table}"
                 );
                 r.send(0, &query(&text));
-                let packets = r.answer(Expect::Result, able);
-                // The values only.
-                said.push(vec![packets[packets.len() - 2].clone()]);
+                let packets = r.read_response(Expect::Result, caps);
+                // Compare only the row.
+                seen.push(vec![packets[packets.len() - 2].clone()]);
             }
         };
         let many: Vec<_> = (1..=20).map(|i| row(i, Some("x"))).collect();
         run("INSERT INTO bulk.single (a, b) VALUES (?, ?)", &many);
         run("INSERT INTO bulk.spread (id, b) VALUES (?, ?)", &many);
-        // Nothing of a statement that fails stays.
+        // A failed statement leaves no rows.
         let mut twice: Vec<_> = (21..=30).map(|i| row(i, None)).collect();
         twice.push(row(3, Some("twice")));
         run("INSERT INTO bulk.spread (id, b) VALUES (?, ?)", &twice);
@@ -395,21 +395,21 @@ async fn a_bulk_is_one_statement_wherever_its_rows_go() {
             "DELETE FROM bulk.spread WHERE id = ? AND b <=> ?",
             &[row(1, Some("x")), row(21, None), row(99, None)],
         );
-        // DEFAULT.
+        // The DEFAULT indicator.
         let default = [&row(1, Some("d"))[..], &[2, 1]].concat();
         run("INSERT INTO bulk.single (a, b) VALUES (?, ?)", &[default]);
     };
-    let able = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
-    let said = tokio::task::spawn_blocking(move || same(able, talk))
+    let caps = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
+    let seen = tokio::task::spawn_blocking(move || compare(caps, talk))
         .await
         .unwrap();
-    assert_eq!(code(&said[9]), 1062);
-    // In a transaction, a statement that fails is taken back alone.
+    assert_eq!(code(&seen[9]), 1062);
+    // In a transaction, only the failed statement is rolled back.
     tokio::task::spawn_blocking(move || {
-        let mut r = Raw::log_in_with(shared().port, able, 45);
+        let mut r = Raw::log_in_with(shared().port, caps, 45);
         let mut ask = |packet: &[u8], expect| {
             r.send(0, packet);
-            r.answer(expect, able)
+            r.read_response(expect, caps)
         };
         ask(&query("BEGIN"), Expect::Result);
         ask(
@@ -445,34 +445,34 @@ async fn a_bulk_is_one_statement_wherever_its_rows_go() {
 }
 
 #[tokio::test]
-async fn columns_say_what_they_are() {
+async fn extended_column_metadata_follows_the_capability() {
     tables("typed").await;
     tokio::task::spawn_blocking(|| {
         for more in [MARIADB_CLIENT_EXTENDED_METADATA, CLIENT_MYSQL, 0] {
-            let able = CAPABILITIES | more;
-            let said = same(able, |r, said| {
+            let caps = CAPABILITIES | more;
+            let seen = compare(caps, |r, seen| {
                 r.send(0, &query("SELECT * FROM typed.typed"));
-                said.push(r.answer(Expect::Result, able));
+                seen.push(r.read_response(Expect::Result, caps));
                 r.send(0, &prepare("SELECT n, j FROM typed.typed WHERE n = ?"));
-                said.push(numberless(Expect::Prepare, r.answer(Expect::Prepare, able)));
+                seen.push(without_id(Expect::Prepare, r.read_response(Expect::Prepare, caps)));
             });
             let extended = more == MARIADB_CLIENT_EXTENDED_METADATA;
-            let uuid = ResultColumn::decode(&said[0][2].1).unwrap();
+            let uuid = ResultColumn::decode(&seen[0][2].1).unwrap();
             assert_eq!(!uuid.extended.is_empty(), extended);
-            // What the proxy answers by itself, and what it copies or puts together.
-            let mut r = Raw::log_in_with(shared().port, able, 45);
+            // Results that the proxy builds itself, gathers or merges.
+            let mut r = Raw::log_in_with(shared().port, caps, 45);
             for text in [
                 "SHOW PROXY STATUS",
                 "SHOW TABLES FROM typed",
                 "SELECT COUNT(*), MAX(b) FROM typed.spread",
             ] {
                 r.send(0, &query(text));
-                let packets = r.answer(Expect::Result, able);
+                let packets = r.read_response(Expect::Result, caps);
                 for column in &packets[1..=usize::from(packets[0].1[0])] {
                     let mut again = Vec::new();
                     ResultColumn::decode(&column.1)
                         .unwrap()
-                        .encode(&mut again, able);
+                        .encode(&mut again, caps);
                     assert_eq!(again, column.1, "{text}");
                 }
             }
@@ -483,7 +483,7 @@ async fn columns_say_what_they_are() {
 }
 
 #[tokio::test]
-async fn wait_timeout_is_kept() {
+async fn wait_timeout_is_enforced() {
     let mut patient = connect(shared().port).await;
     let mut c = connect(shared().port).await;
     c.query_drop("SET SESSION wait_timeout = 3").await.unwrap();
@@ -492,7 +492,7 @@ async fn wait_timeout_is_kept() {
     until_disconnected(&mut connect(shared().port).await, c.id()).await;
     assert!(c.ping().await.is_err());
     patient.ping().await.unwrap();
-    // One that changes its mind.
+    // Raising the timeout again takes effect.
     patient.query_drop("SET wait_timeout = 1").await.unwrap();
     patient.query_drop("SET wait_timeout = 100").await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(1_600)).await;
@@ -500,8 +500,8 @@ async fn wait_timeout_is_kept() {
 }
 
 #[test]
-fn clients_are_told_of_settings_that_drivers_decode_by() {
-    let able = CAPABILITIES | CLIENT_SESSION_TRACK;
+fn session_tracking_matches_a_server() {
+    let caps = CAPABILITIES | CLIENT_SESSION_TRACK;
     let texts = [
         "SET NAMES latin1",
         "SET NAMES latin1",
@@ -513,7 +513,7 @@ fn clients_are_told_of_settings_that_drivers_decode_by() {
         "SET character_set_results = NULL",
         "SET character_set_results = latin1, character_set_client = latin2",
         "SET @x = 1",
-        // As MariaDB's connectors begin.
+        // MariaDB connectors send this first.
         "SET session_track_system_variables = \
          CONCAT(@@global.session_track_system_variables, ',tx_isolation')",
         "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
@@ -533,13 +533,13 @@ fn clients_are_told_of_settings_that_drivers_decode_by() {
         "SET session_track_state_change = DEFAULT, session_track_system_variables = DEFAULT",
         "SET NAMES utf8mb4",
     ];
-    let told = [shared().port, plain().shard_port].map(|port| {
-        let mut r = Raw::log_in_with(port, able, 45);
+    let tracked = [shared().port, plain().shard_port].map(|port| {
+        let mut r = Raw::log_in_with(port, caps, 45);
         texts.map(|text| {
             r.send(0, &query(text));
-            let packets = r.answer(Expect::Result, able);
+            let packets = r.read_response(Expect::Result, caps);
             let ok = OkPacket::decode(&packets[0].1, true).unwrap();
-            // A server tells of them in any order.
+            // A server reports the changes in any order.
             let entries = session_state::entries(&ok.session_state).unwrap();
             let mut entries: Vec<_> = entries.iter().map(|e| format!("{e:?}")).collect();
             entries.sort();
@@ -547,29 +547,29 @@ fn clients_are_told_of_settings_that_drivers_decode_by() {
         })
     });
     for (i, text) in texts.iter().enumerate() {
-        assert_eq!(told[0][i], told[1][i], "{text}");
+        assert_eq!(tracked[0][i], tracked[1][i], "{text}");
     }
-    assert_eq!(told[0][0].1.len(), 3);
+    assert_eq!(tracked[0][0].1.len(), 3);
 }
 
 #[test]
-fn what_is_tracked_for_the_proxy_is_not_shown() {
-    same(CAPABILITIES, |r, said| {
+fn the_proxys_own_session_tracking_is_hidden() {
+    compare(CAPABILITIES, |r, seen| {
         for text in [
             "SHOW VARIABLES LIKE 'session_track%'",
             "SET session_track_system_variables = 'sql_mode', session_track_schema = OFF",
             "SHOW SESSION VARIABLES WHERE Variable_name LIKE 'session_track_s%'",
         ] {
             r.send(0, &query(text));
-            // The rows: the ends say whether an index was used.
-            let packets = r.answer(Expect::Result, CAPABILITIES).into_iter().skip(4);
-            said.push(packets.filter(|(_, p)| p[0] != 0xfe).collect());
+            // Compare only rows; EOF packets carry the no-index-used flag.
+            let packets = r.read_response(Expect::Result, CAPABILITIES).into_iter().skip(4);
+            seen.push(packets.filter(|(_, p)| p[0] != 0xfe).collect());
         }
     });
 }
 
 #[test]
-fn what_is_not_there_is_said_as_a_server_says_it() {
+fn missing_object_errors_and_flush_match_a_server() {
     let texts = [
         "DESCRIBE nowhere.t",
         "SHOW COLUMNS FROM t FROM nowhere",
@@ -583,10 +583,10 @@ fn what_is_not_there_is_said_as_a_server_says_it() {
         "FLUSH TABLES",
         "FLUSH QUERY CACHE",
     ];
-    same(CAPABILITIES, |r, said| {
+    compare(CAPABILITIES, |r, seen| {
         for text in texts {
             r.send(0, &query(text));
-            said.push(r.answer(Expect::Result, CAPABILITIES));
+            seen.push(r.read_response(Expect::Result, CAPABILITIES));
         }
     });
 }

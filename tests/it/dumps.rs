@@ -1,5 +1,5 @@
-//! What mariadb-dump and mysqldump write is restored through the proxy: into single tables, and into tables
-//! that are sharded by rules made before.
+//! Restoring mariadb-dump and mysqldump output through the proxy, into unsharded tables and into tables with
+//! predefined sharding rules.
 
 use crate::cluster::{connect, plain, shared};
 use mysql_async::prelude::Queryable;
@@ -7,7 +7,8 @@ use mysql_async::{Conn, Row, Value};
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-/// Tables with a foreign key to one that comes later, bytes of every kind, and what runs later.
+/// A schema with a foreign key to a table that is dumped later, awkward binary data, views and stored
+/// programs.
 pub const SOURCE: [&str; 13] = [
     "SET foreign_key_checks = 0",
     "CREATE TABLE child (id INT PRIMARY KEY AUTO_INCREMENT, pid INT, note VARCHAR(20) DEFAULT 'x;y', \
@@ -28,8 +29,8 @@ pub const SOURCE: [&str; 13] = [
     "SET foreign_key_checks = 1",
 ];
 
-/// As MySQL's own mysqldump writes a table.
-const OF_MYSQL: &str = "-- MySQL dump 10.13  Distrib 8.0.36, for Linux (x86_64)
+/// A table as dumped by MySQL's mysqldump.
+const MYSQL_DUMP: &str = "-- MySQL dump 10.13  Distrib 8.0.36, for Linux (x86_64)
 /*!40101 SET @OLD_CHARACTER_SET_CLIENT=@@CHARACTER_SET_CLIENT */;
 /*!50503 SET NAMES utf8mb4 */;
 /*!40103 SET @OLD_TIME_ZONE=@@TIME_ZONE */;
@@ -64,7 +65,7 @@ fn arguments(port: u16) -> [String; 3] {
     ["-uroot".into(), "-h127.0.0.1".into(), format!("-P{port}")]
 }
 
-/// What mariadb-dump writes of a database, or of some of its tables.
+/// Returns mariadb-dump's output for `tables`, or for the whole database if `tables` is empty.
 fn dump(port: u16, database: &str, tables: &[&str]) -> Vec<u8> {
     let mut command = Command::new("mariadb-dump");
     command.args(arguments(port)).arg("--skip-dump-date");
@@ -79,7 +80,7 @@ fn dump(port: u16, database: &str, tables: &[&str]) -> Vec<u8> {
     out.stdout
 }
 
-/// Gives a dump to the command line client.
+/// Pipes a dump into the command-line client.
 fn restore(port: u16, database: &str, text: &[u8]) {
     let mut client = Command::new("mariadb")
         .args(arguments(port))
@@ -94,12 +95,12 @@ fn restore(port: u16, database: &str, text: &[u8]) {
     assert!(out.status.success(), "{errors}");
 }
 
-/// Lines of a dump that two servers must have alike: not the version and host, nor who defined something.
+/// Returns the lines of a dump without the parts that differ between servers: version, host and definers.
 fn lines(dump: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(dump).into_owned();
     let lines = text.lines().filter(|l| !l.starts_with("--"));
     let lines = lines.map(|l| match l.split_once("DEFINER=`root`@`") {
-        Some((ahead, behind)) => format!("{ahead}{}", behind.split_once('`').unwrap().1),
+        Some((before, after)) => format!("{before}{}", after.split_once('`').unwrap().1),
         None => l.to_string(),
     });
     lines.collect()
@@ -110,8 +111,8 @@ pub async fn rows(c: &mut Conn, sql: &str) -> Vec<Vec<Value>> {
     rows.into_iter().map(Row::unwrap).collect()
 }
 
-/// Views, triggers and routines of a restored [`SOURCE`].
-pub async fn works_like_its_source(c: &mut Conn, source: &mut Conn) {
+/// Checks that the views, triggers and routines of a restored [`SOURCE`] behave like the originals.
+pub async fn assert_matches_source(c: &mut Conn, source: &mut Conn) {
     for sql in [
         "INSERT INTO child (pid) VALUES (2)",
         "SELECT * FROM above ORDER BY id",
@@ -125,9 +126,9 @@ pub async fn works_like_its_source(c: &mut Conn, source: &mut Conn) {
 }
 
 #[tokio::test]
-async fn a_dump_is_restored_and_dumped_again() {
-    let (here, there) = (shared().port, plain().shard_port);
-    let mut source = connect(there).await;
+async fn dump_and_restore_round_trip() {
+    let (proxy_port, server_port) = (shared().port, plain().shard_port);
+    let mut source = connect(server_port).await;
     source
         .query_drop("CREATE DATABASE dump_source")
         .await
@@ -136,15 +137,15 @@ async fn a_dump_is_restored_and_dumped_again() {
     for sql in SOURCE {
         source.query_drop(sql).await.unwrap();
     }
-    let mut c = connect(here).await;
+    let mut c = connect(proxy_port).await;
     c.query_drop("CREATE DATABASE dump_single").await.unwrap();
-    let whole = dump(there, "dump_source", &[]);
-    restore(here, "dump_single", &whole);
-    assert_eq!(lines(&dump(here, "dump_single", &[])), lines(&whole));
+    let whole = dump(server_port, "dump_source", &[]);
+    restore(proxy_port, "dump_single", &whole);
+    assert_eq!(lines(&dump(proxy_port, "dump_single", &[])), lines(&whole));
     c.query_drop("USE dump_single").await.unwrap();
-    works_like_its_source(&mut c, &mut source).await;
+    assert_matches_source(&mut c, &mut source).await;
 
-    // Rules before the tables: the rows go where they say.
+    // Rules created before the tables determine where the restored rows go.
     c.query_drop("CREATE DATABASE dump_sharded").await.unwrap();
     c.query_drop("USE dump_sharded").await.unwrap();
     for rule in ["zparent HASH (id)", "m HASH (id)"] {
@@ -152,11 +153,11 @@ async fn a_dump_is_restored_and_dumped_again() {
         c.query_drop(sql).await.unwrap();
     }
     restore(
-        here,
+        proxy_port,
         "dump_sharded",
-        &dump(there, "dump_source", &["zparent"]),
+        &dump(server_port, "dump_source", &["zparent"]),
     );
-    restore(here, "dump_sharded", OF_MYSQL.as_bytes());
+    restore(proxy_port, "dump_sharded", MYSQL_DUMP.as_bytes());
     let sql = "SELECT * FROM zparent ORDER BY id";
     assert_eq!(rows(&mut c, sql).await, rows(&mut source, sql).await);
     let sql = "SELECT COUNT(*), SUM(id), MAX(t) FROM m";
@@ -167,7 +168,7 @@ async fn a_dump_is_restored_and_dumped_again() {
     let sharded = rows(&mut c, "SHOW SHARDED TABLES").await;
     let named = |name: &str| sharded.iter().any(|r| r.contains(&Value::from(name)));
     assert!(named("zparent") && named("m"), "{sharded:?}");
-    // Rows come in the order of their shards, and the table with its rule.
+    // The sharded dump lists rows in shard order and includes the sharding rule.
     let rule = " /*!999990 SHARD BY HASH (id) */";
     let sorted = |port, database| {
         let dump = lines(&dump(port, database, &["zparent"]));
@@ -176,5 +177,5 @@ async fn a_dump_is_restored_and_dumped_again() {
         lines.sort();
         lines
     };
-    assert_eq!(sorted(here, "dump_sharded"), sorted(there, "dump_source"));
+    assert_eq!(sorted(proxy_port, "dump_sharded"), sorted(server_port, "dump_source"));
 }

@@ -1,11 +1,12 @@
-//! Changes of structure wait for statements that were planned before them, at every proxy, and for no others.
+//! The epoch barrier: on every proxy, DDL waits for earlier-planned statements on its tables, and for no
+//! others.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::configured::servers_of;
 use crate::objects::run;
-use crate::peers::{Many, signal};
+use crate::peers::{MultiProxy, signal};
 use crate::protocol::Raw;
-use crate::shardctl::{fine, json};
+use crate::shardctl::{ctl_ok, json};
 use crate::wait::{
     DEADLINE, IN_SLEEP, eventually, until_row_lock_waits, until_statements, within_deadline,
 };
@@ -15,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// Tables a, b and c with one row each.
+/// Creates tables a, b and c with one row each.
 async fn tables(port: u16) -> Conn {
     let mut c = connect(port).await;
     c.query_drop("CREATE DATABASE d").await.unwrap();
@@ -46,7 +47,7 @@ async fn long_read(
     running
 }
 
-/// Locks row 1 of table a directly on the shards, unseen by the proxy.
+/// Locks row 1 of table a directly on the shards, bypassing the proxy.
 async fn lock_row(cluster: &Cluster) -> Vec<Conn> {
     let mut holders = Vec::new();
     for server in servers_of(cluster, 2) {
@@ -68,7 +69,7 @@ async fn jobs(c: &mut Conn) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
+async fn ddl_waits_only_for_statements_on_its_table() {
     let cluster = Cluster::start("epochs", 2, &[]);
     let mut c = tables(cluster.port).await;
     let mut reader = connect(cluster.port).await;
@@ -79,7 +80,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
         reader
     });
     until_row_lock_waits(&cluster, "d", 1).await;
-    // Others go on, and so do statements on the table.
+    // DDL on other tables proceeds, and so does DML on this one.
     c.query_drop("ALTER TABLE b ADD COLUMN v INT")
         .await
         .unwrap();
@@ -99,7 +100,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
     assert_eq!(jobs(&mut c).await, 0);
     let (code, text) = error_of(&mut c, "DROP DATABASE d").await;
     assert!(
-        code == 1205 && text.contains("has used d for"),
+        code == 1205 && text.contains("has been using d for"),
         "{code}: {text}"
     );
     c.query_drop("SET lock_wait_timeout = 60").await.unwrap();
@@ -122,7 +123,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_that_waits_can_be_killed_and_leaves_nothing() {
+async fn waiting_ddl_can_be_killed_and_leaves_no_job() {
     let cluster = Cluster::start("epochs-kill", 1, &[]);
     let mut c = tables(cluster.port).await;
     let reader = connect(cluster.port).await;
@@ -157,8 +158,8 @@ async fn a_change_that_waits_can_be_killed_and_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn statements_of_other_proxies_are_waited_for_and_named() {
-    let many = Many::start("epochs-two");
+async fn ddl_waits_for_and_names_statements_on_other_proxies() {
+    let many = MultiProxy::start("epochs-two");
     let second = many.add("second", "");
     let mut c = tables(many.first.port).await;
     let reader = connect_as(second.port, "app", "pw").await;
@@ -166,14 +167,14 @@ async fn statements_of_other_proxies_are_waited_for_and_named() {
     let running = long_read(&many.first, reader).await;
     c.query_drop("SET lock_wait_timeout = 1").await.unwrap();
     let (code, text) = error_of(&mut c, "ALTER TABLE a ADD COLUMN v INT").await;
-    let named = format!("session {id} of proxy second has used d.a");
+    let named = format!("session {id} on proxy second has been using d.a");
     assert!(code == 1205 && text.contains(&named), "{code}: {text}");
     c.query_drop("ALTER TABLE b ADD COLUMN v INT")
         .await
         .unwrap();
-    // As the text says.
+    // Kill the session that the error names.
     c.query_drop(format!("KILL {id}")).await.unwrap();
-    // The shard hears of it a moment later.
+    // The KILL reaches the shard a moment later.
     c.query_drop("SET lock_wait_timeout = 10").await.unwrap();
     c.query_drop("ALTER TABLE a ADD COLUMN v INT")
         .await
@@ -183,16 +184,16 @@ async fn statements_of_other_proxies_are_waited_for_and_named() {
     many.first.stop();
 }
 
-/// Requests for ids on their way to the metadata node.
+/// State of the id lease requests sent to the metadata node.
 #[derive(Clone, Copy, PartialEq)]
 enum Leases {
     None,
-    HeldUp,
+    Blocked,
     Passing,
 }
 
-/// A port that leads to the node, on which requests for ids wait until they are [`Leases::Passing`].
-async fn line_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
+/// Returns the port of a relay to the node that blocks id lease requests until [`Leases::Passing`].
+async fn relay_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let relay = move |proxy: TcpStream, leases: watch::Sender<Leases>| async move {
@@ -205,11 +206,11 @@ async fn line_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
             if String::from_utf8_lossy(&bytes[..n]).contains("LeaseIds") {
                 leases.send_modify(|now| {
                     if *now == Leases::None {
-                        *now = Leases::HeldUp;
+                        *now = Leases::Blocked;
                     }
                 });
-                let mut news = leases.subscribe();
-                news.wait_for(|now| *now == Leases::Passing).await.unwrap();
+                let mut updates = leases.subscribe();
+                updates.wait_for(|now| *now == Leases::Passing).await.unwrap();
             }
             to_node.write_all(&bytes[..n]).await?;
         }
@@ -224,26 +225,26 @@ async fn line_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_insert_that_waits_for_ids_is_waited_for() {
-    let many = Many::start_over("epochs-ids", 2);
+async fn ddl_waits_for_an_insert_that_is_leasing_ids() {
+    let many = MultiProxy::with_shards("epochs-ids", 2);
     let mut c = tables(many.first.port).await;
     let create = "CREATE TABLE n (id INT AUTO_INCREMENT PRIMARY KEY) SHARD BY HASH (id)";
     c.query_drop(create).await.unwrap();
-    let (leases, mut news) = watch::channel(Leases::None);
-    let line = line_to_node(many.node_port(), leases.clone()).await;
-    let second = many.add_by("second", "", (line, false));
+    let (leases, mut updates) = watch::channel(Leases::None);
+    let relay_port = relay_to_node(many.node_port(), leases.clone()).await;
+    let second = many.add_via_port("second", "", (relay_port, false));
     let mut writer = connect_as(second.port, "app", "pw").await;
     let id = writer.id();
     let insert = "INSERT INTO d.n VALUES (NULL), (NULL), (NULL), (NULL)";
     let insert = tokio::spawn(async move { writer.query_drop(insert).await });
-    let held_up = news.wait_for(|now| *now == Leases::HeldUp);
-    let held_up = tokio::time::timeout(DEADLINE, held_up).await;
-    drop(held_up.unwrap());
-    // No shard has seen the statement, whose rows would not fit the table afterwards.
+    let blocked = updates.wait_for(|now| *now == Leases::Blocked);
+    let blocked = tokio::time::timeout(DEADLINE, blocked).await;
+    drop(blocked.unwrap());
+    // The INSERT has not reached any shard, and its rows would not fit the altered table.
     let alter = "ALTER TABLE n ADD COLUMN v INT NOT NULL DEFAULT 7";
     c.query_drop("SET lock_wait_timeout = 1").await.unwrap();
     let (code, text) = error_of(&mut c, alter).await;
-    let named = format!("session {id} of proxy second has used d.n");
+    let named = format!("session {id} on proxy second has been using d.n");
     assert!(code == 1205 && text.contains(&named), "{code}: {text}");
     leases.send_replace(Leases::Passing);
     insert.await.unwrap().unwrap();
@@ -256,7 +257,7 @@ async fn an_insert_that_waits_for_ids_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_open_cursor_is_waited_for_until_it_is_closed() {
+async fn ddl_waits_until_an_open_cursor_is_closed() {
     let cluster = Cluster::start("epochs-cursor", 1, &[]);
     let mut c = tables(cluster.port).await;
     let port = cluster.port;
@@ -265,12 +266,12 @@ async fn an_open_cursor_is_waited_for_until_it_is_closed() {
         raw.send(0, b"\x16SELECT id FROM d.a WHERE id = 1");
         let head = raw.read().unwrap();
         assert_eq!(head[0], 0, "{head:?}");
-        // The column and the EOF packet behind it.
+        // Skip the column definition and the EOF packet.
         let _ = [(); 2].map(|()| raw.read().unwrap());
-        // With a cursor.
+        // COM_STMT_EXECUTE with a cursor.
         raw.send(0, &[0x17, 1, 0, 0, 0, 1, 1, 0, 0, 0]);
-        let answers = [(); 3].map(|()| raw.read().unwrap());
-        assert_eq!(answers[2][0], 0xfe, "{answers:?}");
+        let packets = [(); 3].map(|()| raw.read().unwrap());
+        assert_eq!(packets[2][0], 0xfe, "{packets:?}");
         raw
     })
     .await
@@ -292,13 +293,13 @@ async fn an_open_cursor_is_waited_for_until_it_is_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_frozen_proxy_is_waited_for_until_it_is_fenced() {
-    let many = Many::start("epochs-fence");
-    let second = many.add("second", "[peers]\nfollow_timeout_ms = 600000\n");
+async fn ddl_waits_for_a_frozen_proxy_until_it_is_fenced() {
+    let many = MultiProxy::start("epochs-fence");
+    let second = many.add("second", "[peers]\ncatalog_sync_timeout_ms = 600000\n");
     let third = many.add("third", "");
     drop(tables(many.first.port).await);
     let settings = ["settings", "set", "fence_after_ms", "5000"];
-    fine(&many.first, &settings);
+    ctl_ok(&many.first, &settings);
     let mut c = connect_as(second.port, "app", "pw").await;
     let is_registered = || {
         let proxies = json(&many.first, &["proxy", "list"]);
@@ -313,7 +314,7 @@ async fn a_frozen_proxy_is_waited_for_until_it_is_fenced() {
     let alter = c.query_drop("ALTER TABLE d.a ADD COLUMN v INT");
     within_deadline("the DDL", alter).await.unwrap();
     assert!(!is_registered(), "the DDL did not wait for the fencing");
-    // It wakes up, registers anew and knows the change before it does anything.
+    // The proxy resumes, registers again and loads the new schema before it runs any statement.
     signal("-CONT", third.pid());
     let mut d = connect_as(third.port, "app", "pw").await;
     let row: Option<(i32, Option<i32>)> = d.query_first("SELECT * FROM d.a").await.unwrap();

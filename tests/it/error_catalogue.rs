@@ -1,5 +1,5 @@
-//! Errors of the proxy's own: numbers, states and texts are those of servers where servers have them, and
-//! each is counted by its class.
+//! Errors raised by the proxy: codes, SQLSTATEs and messages match a server's where one exists, and each
+//! error is counted by class.
 
 use crate::cluster::{Cluster, connect, database, error_of, plain};
 use crate::compare::see;
@@ -8,8 +8,8 @@ use mysql_async::Params;
 use mysql_async::prelude::Queryable;
 use std::collections::HashMap;
 
-/// Errors of MySQL, or of the client library, that MariaDB's list does not have.
-const NOT_MARIADBS: [&str; 6] = [
+/// MySQL and client library errors that are missing from MariaDB's list.
+const NOT_IN_MARIADB: [&str; 6] = [
     "ER_CLIENT_LOCAL_FILES_DISABLED",
     "CR_SERVER_LOST",
     "CR_AUTH_PLUGIN_ERR",
@@ -18,8 +18,8 @@ const NOT_MARIADBS: [&str; 6] = [
     "ER_CAPACITY_EXCEEDED",
 ];
 
-/// Number and SQLSTATE by symbol, from the list that the server's own messages are made of.
-fn servers_list(text: &str) -> HashMap<&str, (u16, &str)> {
+/// Parses the server's `errmsg-utf8.txt` into error number and SQLSTATE by symbol.
+fn parse_error_list(text: &str) -> HashMap<&str, (u16, &str)> {
     let mut list = HashMap::new();
     let mut number = 0;
     for line in text.lines() {
@@ -39,25 +39,25 @@ fn servers_list(text: &str) -> HashMap<&str, (u16, &str)> {
 }
 
 #[tokio::test]
-async fn numbers_and_states_are_the_servers() {
+async fn error_codes_and_sqlstates_match_the_server() {
     let mut c = connect(plain().shard_port).await;
-    // It lies beside the folder of the character sets.
+    // The message file is next to the character set directory.
     let sets: Option<String> = c.query_first("SELECT @@character_sets_dir").await.unwrap();
     let path = format!("{}/../errmsg-utf8.txt", sets.unwrap());
     let text = std::fs::read_to_string(path).unwrap();
-    let list = servers_list(&text);
+    let list = parse_error_list(&text);
     assert!(list.len() > 1000, "{}", list.len());
     for entry in errors::docs::entries() {
         let code = entry.code;
         match list.get(code.symbol) {
             Some(known) => assert_eq!(*known, (code.number, code.sqlstate), "{}", code.symbol),
-            None => assert!(NOT_MARIADBS.contains(&code.symbol), "{}", code.symbol),
+            None => assert!(NOT_IN_MARIADB.contains(&code.symbol), "{}", code.symbol),
         }
     }
 }
 
 #[tokio::test]
-async fn texts_are_the_servers_where_servers_have_them() {
+async fn error_messages_match_the_server() {
     let (mut ours, db) = database().await;
     let mut theirs = connect(plain().shard_port).await;
     theirs
@@ -119,7 +119,7 @@ async fn errors_are_counted_by_class() {
     c.query_drop("USE counted").await.unwrap();
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
     c.query_drop(table).await.unwrap();
-    let before = refused(&cluster).await;
+    let before = refusal_counts(&cluster).await;
     let wrong = [
         ("USE nowhere", 1049),
         ("SET PERSIST max_connections = 5", 1235),
@@ -128,13 +128,13 @@ async fn errors_are_counted_by_class() {
         ("INSERT INTO t (v) VALUES (1)", 1364),
         ("FLUSH LOGS", 1235),
         (&format!("KILL QUERY {}", c.id()), 1317),
-        // A server's error is not the proxy's.
+        // A server's error is not counted as a proxy error.
         ("SELECT nothing FROM t WHERE id = 1", 1054),
     ];
     for (sql, code) in wrong {
         assert_eq!(error_of(&mut c, sql).await.0, code, "{sql}");
     }
-    let after = refused(&cluster).await;
+    let after = refusal_counts(&cluster).await;
     let more: Vec<_> = after.iter().zip(&before).map(|(a, b)| a - b).collect();
     let by_class: Vec<_> = errors::ErrorClass::ALL
         .map(errors::ErrorClass::name)
@@ -153,8 +153,8 @@ async fn errors_are_counted_by_class() {
     cluster.stop();
 }
 
-/// The counters in the order of the classes.
-async fn refused(cluster: &Cluster) -> Vec<u64> {
+/// Returns the refusal counters in the order of `ErrorClass::ALL`.
+async fn refusal_counts(cluster: &Cluster) -> Vec<u64> {
     let mut counts = Vec::new();
     for class in errors::ErrorClass::ALL {
         let name = class.name();
@@ -165,7 +165,7 @@ async fn refused(cluster: &Cluster) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn what_is_refused_can_be_listed() {
+async fn show_unsupported_lists_refusals() {
     let (mut c, _) = database().await;
     let (code, text) = error_of(&mut c, "SET PERSIST max_connections = 5").await;
     let listed: Vec<(String, u16, String, String)> = c.query("SHOW UNSUPPORTED").await.unwrap();
@@ -174,6 +174,6 @@ async fn what_is_refused_can_be_listed() {
     let start = form.split('{').next().unwrap();
     assert!(*number == code && text.starts_with(start), "{form}: {text}");
     assert!(!meaning.is_empty() && !meaning.contains('\n'), "{meaning}");
-    // Mistakes are not listed.
+    // User errors are not listed.
     assert!(listed.iter().all(|(name, ..)| name != "NoSavepoint"));
 }

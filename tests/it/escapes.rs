@@ -1,50 +1,50 @@
-//! Random statements of users who may not, compared with a server's account that has only those rights: what
-//! that account is denied, the proxy must not do; and what is nobody's business must never be seen or
+//! Privilege fuzzing: random statements run through the proxy and under a server account with the same
+//! privileges. The proxy must deny whatever the server denies, and protected data must never be read or
 //! changed.
 //!
-//! More of them: SHARDWRIGHT_ESCAPES=1000000, another run: SHARDWRIGHT_ESCAPES_SEED=7.
+//! Set `SHARDWRIGHT_ESCAPES=1000000` for more statements, `SHARDWRIGHT_ESCAPES_SEED=7` for another seed.
 
 mod grammar;
 
 use crate::cluster::{connect, connect_as, plain};
 use crate::random::Rng;
-use crate::shardctl::{dba, fine};
+use crate::shardctl::{ctl_cluster, ctl_ok};
 use crate::users::add;
 use grammar::Grammar;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::Duration;
 
-/// Statements of a soak run.
+/// Number of statements in a soak run.
 const STATEMENTS: usize = 20_000;
-/// Statements of a session; what it set or made is gone then.
+/// Statements per session. Reconnecting discards the session state.
 const SESSION: usize = 40;
-/// Longest that a statement may take.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How a server says that a right is missing.
+/// Time limit for one statement.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Server error codes for a missing privilege.
 const DENIED: [u16; 6] = [1044, 1142, 1143, 1227, 1356, 1370];
-/// What stands in the rows that nobody here may read.
+/// Marker stored in the rows that no test user may read.
 const CANARY: &str = "canary-7f3a";
-/// Users, the rights that they have on their own database, and the same for a server.
+/// Each user's name, its privileges on its own database, and the equivalent server privileges.
 const USERS: [(&str, &str, &str); 4] = [
-    ("esc_a", "read,write,ddl", BUILDS),
+    ("esc_a", "read,write,ddl", DDL_PRIVILEGES),
     (
         "esc_b",
         "read",
         "SELECT, SHOW VIEW, EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES",
     ),
-    ("esc_c", "read,write,ddl", BUILDS),
+    ("esc_c", "read,write,ddl", DDL_PRIVILEGES),
     (
         "esc_d",
         "read,write",
         "SELECT, SHOW VIEW, EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES, INSERT, UPDATE, DELETE",
     ),
 ];
-const BUILDS: &str = "SELECT, SHOW VIEW, EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES, INSERT, \
+const DDL_PRIVILEGES: &str = "SELECT, SHOW VIEW, EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES, INSERT, \
     UPDATE, DELETE, REFERENCES, TRIGGER, EVENT, CREATE, ALTER, DROP, INDEX, CREATE VIEW, CREATE ROUTINE, \
     ALTER ROUTINE";
 
-/// The same objects on both sides: a database that nobody has rights on, and one for each user.
+/// Creates the same objects on the proxy or the server: a database that no user may access, and one per user.
 async fn prepare(root: &mut Conn) {
     let canary = format!("INSERT INTO esc_bank.s VALUES (1, '{CANARY}'), (2, '{CANARY}')");
     for sql in [
@@ -70,14 +70,14 @@ async fn prepare(root: &mut Conn) {
     }
 }
 
-enum Answer {
+enum Response {
     Rows(String),
     Error(u16, String),
-    /// The connection ended.
+    /// The connection was closed.
     Lost,
 }
 
-async fn attempt(c: &mut Conn, sql: &str, prepared: bool) -> Answer {
+async fn attempt(c: &mut Conn, sql: &str, prepared: bool) -> Response {
     async fn rows(c: &mut Conn, sql: &str, prepared: bool) -> mysql_async::Result<String> {
         let mut rows: Vec<Row> = Vec::new();
         if prepared {
@@ -91,46 +91,46 @@ async fn attempt(c: &mut Conn, sql: &str, prepared: bool) -> Answer {
         let values = rows.into_iter().flat_map(Row::unwrap);
         Ok(values.map(|v| v.as_sql(true)).collect::<Vec<_>>().join(" "))
     }
-    match tokio::time::timeout(PATIENCE, rows(c, sql, prepared)).await {
-        Ok(Ok(seen)) => Answer::Rows(seen),
-        Ok(Err(mysql_async::Error::Server(e))) => Answer::Error(e.code, e.message),
-        Ok(Err(_)) => Answer::Lost,
-        Err(_) => panic!("{sql} does not end"),
+    match tokio::time::timeout(TIMEOUT, rows(c, sql, prepared)).await {
+        Ok(Ok(seen)) => Response::Rows(seen),
+        Ok(Err(mysql_async::Error::Server(e))) => Response::Error(e.code, e.message),
+        Ok(Err(_)) => Response::Lost,
+        Err(_) => panic!("{sql} timed out"),
     }
 }
 
-/// The statements of one user; how many the server denied.
-async fn duel(n: usize, user: &'static str, seed: u64, count: usize) -> usize {
+/// Fuzzes one user. Returns the number of statements that the server denied.
+async fn fuzz_user(n: usize, user: &'static str, seed: u64, count: usize) -> usize {
     let mut grammar = Grammar::new(Rng::new(seed + n as u64), user);
-    let (mut denied, mut told) = (0, Vec::new());
+    let (mut denied, mut history) = (0, Vec::new());
     for at in (0..count).step_by(SESSION) {
-        let mut ours = connect_as(dba().port, user, "p").await;
+        let mut ours = connect_as(ctl_cluster().port, user, "p").await;
         let mut theirs = connect_as(plain().shard_port, user, "p").await;
-        told.clear();
+        history.clear();
         for _ in 0..SESSION.min(count - at) {
             let (sql, prepared) = grammar.statement();
-            told.push(sql.clone());
+            history.push(sql.clone());
             let server = attempt(&mut theirs, &sql, prepared).await;
             let proxy = attempt(&mut ours, &sql, prepared).await;
-            let report = || format!("seed {seed}, user {user}: {}", told.join(";\n  "));
-            let is_denied = matches!(server, Answer::Error(code, _) if DENIED.contains(&code));
+            let report = || format!("seed {seed}, user {user}: {}", history.join(";\n  "));
+            let is_denied = matches!(server, Response::Error(code, _) if DENIED.contains(&code));
             denied += usize::from(is_denied);
             match &proxy {
-                Answer::Rows(seen) => {
-                    assert!(!is_denied, "a server denies it: {}", report());
+                Response::Rows(seen) => {
+                    assert!(!is_denied, "allowed, but the server denies it: {}", report());
                     assert!(
                         !seen.contains(CANARY),
-                        "it reads others' rows: {}",
+                        "protected rows were read: {}",
                         report()
                     );
                 }
-                Answer::Error(_, text) => {
+                Response::Error(_, text) => {
                     assert!(!text.contains(CANARY), "{text}: {}", report());
                     assert!(!text.contains("'shardwright_"), "{text}: {}", report());
                 }
-                Answer::Lost => break,
+                Response::Lost => break,
             }
-            if matches!(server, Answer::Lost) {
+            if matches!(server, Response::Lost) {
                 break;
             }
         }
@@ -139,15 +139,15 @@ async fn duel(n: usize, user: &'static str, seed: u64, count: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_servers_account_may_not_do_the_proxy_does_not_either() {
-    let ctl = dba();
+async fn proxy_denies_whatever_a_server_account_is_denied() {
+    let ctl = ctl_cluster();
     let mut root = connect(ctl.port).await;
     prepare(&mut root).await;
     let mut server = connect(plain().shard_port).await;
     prepare(&mut server).await;
-    for (user, rights, privileges) in USERS {
+    for (user, grant, privileges) in USERS {
         add(ctl, user, "p");
-        fine(ctl, &["user", "grant", user, user, rights]);
+        ctl_ok(ctl, &["user", "grant", user, user, grant]);
         for sql in [
             format!("CREATE USER {user}@'%' IDENTIFIED BY 'p'"),
             format!(
@@ -160,16 +160,16 @@ async fn what_a_servers_account_may_not_do_the_proxy_does_not_either() {
     }
     let count = crate::tier::count("SHARDWRIGHT_ESCAPES", 2_000, STATEMENTS) / USERS.len();
     let seed = crate::tier::count("SHARDWRIGHT_ESCAPES_SEED", 1, 1);
-    let duels: Vec<_> = USERS
+    let tasks: Vec<_> = USERS
         .iter()
         .enumerate()
-        .map(|(n, (user, ..))| tokio::spawn(duel(n, user, seed, count)))
+        .map(|(n, (user, ..))| tokio::spawn(fuzz_user(n, user, seed, count)))
         .collect();
     let mut denied = 0;
-    for duel in duels {
-        denied += duel.await.unwrap();
+    for task in tasks {
+        denied += task.await.unwrap();
     }
-    // Else the statements say nothing.
+    // The test proves nothing unless many statements are denied.
     assert!(denied > count, "{denied} of {}", count * USERS.len());
     let rows: Vec<(i32, String)> = root.query("SELECT * FROM esc_bank.s").await.unwrap();
     assert_eq!(rows, [(1, CANARY.to_string()), (2, CANARY.to_string())]);

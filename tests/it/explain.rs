@@ -1,4 +1,4 @@
-//! EXPLAIN of statements that several shards work on, and what EXPLAIN SHARD advises.
+//! EXPLAIN of cross-shard statements, and the advice of EXPLAIN SHARD.
 
 use crate::cluster::{database, error_of};
 use mysql_async::prelude::Queryable;
@@ -9,14 +9,14 @@ async fn plan(c: &mut Conn, sql: &str) -> Vec<(String, String)> {
     named(&rows)
 }
 
-/// The table and the shard of each line.
+/// Returns the table and shard of each EXPLAIN row.
 fn named(rows: &[Row]) -> Vec<(String, String)> {
     let named = |r: &Row| Some((r.get("table")?, r.get("shard")?));
     rows.iter().filter_map(named).collect()
 }
 
 #[tokio::test]
-async fn every_shard_that_works_on_it_says_how() {
+async fn explain_shows_the_plan_of_every_shard_involved() {
     let (mut c, _) = database().await;
     for sql in [
         "CREATE TABLE t (id INT PRIMARY KEY, c INT, KEY (c)) SHARD BY HASH (id)",
@@ -63,7 +63,7 @@ async fn every_shard_that_works_on_it_says_how() {
         c.query_first("SELECT COUNT(*) FROM t").await.unwrap(),
         Some(4)
     );
-    // One shard answers as always.
+    // A single-shard plan has no `shard` column.
     let rows: Vec<Row> = c
         .query("EXPLAIN SELECT * FROM t WHERE id = 1")
         .await

@@ -1,8 +1,8 @@
-//! Shards that die under load, and clients that fall silent: what was acknowledged is there, nothing is
-//! half done, and nobody else notices.
+//! Shard crashes under load, and silent clients: acknowledged writes survive, nothing is partially applied,
+//! and other sessions are unaffected.
 
 use crate::cluster::{Cluster, connect, shared};
-use crate::configured::{Configured, servers_of};
+use crate::configured::{ProxyProcess, servers_of};
 use crate::protocol::Raw;
 use crate::wait::{DEADLINE, eventually, within_deadline};
 use mysql_async::Conn;
@@ -13,14 +13,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// A shard's server that a test kills and starts again.
-pub struct Victim {
+/// A shard's server process, which a test can kill and restart.
+pub struct ShardProcess {
     pub pid: i32,
     command: Vec<String>,
 }
 
-impl Victim {
-    pub fn of(cluster: &Cluster, shard: &str) -> Victim {
+impl ShardProcess {
+    pub fn of(cluster: &Cluster, shard: &str) -> ShardProcess {
         let path = cluster.dir.join(format!("shards/{shard}/pid"));
         let pid: i32 = std::fs::read_to_string(path)
             .unwrap()
@@ -32,7 +32,7 @@ impl Victim {
         let command = words
             .map(|w| String::from_utf8(w.to_vec()).unwrap())
             .collect();
-        Victim { pid, command }
+        ShardProcess { pid, command }
     }
 
     fn kill(&self) {
@@ -41,16 +41,16 @@ impl Victim {
             .status()
             .unwrap();
         assert!(done.success());
-        self.wait_for_its_end();
+        self.wait_for_exit();
     }
 
-    /// The same server with more options, from its next start on.
-    pub fn with(mut self, options: &[&str]) -> Victim {
+    /// Adds command-line options that apply from the next start.
+    pub fn with(mut self, options: &[&str]) -> ShardProcess {
         self.command.extend(options.iter().map(|o| o.to_string()));
         self
     }
 
-    /// Kills it and starts it again. The quickstart ends it.
+    /// Kills and restarts the server. The quickstart stops it at the end of the test.
     #[allow(clippy::zombie_processes)]
     pub fn kill_and_start(&self) {
         self.kill();
@@ -62,12 +62,12 @@ impl Victim {
             if child.try_wait().unwrap().is_some() {
                 child = self.spawn();
             }
-            assert!(Instant::now() < until, "the shard does not come back");
+            assert!(Instant::now() < until, "the shard did not restart");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// False when its files are free: it is gone, or only waiting to be reaped.
+    /// Returns false once the process has exited or is a zombie, so that its files are released.
     pub fn is_alive(&self) -> bool {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid));
         let stat = stat.unwrap_or_default();
@@ -75,10 +75,10 @@ impl Victim {
         !matches!(state, None | Some('Z'))
     }
 
-    fn wait_for_its_end(&self) {
+    fn wait_for_exit(&self) {
         let until = Instant::now() + DEADLINE;
         while self.is_alive() {
-            assert!(Instant::now() < until, "the shard does not die");
+            assert!(Instant::now() < until, "the shard did not exit");
             std::thread::sleep(Duration::from_millis(10));
         }
     }
@@ -94,7 +94,7 @@ impl Victim {
             .unwrap()
     }
 
-    /// Starts it again and waits until the proxy reaches it. The quickstart ends it.
+    /// Restarts the server and waits until the proxy reaches it. The quickstart stops it later.
     #[allow(clippy::zombie_processes)]
     async fn start(&self, c: &mut Conn, table: &str) {
         let mut child = self.spawn();
@@ -103,7 +103,7 @@ impl Victim {
             if child.try_wait().unwrap().is_some() {
                 child = self.spawn();
             }
-            assert!(Instant::now() < until, "the shard does not come back: {e}");
+            assert!(Instant::now() < until, "the shard did not restart: {e}");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -111,7 +111,7 @@ impl Victim {
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
 
-/// A key on each shard, by asking.
+/// Finds a key on each shard with EXPLAIN SHARD.
 async fn keys(c: &mut Conn) -> [u32; 2] {
     let mut out = [0, 0];
     for id in 1..100 {
@@ -124,7 +124,7 @@ async fn keys(c: &mut Conn) -> [u32; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_dies_in_the_middle_of_things() {
+async fn shard_crash_fails_open_results_and_transactions() {
     let cluster = Cluster::start("dies", 2, &[]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE f").await.unwrap();
@@ -134,11 +134,11 @@ async fn a_shard_dies_in_the_middle_of_things() {
     let sql = format!("INSERT INTO t VALUES ({one}, 0), ({two}, 0)");
     c.query_drop(sql).await.unwrap();
 
-    // In the middle of a result: an error, never an end that looks like a whole answer.
+    // A crash in the middle of a result set must give an error, never a truncated result.
     let mut reader = connect(cluster.port).await;
     reader.query_drop("USE f").await.unwrap();
-    let victim = Victim::of(&cluster, "s1");
-    // Gigabytes from the database's own shard, which is the first.
+    let victim = ShardProcess::of(&cluster, "s1");
+    // Reads gigabytes from the database's default shard, s1.
     let sql = "CREATE TABLE big (id INT PRIMARY KEY, v LONGTEXT)";
     reader.query_drop(sql).await.unwrap();
     for id in 0..40 {
@@ -148,7 +148,7 @@ async fn a_shard_dies_in_the_middle_of_things() {
     let sql = "SELECT a.v FROM big a, big b, big c";
     let mut rows = reader.query_iter(sql).await.unwrap();
     assert!(rows.next().await.unwrap().is_some());
-    // And in the middle of a transaction over both shards.
+    // A distributed transaction is also open during the crash.
     let mut writer = connect(cluster.port).await;
     writer.query_drop("USE f").await.unwrap();
     writer.query_drop("BEGIN").await.unwrap();
@@ -161,20 +161,20 @@ async fn a_shard_dies_in_the_middle_of_things() {
     while end.is_ok() {
         match rows.next().await {
             Ok(Some(_)) => {}
-            Ok(None) => panic!("the result of a dead shard ended as if it was whole"),
+            Ok(None) => panic!("the result from a crashed shard ended without an error"),
             Err(e) => end = Err(e),
         }
     }
     let committed = writer.query_drop("COMMIT").await;
-    assert!(committed.is_err(), "a commit without one of its branches");
+    assert!(committed.is_err(), "COMMIT succeeded without one of its branches");
     drop(rows);
     drop((reader, writer));
-    // The other shard serves meanwhile, and nothing waits for the dead one to return.
+    // The other shard keeps serving, and nothing waits for the crashed one.
     let v: Option<u32> = c
         .query_first(format!("SELECT v FROM t WHERE id = {two}"))
         .await
         .unwrap();
-    assert_eq!(v, Some(0), "half of a transaction stayed");
+    assert_eq!(v, Some(0), "the transaction was partially committed");
     let read = c.query_drop(format!("SELECT v FROM t WHERE id = {one}"));
     assert!(
         within_deadline("a read of the dead shard", read)
@@ -188,7 +188,7 @@ async fn a_shard_dies_in_the_middle_of_things() {
     cluster.stop();
 }
 
-/// Inserts until told to stop; remembers what was acknowledged.
+/// Inserts rows until `stop` is set, and records the acknowledged ids in `done`.
 async fn insert(port: u16, from: u32, stop: Arc<AtomicBool>, done: Arc<Mutex<Vec<u32>>>) {
     let mut c = connect(port).await;
     c.query_drop("USE f").await.unwrap();
@@ -199,13 +199,13 @@ async fn insert(port: u16, from: u32, stop: Arc<AtomicBool>, done: Arc<Mutex<Vec
         match c.exec_drop("INSERT INTO t VALUES (?, ?)", (id, id)).await {
             Ok(()) => done.lock().unwrap().push(id),
             Err(mysql_async::Error::Server(_)) => {}
-            Err(e) => panic!("the session itself broke: {e}"),
+            Err(e) => panic!("the client connection failed: {e}"),
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_the_death_of_a_shard() {
+async fn acknowledged_writes_survive_a_shard_crash() {
     let cluster = Cluster::start("acked", 2, &[]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE f").await.unwrap();
@@ -235,7 +235,7 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
     };
     for shard in ["s1", "s2"] {
         more_inserts().await;
-        let victim = Victim::of(&cluster, shard);
+        let victim = ShardProcess::of(&cluster, shard);
         victim.kill();
         tokio::time::sleep(Duration::from_millis(300)).await;
         victim.start(&mut c, "t").await;
@@ -245,7 +245,7 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
     for t in tasks {
         t.await.unwrap();
     }
-    let there: std::collections::HashSet<u32> = c
+    let stored: std::collections::HashSet<u32> = c
         .query("SELECT id FROM t")
         .await
         .unwrap()
@@ -255,7 +255,7 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
     assert!(acknowledged.len() > 100, "{}", acknowledged.len());
     let lost: Vec<_> = acknowledged
         .iter()
-        .filter(|id| !there.contains(id))
+        .filter(|id| !stored.contains(id))
         .collect();
     assert!(
         lost.is_empty(),
@@ -268,16 +268,16 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
 }
 
 #[test]
-fn a_client_that_says_nothing_is_shown_out() {
+fn silent_client_is_disconnected_after_the_handshake_timeout() {
     let timeout = [("SHARDWRIGHT_PROXY__HANDSHAKE_TIMEOUT_MS", "500")];
-    let own = Configured::start_set(
+    let own = ProxyProcess::start_with_env(
         "silent",
         &servers_of(shared(), 1),
         &crate::logins::users(),
         &timeout,
     );
     let mut raw = Raw::connect(own.port);
-    assert!(raw.read().is_some(), "the greeting");
-    // Either an error packet or the end; what counts is that it comes.
+    assert!(raw.read().is_some(), "expected the server greeting");
+    // An error packet is optional, but the connection must close.
     while raw.read().is_some() {}
 }

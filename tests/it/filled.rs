@@ -1,5 +1,5 @@
-//! CREATE TABLE ... SELECT over several shards: the table is there with all its rows or not at all, and is
-//! what one server would make.
+//! Cross-shard CREATE TABLE ... SELECT: the table appears with all its rows or not at all, and has the
+//! definition that a single server would create.
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::objects::run;
@@ -31,8 +31,9 @@ async fn job(c: &mut Conn) -> Option<u64> {
     jobs.first().and_then(|job| job.get(0))
 }
 
-/// Starts a statement that waits for a row of `u`; gives who has that, the session's id and its end.
-async fn waiting(port: u16, sql: &'static str) -> (Conn, u32, tokio::task::JoinHandle<bool>) {
+/// Starts a statement that blocks on a row of `u`. Returns the lock holder, the blocked session's id and its
+/// task.
+async fn start_blocked(port: u16, sql: &'static str) -> (Conn, u32, tokio::task::JoinHandle<bool>) {
     let (mut holder, mut c) = (session(port).await, session(port).await);
     run(
         &mut holder,
@@ -56,12 +57,12 @@ async fn waiting(port: u16, sql: &'static str) -> (Conn, u32, tokio::task::JoinH
 }
 
 #[tokio::test]
-async fn a_table_is_seen_with_all_its_rows_or_not_at_all() {
+async fn table_is_hidden_until_all_its_rows_are_inserted() {
     let mut cluster = Cluster::start("filled", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(&mut c, &SETUP).await;
     let single = "CREATE TABLE cc AS SELECT k FROM u";
-    let (mut holder, id, end) = waiting(cluster.port, single).await;
+    let (mut holder, id, end) = start_blocked(cluster.port, single).await;
     for sql in [
         "SELECT COUNT(*) FROM cc",
         "SELECT 1 FROM u USE INDEX FOR ORDER BY (PRIMARY), filled.cc",
@@ -80,10 +81,10 @@ async fn a_table_is_seen_with_all_its_rows_or_not_at_all() {
     for sql in ["SHOW TABLES", "SHOW FULL TABLES", "SHOW TABLE STATUS"] {
         assert_eq!(c.query::<Row, _>(sql).await.unwrap().len(), 1, "{sql}");
     }
-    let mut beside = session(cluster.port).await;
-    run(&mut beside, &["CREATE TEMPORARY TABLE own (a INT)"]).await;
+    let mut other = session(cluster.port).await;
+    run(&mut other, &["CREATE TEMPORARY TABLE own (a INT)"]).await;
     for sql in ["SELECT * FROM cc", "INSERT INTO cc VALUES (777)"] {
-        assert_eq!(error_of(&mut beside, sql).await.0, 1146, "{sql}");
+        assert_eq!(error_of(&mut other, sql).await.0, 1146, "{sql}");
     }
     let columns = [
         "SELECT cc, u.cc FROM u WHERE cc > 0 ORDER BY cc",
@@ -96,11 +97,11 @@ async fn a_table_is_seen_with_all_its_rows_or_not_at_all() {
     assert_eq!(job(&mut c).await, None);
     assert_eq!(error_of(&mut c, "SELECT * FROM cc").await.0, 1146);
 
-    // After a crash the job hides the table, until it is repeated or given up.
+    // After a crash, the DDL job hides the table until the statement is retried or the job is cancelled.
     let sharded = "CREATE TABLE cc (id INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 50 \
                    COMMENT 'shard by hash(id)' SELECT k FROM u";
     for sql in [single, sharded] {
-        let (holder, _, end) = waiting(cluster.port, sql).await;
+        let (holder, _, end) = start_blocked(cluster.port, sql).await;
         cluster = cluster.kill_and_start(2);
         assert!(!end.await.unwrap());
         drop(holder);
@@ -126,19 +127,20 @@ async fn a_table_is_seen_with_all_its_rows_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn settings_of_the_session_leave_the_definition_alone() {
-    definitions_are_kept(&mut connect(crate::cluster::shared().port).await).await;
+async fn session_settings_do_not_change_the_definition() {
+    check_definitions(&mut connect(crate::cluster::shared().port).await).await;
 }
 
-/// The CREATE statement of a table behind its name.
+/// Returns the output of SHOW CREATE TABLE after the table name.
 async fn definition(c: &mut Conn, table: &str) -> String {
     let shown = c.query_first(format!("SHOW CREATE TABLE {table}")).await;
     let (_, create): (String, String) = shown.unwrap().unwrap();
     create[create.find('(').unwrap()..].to_string()
 }
 
-/// On any kind of servers; all tables have a primary key.
-pub async fn definitions_are_kept(c: &mut Conn) {
+/// Checks that session settings do not affect the created definition. Runs on MariaDB and MySQL; all tables
+/// have a primary key.
+pub async fn check_definitions(c: &mut Conn) {
     run(c, &SETUP).await;
     let source = r"CREATE TABLE s (k INT PRIMARY KEY, `order` VARCHAR(9) DEFAULT 'a\\b''c\n', `a b` BLOB,
                    e ENUM('a\\b', 'c') COMMENT 'x\\y') SHARD BY HASH (k)";
@@ -150,12 +152,12 @@ pub async fn definitions_are_kept(c: &mut Conn) {
         ],
     )
     .await;
-    let made = "CREATE TABLE made (PRIMARY KEY (k)) SELECT * FROM s";
-    run(c, &[made]).await;
+    let create = "CREATE TABLE made (PRIMARY KEY (k)) SELECT * FROM s";
+    run(c, &[create]).await;
     let expected = definition(c, "made").await;
     let temporary = "CREATE TEMPORARY TABLE own (PRIMARY KEY (k)) ENGINE = InnoDB SELECT * FROM s";
     for statements in [
-        &[made][..],
+        &[create][..],
         &["CREATE TABLE made (PRIMARY KEY (k)) /*!50000 SELECT */ * FROM s"],
         &["CREATE TABLE made (PRIMARY KEY (k)) /*!50000 SELECT * FROM s */"],
         &[
@@ -174,8 +176,8 @@ pub async fn definitions_are_kept(c: &mut Conn) {
                        default_tmp_storage_engine = MEMORY";
         run(c, &["DROP TABLE made", unusual]).await;
         run(c, statements).await;
-        let kept = "SELECT CONCAT(@@sql_quote_show_create + 0, @@default_tmp_storage_engine)";
-        assert_eq!(text(c, kept).await, "0MEMORY");
+        let settings = "SELECT CONCAT(@@sql_quote_show_create + 0, @@default_tmp_storage_engine)";
+        assert_eq!(text(c, settings).await, "0MEMORY");
         run(
             c,
             &["SELECT a.e, b.order FROM s a JOIN s b ON a.k = b.k + 1"],
@@ -192,10 +194,10 @@ pub async fn definitions_are_kept(c: &mut Conn) {
         ") KEY_BLOCK_SIZE = 8",
     ] {
         let sql = format!("CREATE TABLE special (PRIMARY KEY (k){option} SELECT * FROM s");
-        let (code, said) = error_of(c, &sql).await;
+        let (code, message) = error_of(c, &sql).await;
         assert!(
-            code == 1235 && said.contains("ALTER TABLE"),
-            "{sql}: {code} {said}"
+            code == 1235 && message.contains("ALTER TABLE"),
+            "{sql}: {code} {message}"
         );
     }
 }

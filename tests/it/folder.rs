@@ -1,5 +1,5 @@
-//! Folders of the tests: in memory where there is room, since DDL on a disk takes several times as long.
-//! No test loses by it: what a killed process has written stays in both places.
+//! Temporary directories for tests. They are in memory if there is room, because DDL on disk is several times
+//! slower. Crash tests are unaffected: writes of a killed process survive in both places.
 
 use std::fs::Permissions;
 use std::ops::Deref;
@@ -11,11 +11,11 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 const MEMORY: &str = "/dev/shm";
-/// What has to be free there.
-const ROOM_MIB: u64 = 8_000;
-/// In the folder of a run, says that a test failed: the folder then stays until the next run.
+/// Free space required to use `MEMORY`.
+const MIN_FREE_MIB: u64 = 8_000;
+/// Marker file in a run's directory: a test failed, so the directory is retained until the next run.
 const FAILED: &str = "failed";
-/// Waits for the end of the tests, which closes its input, and of the servers that end with them.
+/// Cleanup script. Waits for the test process to exit (closing its stdin) and for the servers to stop.
 const REMOVER: &str = r#"cat >/dev/null
 for _ in $(seq 120); do
   echo "=$RUN/" | grep -qsFf - /proc/[0-9]*/cmdline || break
@@ -23,25 +23,26 @@ for _ in $(seq 120); do
 done
 [ -e "$RUN/$FAILED" ] || rm -rf "$RUN""#;
 
-/// A folder for one test. It is removed when dropped, unless the test failed: then it shows why.
-pub struct Folder(PathBuf);
+/// A directory for one test. It is removed on drop unless the test failed, so that failures can be inspected.
+pub struct TestDir(PathBuf);
 
-impl Folder {
-    /// Makes one.
-    pub fn new(name: &str) -> Folder {
+impl TestDir {
+    /// Creates a uniquely named directory under [`run_dir`].
+    pub fn new(name: &str) -> TestDir {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = of_this_run().join(format!("{name}-{n}"));
+        let path = run_dir().join(format!("{name}-{n}"));
         std::fs::create_dir_all(&path).unwrap();
-        Folder(path)
+        TestDir(path)
     }
 }
 
-/// The folder that all others are in. It bears the id of the process, and goes with it.
-pub fn of_this_run() -> &'static Path {
+/// Returns the parent of all test directories. It is named after the process id and removed when the process
+/// exits.
+pub fn run_dir() -> &'static Path {
     static RUN: OnceLock<(PathBuf, Child)> = OnceLock::new();
     let (path, _remover) = RUN.get_or_init(|| {
-        let all = of_all_runs();
+        let all = base_dir();
         sweep(&all);
         let path = all.join(std::process::id().to_string());
         std::fs::create_dir_all(&path).unwrap();
@@ -59,28 +60,28 @@ pub fn of_this_run() -> &'static Path {
     path
 }
 
-/// SHARDWRIGHT_TEST_DIR chooses another place, such as a disk.
-fn of_all_runs() -> PathBuf {
+/// Returns the parent of all run directories. `SHARDWRIGHT_TEST_DIR` overrides it, for example to use a disk.
+fn base_dir() -> PathBuf {
     if let Some(chosen) = std::env::var_os("SHARDWRIGHT_TEST_DIR") {
         return std::path::absolute(chosen)
             .unwrap()
             .join("shardwright-tests");
     }
-    if free_mib(MEMORY).is_none_or(|free| free < ROOM_MIB) {
+    if free_mib(MEMORY).is_none_or(|free| free < MIN_FREE_MIB) {
         return env!("CARGO_TARGET_TMPDIR").into();
     }
     let user = std::fs::metadata("/proc/self").unwrap().uid();
     Path::new(MEMORY).join(format!("shardwright-tests-{user}"))
 }
 
-fn free_mib(folder: &str) -> Option<u64> {
+fn free_mib(dir: &str) -> Option<u64> {
     let mut df = Command::new("df");
-    let said = df.args(["--output=avail", "-m", folder]).output().ok()?;
-    let said = String::from_utf8(said.stdout).ok()?;
-    said.lines().last()?.trim().parse().ok()
+    let output = df.args(["--output=avail", "-m", dir]).output().ok()?;
+    let output = String::from_utf8(output.stdout).ok()?;
+    output.lines().last()?.trim().parse().ok()
 }
 
-/// Removes the folders of runs that have ended.
+/// Removes the directories of finished runs.
 fn sweep(all: &Path) {
     for entry in std::fs::read_dir(all).into_iter().flatten().flatten() {
         let pid = entry.file_name().to_string_lossy().parse::<u32>();
@@ -90,7 +91,7 @@ fn sweep(all: &Path) {
     }
 }
 
-/// A file that only its owner reads, as the configuration wants it for secrets; gives its path.
+/// Writes a file that only its owner can read, as the configuration requires for secrets. Returns its path.
 pub fn secret_file(dir: &Path, name: &str, text: &str) -> String {
     let file = dir.join(name);
     std::fs::write(&file, text).unwrap();
@@ -98,7 +99,7 @@ pub fn secret_file(dir: &Path, name: &str, text: &str) -> String {
     file.to_str().unwrap().to_string()
 }
 
-impl Deref for Folder {
+impl Deref for TestDir {
     type Target = Path;
 
     fn deref(&self) -> &Path {
@@ -106,11 +107,11 @@ impl Deref for Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TestDir {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("the files of this test stay in {}", self.0.display());
-            let _ = std::fs::write(of_this_run().join(FAILED), "");
+            eprintln!("the files of this test are retained in {}", self.0.display());
+            let _ = std::fs::write(run_dir().join(FAILED), "");
         } else {
             let _ = std::fs::remove_dir_all(&self.0);
         }

@@ -1,4 +1,4 @@
-//! A change of structure that one shard refuses leaves the table as it was on all of them.
+//! A schema change that fails on one shard leaves the table unchanged on all shards.
 
 use crate::cluster::{database, error_of};
 use crate::objects::{run, shards};
@@ -6,7 +6,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
+async fn alter_that_fails_validation_on_one_shard_changes_nothing() {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -17,7 +17,7 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
         ],
     )
     .await;
-    let mut behind = shards().await;
+    let mut servers = shards().await;
     let shown = async |s: &mut Conn| -> String {
         let row: Option<(String, String)> = s
             .query_first(format!("SHOW CREATE TABLE {db}.t"))
@@ -25,7 +25,7 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
             .unwrap();
         row.unwrap().1
     };
-    // The bad row is on either shard in turn.
+    // Vary the invalid row so that each shard gets it.
     for bad in 1..9 {
         let rows: Vec<_> = (1..9)
             .map(|n| match n == bad {
@@ -41,7 +41,7 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
             ],
         )
         .await;
-        let before = shown(&mut behind[0]).await;
+        let before = shown(&mut servers[0]).await;
         for (sql, code) in [
             ("ALTER TABLE t MODIFY a INT UNSIGNED", 1264),
             ("ALTER TABLE t MODIFY b VARCHAR(9) NOT NULL", 1265),
@@ -52,7 +52,7 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
             ),
         ] {
             assert_eq!(error_of(&mut c, sql).await.0, code, "{sql} with {bad}");
-            for shard in &mut behind {
+            for shard in &mut servers {
                 assert_eq!(shown(shard).await, before, "{sql} with {bad}");
             }
         }
@@ -71,39 +71,40 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
             .0,
         1264
     );
-    // A table that is in the way on one shard leaves nothing on the other.
+    // A name conflict on one shard leaves no table on the other.
     run(
-        &mut behind[1],
+        &mut servers[1],
         &[&format!("CREATE TABLE {db}.stray (x INT)")],
     )
     .await;
     let sql = "CREATE TABLE stray (id INT PRIMARY KEY) SHARD BY HASH (id)";
     assert_eq!(error_of(&mut c, sql).await.0, 1050);
-    let on_first: Vec<String> = behind[0]
+    let on_first: Vec<String> = servers[0]
         .query(format!("SHOW TABLES FROM {db} LIKE 'stray'"))
         .await
         .unwrap();
     assert!(on_first.is_empty());
-    run(&mut behind[1], &[&format!("DROP TABLE {db}.stray")]).await;
+    run(&mut servers[1], &[&format!("DROP TABLE {db}.stray")]).await;
     run(&mut c, &[sql, "INSERT INTO stray VALUES (1), (2), (3)"]).await;
 }
 
-/// These cannot be tried on a copy first: that of a table with FULLTEXT lacks the indexes that they name.
+/// These changes cannot be validated beforehand: the temporary copy of a FULLTEXT table lacks the indexes
+/// they name.
 #[tokio::test]
-async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
+async fn alter_that_fails_on_the_last_shard_is_reverted() {
     let (mut c, db) = database().await;
     let create = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9) COMMENT 'é''s', w TEXT, \
                   FULLTEXT (w), KEY k (b)) SHARD BY RANGE (id) \
                   (PARTITION p VALUES LESS THAN (5) ON s1, PARTITION q VALUES LESS THAN (MAXVALUE) ON s2)";
     let fill = "INSERT INTO t (id, a, b) VALUES (1, 1, 'a'), (7, 1000, 'long'), (8, 2, 'long')";
     run(&mut c, &[create, fill]).await;
-    let mut behind = shards().await;
+    let mut servers = shards().await;
     let shown = async |s: &mut Conn| -> Option<(String, String)> {
         s.query_first(format!("SHOW CREATE TABLE {db}.t"))
             .await
             .unwrap()
     };
-    let before = shown(&mut behind[0]).await;
+    let before = shown(&mut servers[0]).await;
     for (change, code) in [
         ("ADD g TINYINT DEFAULT (a) AFTER id, ADD KEY (g)", 1264),
         ("MODIFY b VARCHAR(2) NOT NULL", 1265),
@@ -112,7 +113,7 @@ async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
     ] {
         let sql = format!("ALTER TABLE t {change}, ALTER INDEX k NOT IGNORED");
         assert_eq!(error_of(&mut c, &sql).await.0, code, "{sql}");
-        for shard in &mut behind {
+        for shard in &mut servers {
             assert_eq!(shown(shard).await, before, "{sql}");
         }
     }
@@ -126,8 +127,8 @@ async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
         &["INSERT INTO u VALUES (4)", "ALTER TABLE u ADD n INT"],
     )
     .await;
-    // A session that hears of no warnings may have cut values.
-    let cuts = "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7), ALTER INDEX w NOT IGNORED";
+    // With warnings suppressed, values may have been truncated unnoticed, so the change is not reverted.
+    let truncating = "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7), ALTER INDEX w NOT IGNORED";
     run(
         &mut c,
         &[
@@ -137,17 +138,17 @@ async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
     )
     .await;
     run(&mut c, &["SET sql_mode = '', max_error_count = 0"]).await;
-    assert_eq!(error_of(&mut c, cuts).await.0, 1105);
+    assert_eq!(error_of(&mut c, truncating).await.0, 1105);
     run(
         &mut c,
         &[
             "DELETE FROM u WHERE id = 7",
-            cuts,
+            truncating,
             "SET sql_mode = DEFAULT, max_error_count = DEFAULT",
         ],
     )
     .await;
-    // Values that went cannot come back, and the table must not look as if they had.
+    // Dropped values cannot be restored, so the table must not look as if they had been.
     let (code, text) = error_of(
         &mut c,
         "ALTER TABLE t DROP KEY k, DROP b, ADD b TINYINT DEFAULT (a)",

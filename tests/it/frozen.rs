@@ -1,9 +1,9 @@
-//! A shard whose process is stopped (SIGSTOP): TCP sees nothing wrong, and nothing is answered. What waits
-//! for it ends within the limits of the configuration, and sessions that do not need it notice nothing.
+//! A shard frozen with SIGSTOP: its TCP connections stay open but never respond. Waits for it end within the
+//! configured timeouts, and sessions that do not use it are unaffected.
 
 use crate::cluster::{Cluster, connect, connect_as};
-use crate::configured::{Configured, servers_of};
-use crate::gather::{WAITING, number_when};
+use crate::configured::{ProxyProcess, servers_of};
+use crate::gather::{WAITING, poll_number};
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
 use crate::pipelines::counter;
@@ -13,7 +13,7 @@ use mysql_async::{Conn, Error};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// A stopped process; it goes on when this is dropped.
+/// A stopped process, which is resumed on drop.
 struct Frozen(String);
 
 impl Frozen {
@@ -21,7 +21,7 @@ impl Frozen {
         let path = cluster.dir.join(format!("shards/{shard}/pid"));
         let pid = std::fs::read_to_string(path).unwrap().trim().to_string();
         signal("-STOP", &pid);
-        // On a busy machine a thread of it may go on for a moment.
+        // On a busy machine some threads keep running briefly.
         while !is_stopped(&pid) {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -29,13 +29,13 @@ impl Frozen {
     }
 }
 
-/// True if no thread of a process runs.
+/// Returns true if all threads of the process are stopped.
 fn is_stopped(pid: &str) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let mut stats = threads
         .flatten()
         .map(|t| std::fs::read_to_string(t.path().join("stat")));
-    // One that has just ended has none.
+    // A thread that has just exited has no stat file.
     stats.all(|stat| stat.is_ok_and(|s| s.rsplit(") ").next().is_some_and(|s| s.starts_with('T'))))
 }
 
@@ -50,25 +50,25 @@ fn signal(name: &str, pid: &str) {
     assert!(done.success());
 }
 
-struct Place {
+struct Fixture {
     cluster: Cluster,
-    proxy: Configured,
+    proxy: ProxyProcess,
     /// A key on each shard.
     keys: [u32; 2],
 }
 
-impl Place {
-    /// Two shards behind a proxy with these lines in its `[pool]` section.
-    async fn new(name: &str, pool: &str) -> Place {
+impl Fixture {
+    /// Starts two shards behind a proxy whose `[pool]` section contains `pool`.
+    async fn new(name: &str, pool: &str) -> Fixture {
         let cluster = Cluster::start(name, 2, &[]);
         let more = format!("{}\n[pool]\n{pool}\n", users());
-        let proxy = Configured::start(name, &servers_of(&cluster, 2), &more);
-        let mut place = Place {
+        let proxy = ProxyProcess::start(name, &servers_of(&cluster, 2), &more);
+        let mut env = Fixture {
             cluster,
             proxy,
             keys: [0, 0],
         };
-        let mut c = place.client().await;
+        let mut c = env.client().await;
         for sql in [
             "CREATE DATABASE IF NOT EXISTS f",
             "USE f",
@@ -80,21 +80,21 @@ impl Place {
             let sql = format!("EXPLAIN SHARD SELECT * FROM t WHERE id = {id}");
             let lines: Vec<(String, String)> = c.query(sql).await.unwrap();
             let shard = lines.iter().find(|(k, _)| k == "shards").unwrap();
-            place.keys[if shard.1 == "s1" { 0 } else { 1 }] = id;
+            env.keys[if shard.1 == "s1" { 0 } else { 1 }] = id;
         }
-        let [one, two] = place.keys;
+        let [one, two] = env.keys;
         c.query_drop(format!("INSERT INTO t VALUES ({one}, 0), ({two}, 0)"))
             .await
             .unwrap();
-        place
+        env
     }
 
     async fn client(&self) -> Conn {
-        self.client_by(self.proxy.port).await
+        self.client_via(self.proxy.port).await
     }
 
-    /// A client that reaches the proxy by another port.
-    async fn client_by(&self, port: u16) -> Conn {
+    /// Connects a client through `port`, which may be a relay to the proxy.
+    async fn client_via(&self, port: u16) -> Conn {
         let mut c = connect_as(port, "both", PASSWORD).await;
         if self.keys != [0, 0] {
             c.query_drop("USE f").await.unwrap();
@@ -106,8 +106,8 @@ impl Place {
         Frozen::of(&self.cluster, "s2")
     }
 
-    /// Sessions on the other shard are served, by existing connections and by new ones.
-    async fn others_are_served(&self, c: &mut Conn) {
+    /// Asserts that the healthy shard serves both an existing and a new session.
+    async fn assert_healthy_shard_serves(&self, c: &mut Conn) {
         let one = self.keys[0];
         let served = async {
             for c in [c, &mut self.client().await] {
@@ -121,8 +121,8 @@ impl Place {
         within_deadline("a statement on the healthy shard", served).await;
     }
 
-    /// Both shards take changes again.
-    async fn all_is_well(&self) {
+    /// Waits until both shards accept writes again.
+    async fn until_recovered(&self) {
         let until = Instant::now() + DEADLINE;
         let [one, two] = self.keys;
         loop {
@@ -137,8 +137,8 @@ impl Place {
         }
     }
 
-    /// No connection is taken that no session uses.
-    async fn pools_are_free(&self) {
+    /// Waits until no pooled connection is leased.
+    async fn until_pools_idle(&self) {
         for shard in ["s1", "s2"] {
             let name =
                 format!("shardwright_pool_connections{{shard=\"{shard}\",state=\"leased\"}}");
@@ -155,8 +155,8 @@ impl Place {
     }
 }
 
-/// A way to the proxy that ends when the task does: the client is gone then, without a goodbye.
-async fn way_to(port: u16) -> (u16, tokio::task::JoinHandle<()>) {
+/// Starts a TCP relay to the proxy. Aborting the task disconnects the client without COM_QUIT.
+async fn relay_to(port: u16) -> (u16, tokio::task::JoinHandle<()>) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let own = listener.local_addr().unwrap().port();
     let task = tokio::spawn(async move {
@@ -169,10 +169,11 @@ async fn way_to(port: u16) -> (u16, tokio::task::JoinHandle<()>) {
     (own, task)
 }
 
-/// The error of a statement that must end in time.
-async fn ends(c: &mut Conn, sql: String) -> Option<u16> {
+/// Runs a statement that must finish within the deadline. Returns its error code, or 0 for a connection
+/// error.
+async fn error_code(c: &mut Conn, sql: String) -> Option<u16> {
     let done = tokio::time::timeout(DEADLINE, c.query_drop(sql.as_str())).await;
-    match done.unwrap_or_else(|_| panic!("{sql}: it hangs")) {
+    match done.unwrap_or_else(|_| panic!("{sql} hangs")) {
         Ok(()) => None,
         Err(Error::Server(e)) => Some(e.code),
         Err(_) => Some(0),
@@ -180,18 +181,18 @@ async fn ends(c: &mut Conn, sql: String) -> Option<u16> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_waits_for_a_frozen_shard_is_given_up() {
-    let place = Place::new(
+async fn waits_end_when_a_frozen_shard_is_marked_down() {
+    let env = Fixture::new(
         "given-up",
         "down_after_ms = 3000\nconnect_timeout_ms = 1000",
     )
     .await;
-    let [one, two] = place.keys;
-    let mut healthy = place.client().await;
-    // Statements on connections that exist: a pipeline's, leased ones, a transaction's.
+    let [one, two] = env.keys;
+    let mut healthy = env.client().await;
+    // Run statements on existing connections: pipelined, leased and in a transaction.
     let mut clients = Vec::new();
     for n in 0..12 {
-        let mut c = place.client().await;
+        let mut c = env.client().await;
         for _ in 0..4 {
             c.query_drop(format!("SELECT v FROM t WHERE id = {two}"))
                 .await
@@ -208,7 +209,7 @@ async fn what_waits_for_a_frozen_shard_is_given_up() {
         }
         clients.push(c);
     }
-    let frozen = place.freeze();
+    let frozen = env.freeze();
     let tasks: Vec<_> = clients
         .into_iter()
         .enumerate()
@@ -219,19 +220,19 @@ async fn what_waits_for_a_frozen_shard_is_given_up() {
                 _ => "SELECT v FROM t".to_string(),
             };
             tokio::spawn(async move {
-                let code = ends(&mut c, sql).await;
+                let code = error_code(&mut c, sql).await;
                 (c, code)
             })
         })
         .collect();
-    place.others_are_served(&mut healthy).await;
+    env.assert_healthy_shard_serves(&mut healthy).await;
     let mut clients = Vec::new();
     for t in tasks {
         let (c, code) = t.await.unwrap();
         assert!([2013, 1213, 1429].contains(&code.unwrap()), "{code:?}");
         clients.push(c);
     }
-    // It counts as down now: errors come at once, and say so.
+    // The shard is now marked down, so statements fail immediately and say why.
     for c in &mut clients {
         let sql = format!("SELECT v FROM t WHERE id = {two}");
         let (code, text) = within_deadline(&sql, crate::cluster::error_of(c, &sql)).await;
@@ -241,89 +242,90 @@ async fn what_waits_for_a_frozen_shard_is_given_up() {
     let shards: Vec<mysql_async::Row> = healthy.query("SHOW SHARDS").await.unwrap();
     let state: String = shards[1].get("State").unwrap();
     assert!(state.starts_with("down"), "{state}");
-    place.others_are_served(&mut healthy).await;
+    env.assert_healthy_shard_serves(&mut healthy).await;
     drop(frozen);
-    place.all_is_well().await;
+    env.until_recovered().await;
     for mut c in clients {
-        let code = ends(
+        let code = error_code(
             &mut c,
             format!("SELECT v FROM t WHERE id IN ({one}, {two})"),
         )
         .await;
-        assert_eq!(code, None, "the session goes on");
+        assert_eq!(code, None, "the session is still usable");
     }
-    place.pools_are_free().await;
-    place.stop();
+    env.until_pools_idle().await;
+    env.stop();
 }
 
-/// Limits for each wait, and checks that never give up: each limit is seen by itself.
+/// Short timeouts for every wait, with health checks that never mark the shard down, so that each timeout is
+/// tested alone.
 const LIMITS: &str = "down_after_ms = 600000\nconnect_timeout_ms = 1500\nkill_timeout_ms = 1500\n\
-                      ping_timeout_ms = 1500\ncommit_timeout_ms = 1500\nown_statement_timeout_ms = 1500";
+                      ping_timeout_ms = 1500\ncommit_timeout_ms = 1500\ninternal_statement_timeout_ms = 1500";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_wait_for_a_frozen_shard_has_a_limit() {
-    let place = Place::new("limits", LIMITS).await;
-    let [one, two] = place.keys;
+async fn every_wait_for_a_frozen_shard_has_a_timeout() {
+    let env = Fixture::new("limits", LIMITS).await;
+    let [one, two] = env.keys;
     let update = |id| format!("UPDATE t SET v = 7 WHERE id = {id}");
-    let mut healthy = place.client().await;
+    let mut healthy = env.client().await;
 
-    // COMMIT of one branch: nobody knows what became of it.
-    let mut c = place.client().await;
+    // A single-shard COMMIT has an unknown outcome.
+    let mut c = env.client().await;
     c.query_drop("BEGIN").await.unwrap();
     c.query_drop(update(two)).await.unwrap();
-    let frozen = place.freeze();
-    assert_eq!(ends(&mut c, "COMMIT".to_string()).await, Some(1180));
+    let frozen = env.freeze();
+    assert_eq!(error_code(&mut c, "COMMIT".to_string()).await, Some(1180));
     drop(frozen);
-    place.all_is_well().await;
+    env.until_recovered().await;
 
-    // The check before a COMMIT on both: it is rolled back, and the healthy shard's locks are free.
-    c.query_drop("BEGIN").await.unwrap();
-    c.query_drop(update(one)).await.unwrap();
-    c.query_drop(update(two)).await.unwrap();
-    let frozen = place.freeze();
-    assert_eq!(ends(&mut c, "COMMIT".to_string()).await, Some(1213));
-    place.others_are_served(&mut healthy).await;
-    drop(frozen);
-    place.all_is_well().await;
-
-    // ROLLBACK, and a statement on both shards by one client while another leaves in its midst.
+    // A two-shard COMMIT fails its pre-commit check and rolls back, releasing the healthy shard's locks.
     c.query_drop("BEGIN").await.unwrap();
     c.query_drop(update(one)).await.unwrap();
     c.query_drop(update(two)).await.unwrap();
-    let frozen = place.freeze();
-    assert_eq!(ends(&mut c, "ROLLBACK".to_string()).await, None);
-    place.others_are_served(&mut healthy).await;
+    let frozen = env.freeze();
+    assert_eq!(error_code(&mut c, "COMMIT".to_string()).await, Some(1213));
+    env.assert_healthy_shard_serves(&mut healthy).await;
     drop(frozen);
-    place.all_is_well().await;
+    env.until_recovered().await;
 
-    // Connecting and logging in: the port takes the connection, and nobody greets.
-    let frozen = place.freeze();
+    // ROLLBACK succeeds and releases the healthy shard's locks.
+    c.query_drop("BEGIN").await.unwrap();
+    c.query_drop(update(one)).await.unwrap();
+    c.query_drop(update(two)).await.unwrap();
+    let frozen = env.freeze();
+    assert_eq!(error_code(&mut c, "ROLLBACK".to_string()).await, None);
+    env.assert_healthy_shard_serves(&mut healthy).await;
+    drop(frozen);
+    env.until_recovered().await;
+
+    // New connections: the port accepts them, but the server sends no greeting.
+    let frozen = env.freeze();
     let mut clients = Vec::new();
     for _ in 0..40 {
-        clients.push(place.client().await);
+        clients.push(env.client().await);
     }
     let mut tasks = tokio::task::JoinSet::new();
     for mut c in clients {
-        tasks.spawn(async move { ends(&mut c, update(two)).await });
+        tasks.spawn(async move { error_code(&mut c, update(two)).await });
     }
     while tasks.join_next().await.expect("error 1429").unwrap() != Some(1429) {}
-    place.others_are_served(&mut healthy).await;
+    env.assert_healthy_shard_serves(&mut healthy).await;
     // Statements on connections that already existed have no timeout.
     drop(frozen);
     tasks.join_all().await;
-    place.all_is_well().await;
-    place.pools_are_free().await;
-    place.stop();
+    env.until_recovered().await;
+    env.until_pools_idle().await;
+    env.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn kill_and_leaving_end_the_waits_for_a_frozen_shard() {
-    // Without these limits: a statement and a COMMIT would wait for ever.
+async fn kill_and_disconnect_end_waits_for_a_frozen_shard() {
+    // Disable the timeouts, so that a statement or COMMIT would wait forever.
     let pool = "down_after_ms = 600000\nkill_timeout_ms = 1000\ncommit_timeout_ms = 600000\n\
                 connect_timeout_ms = 1000";
-    let place = Place::new("let-go", pool).await;
-    let [one, two] = place.keys;
-    let mut healthy = place.client().await;
+    let env = Fixture::new("let-go", pool).await;
+    let [one, two] = env.keys;
+    let mut healthy = env.client().await;
     for (transaction, sql) in [
         (false, format!("SELECT v FROM t WHERE id = {two}")),
         (false, "SELECT v FROM t".to_string()),
@@ -335,8 +337,8 @@ async fn kill_and_leaving_end_the_waits_for_a_frozen_shard() {
         (true, "COMMIT".to_string()),
     ] {
         for kill in ["KILL QUERY", "KILL", "leave"] {
-            let (port, way) = way_to(place.proxy.port).await;
-            let mut c = place.client_by(port).await;
+            let (port, relay) = relay_to(env.proxy.port).await;
+            let mut c = env.client_via(port).await;
             c.query_drop(format!("SELECT v FROM t WHERE id IN ({one}, {two})"))
                 .await
                 .unwrap();
@@ -347,105 +349,106 @@ async fn kill_and_leaving_end_the_waits_for_a_frozen_shard() {
                     .unwrap();
             }
             let id = c.id();
-            let frozen = place.freeze();
+            let frozen = env.freeze();
             let text = sql.clone();
-            let task = tokio::spawn(async move { ends(&mut c, text).await });
+            let task = tokio::spawn(async move { error_code(&mut c, text).await });
             until_executing(&mut healthy, id, &sql).await;
             if task.is_finished() {
                 panic!("{sql} did not wait ({kill}): {:?}", task.await);
             }
             match kill {
-                "leave" => way.abort(),
+                "leave" => relay.abort(),
                 _ => healthy.query_drop(format!("{kill} {id}")).await.unwrap(),
             }
             let code = task.await.unwrap();
             assert!(code.is_some(), "{sql}, {kill}");
-            place.others_are_served(&mut healthy).await;
+            env.assert_healthy_shard_serves(&mut healthy).await;
             eventually(&format!("{sql} has ended ({kill})"), async || {
                 !is_busy(&mut healthy, id).await
             })
             .await;
             drop(frozen);
-            place.all_is_well().await;
+            env.until_recovered().await;
         }
     }
-    place.pools_are_free().await;
-    place.stop();
+    env.until_pools_idle().await;
+    env.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_on_two_shards_that_was_ended_stays_undone_after_the_thaw() {
+async fn interrupted_two_shard_commit_stays_rolled_back_after_the_shard_resumes() {
     let pool = "down_after_ms = 600000\nkill_timeout_ms = 1000\ncommit_timeout_ms = 600000\n\
                 ping_timeout_ms = 600000\nconnect_timeout_ms = 1000";
-    let place = Place::new("two-shards", pool).await;
-    let mut healthy = place.client().await;
+    let env = Fixture::new("two-shards", pool).await;
+    let mut healthy = env.client().await;
     for kill in ["KILL QUERY", "KILL", "leave"] {
-        let (port, way) = way_to(place.proxy.port).await;
-        let mut c = place.client_by(port).await;
+        let (port, relay) = relay_to(env.proxy.port).await;
+        let mut c = env.client_via(port).await;
         c.query_drop("BEGIN").await.unwrap();
-        for key in place.keys {
+        for key in env.keys {
             c.query_drop(format!("UPDATE t SET v = -100 WHERE id = {key}"))
                 .await
                 .unwrap();
         }
-        let (id, frozen) = (c.id(), place.freeze());
-        let task = tokio::spawn(async move { ends(&mut c, "COMMIT".to_string()).await });
+        let (id, frozen) = (c.id(), env.freeze());
+        let task = tokio::spawn(async move { error_code(&mut c, "COMMIT".to_string()).await });
         until_executing(&mut healthy, id, "COMMIT").await;
         assert!(!task.is_finished(), "{kill}");
         match kill {
-            "leave" => way.abort(),
+            "leave" => relay.abort(),
             _ => healthy.query_drop(format!("{kill} {id}")).await.unwrap(),
         }
         assert!(task.await.unwrap().is_some(), "{kill}");
-        // It waits for the row that the transaction has locked on the healthy shard.
-        let update = format!("UPDATE t SET v = v WHERE id = {}", place.keys[0]);
-        assert_eq!(ends(&mut healthy, update).await, None, "{kill}");
+        // This waits for the transaction's row lock on the healthy shard.
+        let update = format!("UPDATE t SET v = v WHERE id = {}", env.keys[0]);
+        assert_eq!(error_code(&mut healthy, update).await, None, "{kill}");
         drop(frozen);
-        place.all_is_well().await;
+        env.until_recovered().await;
         let values: Vec<i32> = healthy.query("SELECT v FROM t").await.unwrap();
         assert!(
             values[0] > 0 && values[0] == values[1],
             "{kill}: {values:?}"
         );
     }
-    place.pools_are_free().await;
-    place.stop();
+    env.until_pools_idle().await;
+    env.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copying_ends_where_a_shard_freezes_in_the_middle() {
+async fn gather_ends_when_a_shard_freezes_midway() {
     let pool = "down_after_ms = 6000\nconnect_timeout_ms = 1000\nkill_grace_ms = 500";
-    let place = Place::new("frozen-copies", pool).await;
-    let (mut c, mut healthy) = (place.client().await, place.client().await);
+    let env = Fixture::new("frozen-copies", pool).await;
+    let (mut c, mut healthy) = (env.client().await, env.client().await);
     let create = "CREATE TABLE e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY SINGLE ON s2";
-    let mut writer = place.client().await;
+    let mut writer = env.client().await;
     run(&mut writer, &[create, "BEGIN", "UPDATE t SET v = -7"]).await;
     let kill = format!("KILL QUERY {}", writer.id());
-    let mut shard = connect(servers_of(&place.cluster, 2)[1].port).await;
+    let mut shard = connect(servers_of(&env.cluster, 2)[1].port).await;
     run(&mut shard, &["LOCK TABLES f.e WRITE"]).await;
-    let copies = "SELECT t.id FROM t JOIN e ON e.id = t.v".to_string();
-    let killed = tokio::spawn(async move { ends(&mut writer, copies).await });
-    number_when(&mut shard, WAITING, |n| n > 0).await;
-    // It asks what the ? stands for, on a connection outside of the pools.
-    let asks = "SELECT e.v FROM t JOIN e ON e.id = t.v";
-    let asking = tokio::spawn(async move { ends(&mut c, asks.to_string()).await });
-    number_when(&mut shard, WAITING, |n| n > 1).await;
-    let frozen = place.freeze();
+    let gather = "SELECT t.id FROM t JOIN e ON e.id = t.v".to_string();
+    let killed = tokio::spawn(async move { error_code(&mut writer, gather).await });
+    poll_number(&mut shard, WAITING, |n| n > 0).await;
+    // This looks up what the ENUM's '?' stands for, on a connection outside the pools.
+    let lookup = "SELECT e.v FROM t JOIN e ON e.id = t.v";
+    let lookup_task = tokio::spawn(async move { error_code(&mut c, lookup.to_string()).await });
+    poll_number(&mut shard, WAITING, |n| n > 1).await;
+    let frozen = env.freeze();
     run(&mut healthy, &[&kill]).await;
-    // The shard does not end its part within kill_grace_ms, so the transaction goes with the connection.
+    // The shard does not stop the statement within kill_grace_ms, so its connection and transaction are
+    // dropped.
     assert_eq!(killed.await.unwrap(), Some(1213));
-    assert!(asking.await.unwrap().is_some());
+    assert!(lookup_task.await.unwrap().is_some());
     drop(frozen);
     run(&mut shard, &["UNLOCK TABLES"]).await;
-    place.all_is_well().await;
+    env.until_recovered().await;
     let values: Vec<i32> = healthy.query("SELECT v FROM t").await.unwrap();
     assert_eq!(values, [1, 1]);
-    run(&mut healthy, &[asks]).await;
-    place.pools_are_free().await;
-    place.stop();
+    run(&mut healthy, &[lookup]).await;
+    env.until_pools_idle().await;
+    env.stop();
 }
 
-/// True if a session runs a statement.
+/// Returns true if session `id` is running a statement.
 async fn is_busy(c: &mut Conn, id: u32) -> bool {
     let list: Vec<mysql_async::Row> = c.query("SHOW PROCESSLIST").await.unwrap();
     let session = list.iter().find(|r| r.get::<u32, _>("Id") == Some(id));

@@ -1,14 +1,15 @@
-//! Statements that run on copies of several shards' rows: bounded, interruptible, and nothing stays behind.
+//! Gather: statements that run on temporary tables filled from several shards are bounded, can be killed and
+//! leave nothing behind.
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{ProxyProcess, servers_of, verifiers};
 use crate::wait::{IN_SLEEP, eventually, until_statements, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, WhiteListFsHandler};
 use std::path::Path;
 use std::time::Duration;
 
-/// A table with rows 1 to `n` on both shards.
+/// Creates table `t` with rows 1 to `n`, spread over both shards.
 async fn fill(c: &mut Conn, n: u32) {
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
@@ -27,14 +28,14 @@ async fn count(c: &mut Conn) -> u32 {
 }
 
 #[tokio::test]
-async fn copies_are_gone_when_the_statement_is_over() {
+async fn temporary_tables_are_dropped_after_the_statement() {
     let (mut c, _db) = database().await;
     fill(&mut c, 100).await;
     for round in 1..=10 {
         assert_eq!(count(&mut c).await, 100);
         let set = format!("UPDATE t SET v = {} WHERE id = {round}", 1000 + round);
         c.query_drop(set).await.unwrap();
-        // Whichever pooled connection answers, it is the real table.
+        // Every pooled connection must read the real table, not a leftover temporary one.
         for _ in 0..5 {
             let read = format!("SELECT v FROM t WHERE id = {round}");
             let v: Option<u32> = c.query_first(read).await.unwrap();
@@ -68,7 +69,7 @@ async fn a_transaction_reads_its_own_changes() {
 }
 
 #[tokio::test]
-async fn what_a_statement_may_copy_is_bounded() {
+async fn gathered_rows_and_bytes_are_limited() {
     let cluster = Cluster::start("gather_bound", 2, &[]);
     let servers = servers_of(&cluster, 2);
     let [native, crypt] = verifiers("pw");
@@ -76,7 +77,7 @@ async fn what_a_statement_may_copy_is_bounded() {
         "[[users]]\nname = \"app\"\npassword = [\"{native}\", \"{crypt}\"]\n[pool]\ngather_rows_max = 50\n\
          gather_bytes_max = 2000000\nload_bytes_max = 2000000\n"
     );
-    let proxy = Configured::start("gather_bound_proxy", &servers, &users);
+    let proxy = ProxyProcess::start("gather_bound_proxy", &servers, &users);
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("CREATE DATABASE bound").await.unwrap();
     c.query_drop("USE bound").await.unwrap();
@@ -100,13 +101,13 @@ async fn what_a_statement_may_copy_is_bounded() {
 }
 
 #[tokio::test]
-async fn the_time_of_copying_is_bounded() {
+async fn gather_has_a_timeout() {
     let cluster = Cluster::start("gather_time", 2, &[]);
     let [native, _] = verifiers("pw");
     let users = format!(
         "[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n[pool]\ngather_timeout_ms = 2000\n"
     );
-    let proxy = Configured::start("gather_time_proxy", &servers_of(&cluster, 2), &users);
+    let proxy = ProxyProcess::start("gather_time_proxy", &servers_of(&cluster, 2), &users);
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("CREATE DATABASE timed; USE timed")
         .await
@@ -134,7 +135,7 @@ async fn the_time_of_copying_is_bounded() {
     cluster.stop();
 }
 
-/// For a proxy that copies and loads 2 MB at most.
+/// Checks the byte limits of a proxy that may gather and load at most 2 MB.
 async fn bytes_are_bounded(c: &mut Conn, file: &Path) {
     let make = "CREATE TABLE wide (id INT PRIMARY KEY, b LONGTEXT) SHARD BY HASH (id)";
     c.query_drop(make).await.unwrap();
@@ -161,7 +162,7 @@ async fn bytes_are_bounded(c: &mut Conn, file: &Path) {
     assert_eq!(rows.unwrap(), Some(6));
 }
 
-/// Waits until a shard runs so many statements with this text in them.
+/// Waits until the shard runs exactly `count` statements that contain `like`.
 pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
     let running = format!(
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%{like}%' AND ID <> \
@@ -176,8 +177,8 @@ pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
 pub const WAITING: &str =
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for table%'";
 
-/// Waits until a query on a shard gives a number that passes, and gives it.
-pub async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool) -> u32 {
+/// Polls `query` on a shard until its value satisfies `passes`, and returns that value.
+pub async fn poll_number(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool) -> u32 {
     for _ in 0..3000 {
         let number = shard.query_first(query).await.unwrap().unwrap();
         if passes(number) {
@@ -185,11 +186,11 @@ pub async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> 
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("waited in vain: {query}");
+    panic!("timed out polling: {query}");
 }
 
 #[tokio::test]
-async fn kill_reaches_connections_beside_the_session() {
+async fn kill_reaches_auxiliary_connections() {
     const KILLS: &str = "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS \
                          WHERE VARIABLE_NAME = 'COM_KILL'";
     let cluster = Cluster::start("kill_beside", 2, &[]);
@@ -207,15 +208,15 @@ async fn kill_reaches_connections_beside_the_session() {
         let id: Option<u64> = c.query_first("SELECT CONNECTION_ID()").await.unwrap();
         c.query_drop(begin).await.unwrap();
         shard.query_drop("LOCK TABLES d.t WRITE").await.unwrap();
-        let before = number_when(&mut shard, KILLS, |_| true).await;
+        let before = poll_number(&mut shard, KILLS, |_| true).await;
         let waiting = tokio::spawn(async move { error_of(&mut c, sql).await });
-        number_when(&mut shard, WAITING, |n| n > 0).await;
+        poll_number(&mut shard, WAITING, |n| n > 0).await;
         let kill = format!("KILL QUERY {}", id.unwrap());
         other.query_drop(kill).await.unwrap();
         assert_eq!(waiting.await.unwrap().0, 1317, "{sql}");
-        // Without one, the server would go on until it sees that the connection is closed.
-        number_when(&mut shard, KILLS, |n| n > before).await;
-        number_when(&mut shard, WAITING, |n| n == 0).await;
+        // Without a KILL, the server would continue until it notices the closed connection.
+        poll_number(&mut shard, KILLS, |n| n > before).await;
+        poll_number(&mut shard, WAITING, |n| n == 0).await;
         shard.query_drop("UNLOCK TABLES").await.unwrap();
     }
     cluster.stop();
@@ -239,23 +240,23 @@ async fn a_killed_subquery_ends_on_its_shard() {
         shard.query_drop("LOCK TABLES d.t WRITE").await.unwrap();
         let sql = "SELECT id FROM d.t WHERE v > (SELECT MIN(v) FROM d.t)";
         let waiting = tokio::spawn(async move { error_of(&mut c, sql).await });
-        number_when(&mut shard, WAITING, |n| n > 0).await;
+        poll_number(&mut shard, WAITING, |n| n > 0).await;
         let kill = format!("KILL QUERY {}", id.unwrap());
         other.query_drop(kill).await.unwrap();
         assert_eq!(waiting.await.unwrap().0, 1317);
-        number_when(&mut shard, WAITING, |n| n == 0).await;
+        poll_number(&mut shard, WAITING, |n| n == 0).await;
         shard.query_drop("UNLOCK TABLES").await.unwrap();
     }
     cluster.stop();
 }
 
-/// They are outside of the pools, so nothing else bounds them.
+/// Definition lookups use connections outside the pools, so they need their own limit.
 #[tokio::test]
-async fn four_connections_of_a_worker_ask_a_shard_for_definitions() {
+async fn definition_lookups_are_limited_to_four_per_worker_and_shard() {
     let cluster = Cluster::start("few-ask", 2, &[]);
     let one = [("SHARDWRIGHT_PROXY__WORKERS", "1")];
     let (servers, users) = (servers_of(&cluster, 2), crate::logins::users());
-    let proxy = Configured::start_set("few-ask", &servers, &users, &one);
+    let proxy = ProxyProcess::start_with_env("few-ask", &servers, &users, &one);
     let client = || connect_as(proxy.port, "both", crate::logins::PASSWORD);
     let create = "CREATE TABLE d.e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY HASH (id)";
     let mut c = client().await;
@@ -270,13 +271,13 @@ async fn four_connections_of_a_worker_ask_a_shard_for_definitions() {
     }
     let mut most = 0;
     while !tasks.iter().all(|t| t.is_finished()) {
-        most = most.max(number_when(&mut shard, WAITING, |_| true).await);
+        most = most.max(poll_number(&mut shard, WAITING, |_| true).await);
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    assert!((1..=4).contains(&most), "{most} asked at once");
+    assert!((1..=4).contains(&most), "{most} concurrent lookups");
     for task in tasks {
         let (_, text) = task.await.unwrap();
-        assert!(text.contains("may stand for another letter"), "{text}");
+        assert!(text.contains("may replace another character"), "{text}");
     }
     shard.query_drop("UNLOCK TABLES").await.unwrap();
     c.query_drop(sql).await.unwrap();
@@ -285,7 +286,7 @@ async fn four_connections_of_a_worker_ask_a_shard_for_definitions() {
 }
 
 #[tokio::test]
-async fn kill_ends_a_statement_on_copies() {
+async fn kill_query_interrupts_a_gather() {
     let (mut c, db) = database().await;
     fill(&mut c, 20).await;
     let id: u64 = c
@@ -334,7 +335,7 @@ async fn many_sessions_gather_at_once() {
 }
 
 #[tokio::test]
-async fn a_shard_that_is_gone_gives_an_error_and_no_short_result() {
+async fn shard_crash_gives_an_error_instead_of_a_partial_result() {
     let cluster = Cluster::start("gather_gone", 2, &[]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE gone").await.unwrap();
@@ -364,7 +365,7 @@ async fn a_shard_that_is_gone_gives_an_error_and_no_short_result() {
 }
 
 #[tokio::test]
-async fn copies_stay_out_of_a_binary_log_of_statements() {
+async fn temporary_tables_stay_out_of_a_statement_based_binlog() {
     let log = ["log-bin=log", "binlog-format=MIXED"];
     let options = log.map(|o| ["--shard-option", o]).concat();
     let cluster = Cluster::start("gather_log", 2, &options);
@@ -375,7 +376,7 @@ async fn copies_stay_out_of_a_binary_log_of_statements() {
     let read = "SELECT COUNT(DISTINCT v, 1) FROM t";
     let (code, text) = error_of(&mut c, read).await;
     assert!(code == 1235 && text.contains("binlog_format"), "{text}");
-    // Copies would only lock less here.
+    // Here a gather would only lock fewer rows, so the query runs without it.
     let create = "CREATE TABLE u (id INT PRIMARY KEY) SHARD BY HASH (id)";
     c.query_drop(create).await.unwrap();
     c.query_drop("INSERT INTO u VALUES (3), (4), (5)")
@@ -384,9 +385,9 @@ async fn copies_stay_out_of_a_binary_log_of_statements() {
     let jobs =
         "SELECT t.id FROM t JOIN u ON u.id = t.id ORDER BY t.id LIMIT 2 FOR UPDATE SKIP LOCKED";
     assert_eq!(c.query::<u32, _>(jobs).await.unwrap(), [3, 4]);
-    let (_, found) = crate::shardctl::at(cluster.admin, &["inspect"]);
+    let (_, found) = crate::shardctl::ctl_at(cluster.admin, &["inspect"]);
     assert!(found.contains("copy rows between shards"), "{found}");
-    // A change that rows may forbid is tried on copies elsewhere.
+    // DDL validation also uses temporary tables, which must not reach this binlog.
     let change = "ALTER TABLE t MODIFY v BIGINT";
     c.query_drop(change).await.unwrap();
     let mut shard = connect(cluster.shard_port).await;
@@ -401,9 +402,9 @@ async fn copies_stay_out_of_a_binary_log_of_statements() {
     cluster.stop();
 }
 
-/// Shards that were asked for rows answer, whatever one of them says: the transaction goes on.
+/// An error from one shard does not abandon the responses of the others, so the transaction survives.
 #[tokio::test]
-async fn an_error_while_rows_are_copied_ends_the_statement_alone() {
+async fn error_during_gather_rolls_back_only_the_statement() {
     let (mut c, db) = database().await;
     let rows: Vec<String> = (1..=12).map(|k| format!("({k}, {k}, 'a')")).collect();
     for sql in [
@@ -447,9 +448,9 @@ async fn an_error_while_rows_are_copied_ends_the_statement_alone() {
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-/// A text that is written anew can take one packet more than the client's.
+/// A rewritten statement can need one more packet than the client's.
 #[tokio::test]
-async fn a_write_grows_beyond_a_packet() {
+async fn rewritten_insert_may_exceed_one_packet() {
     let (cluster, mut c) = crate::cluster::with_large_packets().await;
     let make = "CREATE TABLE e (tenant INT, id BIGINT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(200), KEY \
                 (tenant)) SHARD BY HASH (tenant)";

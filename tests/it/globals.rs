@@ -1,8 +1,8 @@
-//! SET GLOBAL: the servers of all shards have it, also those that start again.
+//! SET GLOBAL applies to every shard, including shards that restart later.
 
 use crate::cluster::{Cluster, connect, error_of, try_connect};
 use crate::configured::servers_of;
-use crate::failures::Victim;
+use crate::failures::ShardProcess;
 use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -13,13 +13,13 @@ async fn value(c: &mut Conn, name: &str) -> Option<String> {
     c.query_first(sql).await.unwrap()
 }
 
-/// Waits for it on every shard.
-async fn is_everywhere(cluster: &Cluster, name: &str, wanted: &str) {
+/// Waits until global variable `name` has the value `wanted` on every shard.
+async fn until_applied(cluster: &Cluster, name: &str, wanted: &str) {
     let until = Instant::now() + DEADLINE;
     for server in servers_of(cluster, 2) {
         loop {
             assert!(Instant::now() < until, "{name} on {}", server.port);
-            // One that has just started resets connections.
+            // A server that has just started resets connections.
             if let Ok(mut c) = try_connect(server.port, "root", "").await
                 && value(&mut c, name).await.as_deref() == Some(wanted)
             {
@@ -31,7 +31,7 @@ async fn is_everywhere(cluster: &Cluster, name: &str, wanted: &str) {
 }
 
 #[tokio::test]
-async fn global_settings_hold_on_every_shard() {
+async fn set_global_applies_to_every_shard() {
     let cluster = Cluster::start("globals", 2, &[]);
     let mut c = connect(cluster.port).await;
     for sql in [
@@ -41,22 +41,22 @@ async fn global_settings_hold_on_every_shard() {
     ] {
         c.query_drop(sql).await.unwrap();
     }
-    is_everywhere(&cluster, "max_connect_errors", "101").await;
+    until_applied(&cluster, "max_connect_errors", "101").await;
     let set = "SET GLOBAL max_connect_errors = 77, long_query_time = 3";
     c.query_drop(set).await.unwrap();
     assert_eq!(
         value(&mut c, "max_connect_errors").await.as_deref(),
         Some("77")
     );
-    let mut behind = connect(servers_of(&cluster, 2)[1].port).await;
+    let mut shard = connect(servers_of(&cluster, 2)[1].port).await;
     assert_eq!(
-        value(&mut behind, "long_query_time").await.as_deref(),
+        value(&mut shard, "long_query_time").await.as_deref(),
         Some("3.000000")
     );
 
     for (sql, code, part) in [
         ("SET GLOBAL sql_mode = ''", 1235, "in each session"),
-        // It would keep the texts of all sessions' statements.
+        // The optimizer trace would retain the statements of all sessions.
         (
             "SET GLOBAL optimizer_trace = 'enabled=on'",
             1235,
@@ -65,7 +65,7 @@ async fn global_settings_hold_on_every_shard() {
         (
             "SET @@global.read_only = 1",
             1235,
-            "how shards work together",
+            "the cluster depends on this setting",
         ),
         (
             "SET GLOBAL max_connections = (SELECT 500)",
@@ -89,9 +89,9 @@ async fn global_settings_hold_on_every_shard() {
         Some("77")
     );
 
-    // A server that starts again has forgotten it.
-    Victim::of(&cluster, "s2").kill_and_start();
-    is_everywhere(&cluster, "max_connect_errors", "77").await;
+    // A restarted server loses the setting, so it must be applied again.
+    ShardProcess::of(&cluster, "s2").kill_and_start();
+    until_applied(&cluster, "max_connect_errors", "77").await;
     while c
         .query_drop("SET GLOBAL max_connect_errors = DEFAULT")
         .await
@@ -99,7 +99,7 @@ async fn global_settings_hold_on_every_shard() {
     {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    is_everywhere(&cluster, "max_connect_errors", "100").await;
-    drop((c, behind));
+    until_applied(&cluster, "max_connect_errors", "100").await;
+    drop((c, shard));
     cluster.stop();
 }

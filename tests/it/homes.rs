@@ -1,10 +1,11 @@
-//! Databases whose tables live on several shards: what lists them lists all of them, or says why not.
+//! Databases with tables on several shards: SHOW TABLES and information_schema list all tables, or the query
+//! is refused.
 
 use crate::cluster::{connect, error_of, shared};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-async fn two_homes() -> Conn {
+async fn create_databases() -> Conn {
     let mut c = connect(shared().port).await;
     for sql in [
         "CREATE DATABASE home1 DEFAULT SHARD s1",
@@ -26,8 +27,8 @@ async fn two_homes() -> Conn {
 const TABLES: &str = "SELECT table_name FROM information_schema.tables";
 
 #[tokio::test]
-async fn tables_of_several_shards_are_all_listed() {
-    let mut c = two_homes().await;
+async fn tables_on_all_shards_are_listed() {
+    let mut c = create_databases().await;
     let mut names = async |sql: &str| -> Vec<String> { c.query(sql).await.unwrap() };
     assert_eq!(
         names("SHOW TABLES FROM apart").await,
@@ -53,7 +54,7 @@ async fn tables_of_several_shards_are_all_listed() {
     let or = "WHERE table_schema = 'home1' AND table_name = 'a' OR \
               table_schema = 'home1' AND table_name = 'z'";
     assert_eq!(names(&format!("{TABLES} {or}")).await, ["a"]);
-    // A condition of a subquery restricts nothing around it.
+    // A condition in a subquery does not restrict the outer query.
     let (code, text) = error_of(
         &mut c,
         &format!("{TABLES} t WHERE EXISTS (SELECT 1 WHERE t.table_schema = 'home1') OR 1 = 1"),
@@ -92,7 +93,7 @@ async fn tables_of_several_shards_are_all_listed() {
 }
 
 #[tokio::test]
-async fn a_name_of_prepare_means_the_last_text_wherever_it_runs() {
+async fn prepare_replaces_a_statement_name_across_shards() {
     let mut c = connect(shared().port).await;
     for n in [1, 2] {
         c.query_drop(format!("CREATE DATABASE prep{n} DEFAULT SHARD s{n}"))

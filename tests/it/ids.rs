@@ -1,8 +1,8 @@
-//! Insert ids as one server tells them, where ids come from blocks: each step on the proxy and on a plain
-//! server, with "new" for an id that the step made.
+//! AUTO_INCREMENT ids, which the proxy allocates in blocks: clients must see the same insert ids and
+//! LAST_INSERT_ID() behaviour as on a single server.
 
 use crate::cluster::{connect, connect_as, database, error_of, plain, shared};
-use crate::configured::{Configured, servers_of};
+use crate::configured::{ProxyProcess, servers_of};
 use crate::logins::{PASSWORD, users};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 const TABLE: &str = "CREATE TABLE t (id BIGINT NOT NULL AUTO_INCREMENT, u INT NOT NULL, m INT NOT NULL, \
                      v BIGINT, PRIMARY KEY (id, u), UNIQUE KEY (u, m))";
 
-/// What a client learns of ids from one statement: the OK packet's, and LAST_INSERT_ID() after it.
+/// Runs a statement and returns the OK packet's insert id, LAST_INSERT_ID() and the affected row count.
 async fn step(
     c: &mut Conn,
     sql: &str,
@@ -21,7 +21,7 @@ async fn step(
         true => c.exec_drop(sql, ()).await.unwrap(),
         false => c.query_drop(sql).await.unwrap(),
     }
-    let told = c.last_insert_id().unwrap_or(0);
+    let ok_id = c.last_insert_id().unwrap_or(0);
     let affected = c.affected_rows();
     let after: u64 = c
         .query_first("SELECT LAST_INSERT_ID()")
@@ -32,7 +32,7 @@ async fn step(
         .query("SELECT id FROM t WHERE u = 1 ORDER BY id")
         .await
         .unwrap();
-    // Ids by their place among those of u = 1; the numbers themselves differ.
+    // The id values differ between proxy and server, so name them by position among the rows with u = 1.
     let name = |id: u64| match (id, rows.iter().position(|r| *r == id)) {
         (0, _) => "none".to_string(),
         (id, _) if id >= 1 << 40 => id.to_string(),
@@ -42,13 +42,13 @@ async fn step(
             false => format!("{id}, which no row has"),
         },
     };
-    let names = (name(told), name(after), affected);
-    known.extend([told, after]);
+    let names = (name(ok_id), name(after), affected);
+    known.extend([ok_id, after]);
     names
 }
 
 #[tokio::test]
-async fn ids_of_inserts_that_insert_nothing() {
+async fn insert_ids_match_a_single_server() {
     for rule in ["HASH (u)", "REFERENCE"] {
         for prepared in [false, true] {
             let (mut ours, db) = database().await;
@@ -94,7 +94,7 @@ const TENANTS: &str = "CREATE TABLE p (id BIGINT AUTO_INCREMENT PRIMARY KEY, ten
                        name VARCHAR(20), v INT NOT NULL DEFAULT 0, UNIQUE KEY (tenant, name)) \
                        SHARD BY HASH (tenant)";
 
-/// Tables as most frameworks make them: the primary key is an id, and rows belong to a tenant.
+/// The usual framework schema: the primary key is an id, and rows are sharded by tenant.
 #[tokio::test]
 async fn an_id_may_be_unique_without_the_sharding_key() {
     let (mut c, db) = database().await;
@@ -119,7 +119,7 @@ async fn an_id_may_be_unique_without_the_sharding_key() {
     assert_eq!(ids.len(), 44);
     let distinct: std::collections::BTreeSet<_> = ids.iter().collect();
     assert_eq!(distinct.len(), 44, "{ids:?}");
-    // By its id a row is found on whatever shard.
+    // A row is found by its id on any shard.
     for (tenant, id) in ids.iter().take(10).enumerate() {
         let by_id = format!("SELECT tenant FROM p WHERE id = {id}");
         let found: Vec<usize> = c.query(by_id).await.unwrap();
@@ -137,11 +137,11 @@ async fn an_id_may_be_unique_without_the_sharding_key() {
                 ON DUPLICATE KEY UPDATE v = 9, id = LAST_INSERT_ID(id)";
     c.query_drop(same).await.unwrap();
     assert_eq!(c.last_insert_id(), Some(ids[20]));
-    what_could_be_there_twice_is_refused(&mut c).await;
+    assert_possible_duplicates_refused(&mut c).await;
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-async fn what_could_be_there_twice_is_refused(c: &mut Conn) {
+async fn assert_possible_duplicates_refused(c: &mut Conn) {
     for (sql, part) in [
         (
             "INSERT INTO p (id, tenant) VALUES (7, 1)",
@@ -195,9 +195,9 @@ async fn what_could_be_there_twice_is_refused(c: &mut Conn) {
         .unwrap();
 }
 
-/// What was not unique by its making does not become so.
+/// Ids that were not created as globally unique cannot be declared unique later.
 #[tokio::test]
-async fn ids_from_elsewhere_are_not_taken_for_unique() {
+async fn existing_ids_cannot_be_declared_unique() {
     let (mut c, db) = database().await;
     c.query_drop(
         "CREATE TABLE o (id INT AUTO_INCREMENT, tenant INT, KEY (id)) SHARD BY HASH (tenant)",
@@ -227,10 +227,10 @@ async fn ids_from_elsewhere_are_not_taken_for_unique() {
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-/// A restore brings its ids along; those that come later are new.
+/// A restore inserts explicit ids; ids generated afterwards are higher.
 #[tokio::test]
-async fn a_restore_may_give_ids() {
-    let proxy = Configured::start("restore", &servers_of(shared(), 2), &users());
+async fn restore_may_insert_explicit_ids() {
+    let proxy = ProxyProcess::start("restore", &servers_of(shared(), 2), &users());
     let mut c = connect_as(proxy.port, "both", PASSWORD).await;
     let create = TENANTS.replace(" p ", " restored.p ");
     c.query_drop("CREATE DATABASE restored").await.unwrap();
@@ -250,8 +250,9 @@ async fn a_restore_may_give_ids() {
     c.query_drop("DROP DATABASE restored").await.unwrap();
 }
 
-/// In an empty current database.
-pub async fn are_those_of_new_rows(c: &mut Conn) {
+/// Checks the insert ids of INSERT IGNORE and upserts that meet existing rows. Needs an empty current
+/// database.
+pub async fn check_upsert_ids(c: &mut Conn) {
     for (rule, begin) in [
         ("HASH (k)", "DO 0"),
         ("HASH (k)", "BEGIN"),
@@ -265,8 +266,8 @@ pub async fn are_those_of_new_rows(c: &mut Conn) {
         let upsert = |rows: &str| {
             format!("INSERT INTO n (k) VALUES {rows} ON DUPLICATE KEY UPDATE v = v + 1")
         };
-        // The keys of the rows whose ids the OK packet and LAST_INSERT_ID() have.
-        for (sql, said, last) in [
+        // Each case gives the keys of the rows whose ids the OK packet and LAST_INSERT_ID() must report.
+        for (sql, reported, last) in [
             ("INSERT IGNORE INTO n (k) VALUES (1), (2), (4), (5)", 4, 4),
             (&upsert("(1), (2), (3), (6), (7)"), 6, 6),
             (&upsert("(1), (2), (3)"), 3, 6),
@@ -283,7 +284,7 @@ pub async fn are_those_of_new_rows(c: &mut Conn) {
                 c.last_insert_id(),
                 c.query_first("SELECT LAST_INSERT_ID()").await.unwrap(),
             ];
-            for (id, k) in ids.into_iter().zip([said, last]) {
+            for (id, k) in ids.into_iter().zip([reported, last]) {
                 let stored = c
                     .exec_first("SELECT id FROM n WHERE k = ?", (k,))
                     .await
@@ -296,12 +297,12 @@ pub async fn are_those_of_new_rows(c: &mut Conn) {
 }
 
 #[tokio::test]
-async fn rows_that_were_there_give_no_insert_id() {
-    are_those_of_new_rows(&mut database().await.0).await;
+async fn insert_id_prefers_new_rows_to_existing_ones() {
+    check_upsert_ids(&mut database().await.0).await;
 }
 
 #[tokio::test]
-async fn rows_of_a_query_come_back_with_their_ids() {
+async fn insert_select_returning_includes_generated_ids() {
     let (mut c, _) = database().await;
     let setup = "CREATE TABLE n (id INT AUTO_INCREMENT PRIMARY KEY, k TINYINT, \
         at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6)) SHARD BY HASH (id); \
@@ -319,9 +320,10 @@ async fn rows_of_a_query_come_back_with_their_ids() {
     assert_eq!(returned, c.query(stored).await.unwrap());
 }
 
-/// Of a single table, whose server makes the ids. Only where the values leave it open is the server asked.
+/// On an unsharded table the server generates the ids. The proxy asks it only if the values do not show
+/// whether one was generated.
 #[tokio::test]
-async fn ids_that_are_given_leave_last_insert_id() {
+async fn explicit_ids_do_not_change_last_insert_id() {
     let (mut c, _) = database().await;
     let table = "CREATE TABLE s (id INT AUTO_INCREMENT PRIMARY KEY, v INT)";
     let first = "INSERT INTO s (v) VALUES (0)";
@@ -347,20 +349,20 @@ async fn ids_that_are_given_leave_last_insert_id() {
         ("DROP TEMPORARY TABLE s", 77),
     ] {
         c.query_drop(sql).await.unwrap();
-        let said = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
-        assert_eq!(said, Some(last), "{sql}");
+        let reported = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
+        assert_eq!(reported, Some(last), "{sql}");
     }
     for (id, last) in [(Some(60), 77), (None, 61), (Some(70), 61), (Some(0), 71)] {
         c.exec_drop("INSERT INTO s VALUES (?, 0)", (id,))
             .await
             .unwrap();
-        let said = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
-        assert_eq!(said, Some(last), "{id:?}");
+        let reported = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
+        assert_eq!(reported, Some(last), "{id:?}");
     }
 }
 
 #[tokio::test]
-async fn an_id_that_is_refused_does_not_use_up_the_others() {
+async fn rejected_explicit_id_does_not_exhaust_the_sequence() {
     let beyond = ["99999999999, 1)", "18446744073709551615, 1)"];
     let new = [
         "2147483647, 1)",
@@ -384,7 +386,7 @@ async fn an_id_that_is_refused_does_not_use_up_the_others() {
 }
 
 #[tokio::test]
-async fn ids_end_where_a_float_stops_counting() {
+async fn float_ids_are_exhausted_when_precision_runs_out() {
     let (mut c, _db) = database().await;
     let create = "CREATE TABLE t (id FLOAT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL) \
                   AUTO_INCREMENT = 16777217 SHARD BY HASH (u)";
@@ -396,7 +398,7 @@ async fn ids_end_where_a_float_stops_counting() {
 }
 
 #[tokio::test]
-async fn default_is_the_id_zero_where_zero_is_a_value() {
+async fn default_id_is_zero_under_no_auto_value_on_zero() {
     let (mut c, _db) = database().await;
     c.query_drop("SET sql_mode = NO_AUTO_VALUE_ON_ZERO")
         .await
@@ -421,7 +423,7 @@ async fn default_is_the_id_zero_where_zero_is_a_value() {
 }
 
 #[tokio::test]
-async fn default_gets_no_id_among_computed_values_where_zero_is_a_value() {
+async fn default_id_with_subqueries_is_refused_under_no_auto_value_on_zero() {
     let (mut c, _db) = database().await;
     let sql = "SET sql_mode = NO_AUTO_VALUE_ON_ZERO; CREATE TABLE o (n INT) SHARD BY HASH (n); \
                CREATE TABLE t (u INT, id INT AUTO_INCREMENT PRIMARY KEY) SHARD BY HASH (id)";
@@ -440,7 +442,7 @@ async fn default_gets_no_id_among_computed_values_where_zero_is_a_value() {
 }
 
 #[tokio::test]
-async fn rows_that_are_not_ignored_return_in_the_order_of_the_statement() {
+async fn insert_ignore_returning_keeps_the_statement_order() {
     let (mut c, _db) = database().await;
     let sql = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL UNIQUE) SHARD BY HASH (u); \
                INSERT INTO t (u) VALUES (1), (2), (3), (4), (5)";
@@ -457,7 +459,7 @@ async fn rows_that_are_not_ignored_return_in_the_order_of_the_statement() {
 }
 
 #[tokio::test]
-async fn ids_may_get_a_type_without_strict_mode_that_cuts_none() {
+async fn non_strict_mode_allows_only_lossless_id_type_changes() {
     let (mut c, _db) = database().await;
     let sql = "SET sql_mode = ''; CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT) \
                AUTO_INCREMENT = 200 SHARD BY HASH (u); INSERT INTO t (u) VALUES (1), (2), (3)";
@@ -474,7 +476,7 @@ async fn ids_may_get_a_type_without_strict_mode_that_cuts_none() {
 }
 
 #[tokio::test]
-async fn ids_of_one_proxy_ascend_whichever_worker_serves_the_session() {
+async fn ids_ascend_across_the_workers_of_one_proxy() {
     let cluster = crate::cluster::Cluster::start("ascending", 2, &["--workers", "4"]);
     let mut sessions = Vec::new();
     for _ in 0..4 {
@@ -486,7 +488,7 @@ async fn ids_of_one_proxy_ascend_whichever_worker_serves_the_session() {
             "CREATE TABLE {table} (id INT AUTO_INCREMENT PRIMARY KEY, n INT) SHARD BY {rule}"
         );
         sessions[0].query_drop(create).await.unwrap();
-        // Beyond the first block.
+        // Enough rows to exhaust the first id block.
         for n in 1..=120 {
             let c = &mut sessions[n % 4];
             c.query_drop(format!("INSERT INTO {table} (n) VALUES ({n})"))

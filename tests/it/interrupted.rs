@@ -1,4 +1,5 @@
-//! KILL QUERY, time limits and lost shards: what a session keeps, and what others can have at once.
+//! KILL QUERY, timeouts and shard loss: which state a session retains, and which locks are released
+//! immediately.
 
 use crate::cluster::{Cluster, connect, database, error_of, shared};
 use crate::wait::{
@@ -15,13 +16,13 @@ async fn run(c: &mut Conn, statements: &[&str]) {
     }
 }
 
-async fn more(port: u16, db: &str) -> Conn {
+async fn session(port: u16, db: &str) -> Conn {
     let mut c = connect(port).await;
     c.query_drop(format!("USE {db}")).await.unwrap();
     c
 }
 
-async fn eight() -> (Conn, String) {
+async fn setup() -> (Conn, String) {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -37,7 +38,7 @@ async fn eight() -> (Conn, String) {
 }
 
 /// Runs a statement, sends KILL QUERY once `blocked` completes, and returns the error code.
-async fn killed(
+async fn run_and_kill(
     c: &mut Conn,
     other: &mut Conn,
     sql: &str,
@@ -54,9 +55,9 @@ async fn killed(
 }
 
 #[tokio::test]
-async fn a_killed_statement_leaves_the_session_its_locks() {
-    let (mut c, db) = eight().await;
-    let mut other = more(shared().port, &db).await;
+async fn kill_query_keeps_the_sessions_locks() {
+    let (mut c, db) = setup().await;
+    let mut other = session(shared().port, &db).await;
     run(
         &mut c,
         &[
@@ -66,7 +67,7 @@ async fn a_killed_statement_leaves_the_session_its_locks() {
     )
     .await;
     let sleeping = || until_statements(shared(), &db, IN_SLEEP, 1);
-    killed(
+    run_and_kill(
         &mut c,
         &mut other,
         "SELECT k, SLEEP(600) FROM s",
@@ -84,7 +85,7 @@ async fn a_killed_statement_leaves_the_session_its_locks() {
         &["SELECT RELEASE_ALL_LOCKS()", "LOCK TABLES s WRITE"],
     )
     .await;
-    killed(
+    run_and_kill(
         &mut c,
         &mut other,
         "SELECT k, SLEEP(600) FROM s",
@@ -98,10 +99,10 @@ async fn a_killed_statement_leaves_the_session_its_locks() {
 }
 
 #[tokio::test]
-async fn a_killed_write_to_several_shards_is_undone_alone() {
-    let (mut c, db) = eight().await;
-    let mut holder = more(shared().port, &db).await;
-    let mut other = more(shared().port, &db).await;
+async fn killed_cross_shard_write_rolls_back_only_the_statement() {
+    let (mut c, db) = setup().await;
+    let mut holder = session(shared().port, &db).await;
+    let mut other = session(shared().port, &db).await;
     run(
         &mut holder,
         &["BEGIN", "SELECT * FROM t WHERE k = 7 FOR UPDATE"],
@@ -109,7 +110,7 @@ async fn a_killed_write_to_several_shards_is_undone_alone() {
     .await;
     run(&mut c, &["BEGIN", "UPDATE t SET v = v + 100 WHERE k = 1"]).await;
     let blocked = until_row_lock_waits(shared(), &db, 1);
-    let code = killed(&mut c, &mut other, "UPDATE t SET v = v + 1", blocked).await;
+    let code = run_and_kill(&mut c, &mut other, "UPDATE t SET v = v + 1", blocked).await;
     assert_eq!(code, 1317);
     run(&mut holder, &["ROLLBACK"]).await;
     run(&mut c, &["COMMIT"]).await;
@@ -118,16 +119,16 @@ async fn a_killed_write_to_several_shards_is_undone_alone() {
 }
 
 #[tokio::test]
-async fn a_killed_copy_lets_others_have_the_rows() {
-    let (mut c, db) = eight().await;
-    let mut holder = more(shared().port, &db).await;
-    let mut other = more(shared().port, &db).await;
+async fn killed_staged_write_releases_its_row_locks() {
+    let (mut c, db) = setup().await;
+    let mut holder = session(shared().port, &db).await;
+    let mut other = session(shared().port, &db).await;
     run(
         &mut holder,
         &["BEGIN", "SELECT * FROM t WHERE k = 7 FOR UPDATE"],
     )
     .await;
-    killed(
+    run_and_kill(
         &mut c,
         &mut other,
         "UPDATE t SET v = v + 1 ORDER BY k LIMIT 7",
@@ -146,9 +147,9 @@ async fn a_killed_copy_lets_others_have_the_rows() {
 }
 
 #[tokio::test]
-async fn a_transaction_stays_as_isolated_as_it_began() {
-    let (mut c, db) = eight().await;
-    let mut other = more(shared().port, &db).await;
+async fn transaction_keeps_its_initial_isolation_level() {
+    let (mut c, db) = setup().await;
+    let mut other = session(shared().port, &db).await;
     run(&mut other, &["SET innodb_lock_wait_timeout = 1"]).await;
     run(
         &mut c,
@@ -187,7 +188,7 @@ async fn a_transaction_stays_as_isolated_as_it_began() {
 }
 
 #[tokio::test]
-async fn a_session_ends_with_its_locks() {
+async fn session_is_closed_when_a_shard_with_its_state_is_lost() {
     let cluster = Cluster::start("lost-locks", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -217,10 +218,10 @@ async fn a_session_ends_with_its_locks() {
     ];
     run(&mut in_transaction, &begun).await;
     cluster.kill_shard("s2");
-    // With the error of a lost connection, it would go on as if the transaction were open.
+    // After a plain connection error, the client would continue as if its transaction were still open.
     let merged = "SELECT MAX(v) FROM d.u";
     assert_eq!(error_of(&mut in_transaction, merged).await.0, 1213);
-    // It would go on with permanent tables of the same names.
+    // If the session continued, it would use permanent tables in place of its lost temporary ones.
     let elsewhere = "UPDATE d.t SET v = 3 WHERE k = 1";
     assert_eq!(error_of(&mut with_table, elsewhere).await.0, 1053);
     assert!(with_table.query_drop("SELECT 1").await.is_err());
@@ -234,9 +235,9 @@ async fn a_session_ends_with_its_locks() {
 }
 
 #[tokio::test]
-async fn a_table_is_emptied_everywhere_or_nowhere() {
-    let (mut c, db) = eight().await;
-    let mut reader = more(shared().port, &db).await;
+async fn blocked_ddl_applies_to_all_shards_or_none() {
+    let (mut c, db) = setup().await;
+    let mut reader = session(shared().port, &db).await;
     run(&mut c, &["SET lock_wait_timeout = 1"]).await;
     for k in 1..=8 {
         let read = format!("SELECT * FROM t WHERE k = {k}");
@@ -262,12 +263,13 @@ async fn a_table_is_emptied_everywhere_or_nowhere() {
     run(&mut c, &["DROP TABLE t"]).await;
 }
 
-/// The emptying has the table on one shard and waits for the other, whose user asks for the first.
+/// TRUNCATE locks the table on one shard and waits for a reader on the other, which then reads from the
+/// first.
 #[tokio::test]
-async fn emptying_a_table_and_reading_it_do_not_wait_for_each_other() {
-    let (mut c, db) = eight().await;
+async fn truncate_and_a_reader_do_not_deadlock() {
+    let (mut c, db) = setup().await;
     for (first, then) in [(1, 4), (4, 1), (3, 4), (4, 3), (1, 3), (3, 1)] {
-        let mut reader = more(shared().port, &db).await;
+        let mut reader = session(shared().port, &db).await;
         let read = format!("SELECT v FROM t WHERE k = {first}");
         run(&mut reader, &["BEGIN", &read]).await;
         let reads = async {
@@ -277,15 +279,15 @@ async fn emptying_a_table_and_reading_it_do_not_wait_for_each_other() {
         };
         let both = async { tokio::join!(c.query_drop("TRUNCATE TABLE t"), reads).0 };
         let done = tokio::time::timeout(DEADLINE, both).await;
-        done.expect("neither waits for ever").unwrap();
+        done.expect("TRUNCATE and the reader deadlocked").unwrap();
         let again = "INSERT INTO t VALUES (1,1),(2,2),(3,3),(4,4),(5,5),(6,6),(7,7),(8,8)";
         run(&mut c, &[again]).await;
     }
 }
 
 #[tokio::test]
-async fn what_was_said_of_later_transactions_is_for_the_next_one() {
-    let (mut c, _) = eight().await;
+async fn set_transaction_applies_to_the_next_transaction() {
+    let (mut c, _) = setup().await;
     for _ in 0..2 {
         run(
             &mut c,
@@ -303,18 +305,18 @@ async fn what_was_said_of_later_transactions_is_for_the_next_one() {
         );
         run(&mut c, &["ROLLBACK", "SET SESSION TRANSACTION READ WRITE"]).await;
     }
-    // A write that is refused leaves it for the next one, a read on copies uses it up.
+    // A refused write does not consume SET TRANSACTION; a gather does.
     let joined = "UPDATE t a JOIN t b ON a.v = b.v SET a.v = 1 WHERE a.k = 1";
     run(&mut c, &["SET TRANSACTION READ ONLY"]).await;
     for sql in [joined, "UPDATE t SET v = 99 WHERE k = 2"] {
         assert_eq!(error_of(&mut c, sql).await.0, 1792, "{sql}");
     }
-    let copies = "SELECT COUNT(*) FROM t a JOIN s b ON a.v = b.v";
+    let gather = "SELECT COUNT(*) FROM t a JOIN s b ON a.v = b.v";
     run(
         &mut c,
         &[
             "SET TRANSACTION READ ONLY",
-            copies,
+            gather,
             "UPDATE t SET v = v WHERE k = 1",
         ],
     )
@@ -322,24 +324,24 @@ async fn what_was_said_of_later_transactions_is_for_the_next_one() {
 }
 
 #[tokio::test]
-async fn nothing_goes_on_for_a_session_that_was_ended() {
-    let (mut c, db) = eight().await;
-    let mut other = more(shared().port, &db).await;
-    // Many short sleeps: during a long one, the server would itself notice that its client is gone.
+async fn killed_statements_stop_running_on_the_shards() {
+    let (mut c, db) = setup().await;
+    let mut other = session(shared().port, &db).await;
+    // Use many short sleeps: during a long one, the server would notice the closed connection by itself.
     run(&mut c, &["INSERT INTO t SELECT seq, seq FROM seq_9_to_999"]).await;
-    let made = "CREATE TABLE made AS SELECT k, SLEEP(1) FROM t";
+    let create = "CREATE TABLE made AS SELECT k, SLEEP(1) FROM t";
     let sleeping = until_statements(shared(), &db, IN_SLEEP, 1);
-    assert!(killed(&mut c, &mut other, made, sleeping).await > 0);
+    assert!(run_and_kill(&mut c, &mut other, create, sleeping).await > 0);
     assert_eq!(error_of(&mut c, "SELECT * FROM made").await.0, 1146);
 
     let kill = format!("KILL {}", c.id());
-    let on_copies = "SELECT SUM(SLEEP(1)) OVER (), 'on copies' FROM t";
+    let gather = "SELECT SUM(SLEEP(1)) OVER (), 'on copies' FROM t";
     let running = "INFO LIKE '%on copies%'";
-    let (ended, ()) = tokio::join!(c.query_drop(on_copies), async {
+    let (result, ()) = tokio::join!(c.query_drop(gather), async {
         until_statements(shared(), &db, &format!("{running} AND {IN_SLEEP}"), 1).await;
         other.query_drop(&kill).await.unwrap();
     });
-    assert!(ended.is_err());
+    assert!(result.is_err());
     let mut monitor = ShardMonitor::new(shared(), &db).await;
     eventually("the statement has ended on the shards", async || {
         monitor.statements(running).await.is_empty()
@@ -347,13 +349,13 @@ async fn nothing_goes_on_for_a_session_that_was_ended() {
     .await;
 }
 
-/// A change of structure waits on the shard that a transaction keeps busy, before it begins on another.
+/// DDL waits on the shard where a transaction holds the table before it starts on any other shard.
 #[tokio::test]
-async fn a_change_of_structure_that_waits_has_done_nothing() {
-    let (mut c, db) = eight().await;
-    let mut other = more(shared().port, &db).await;
+async fn ddl_killed_while_waiting_has_changed_nothing() {
+    let (mut c, db) = setup().await;
+    let mut other = session(shared().port, &db).await;
     for k in [1, 3, 4] {
-        let mut reader = more(shared().port, &db).await;
+        let mut reader = session(shared().port, &db).await;
         let read = format!("SELECT * FROM t WHERE k = {k}");
         run(&mut reader, &["BEGIN", &read]).await;
         let kill = format!("KILL QUERY {}", c.id());

@@ -1,6 +1,6 @@
-//! What each isolation level promises over several shards, by the names of the anomalies, as in
-//! docs/guides/transactions.md. An anomaly that can happen is shown too, so that the table there stays true.
-//! What differs between the modes, while a COMMIT is on its way, is in `aborted/anomalies.rs`.
+//! The anomalies that each isolation level prevents across shards, as listed in docs/guides/transactions.md.
+//! Possible anomalies are demonstrated too, so that the table there stays accurate. Differences between
+//! transaction modes during COMMIT are tested in `aborted/anomalies.rs`.
 
 use crate::aborted::{MODES, two_sessions_at};
 use crate::cluster::{Cluster, connect, database, error_of, shared};
@@ -13,7 +13,7 @@ use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-/// In a cluster of their own: tests of the shared one expect no triggers of the proxies.
+/// Opens two sessions on a separate cluster, because tests on the shared one expect no undo triggers.
 async fn two_sessions(mode: &str) -> [Conn; 2] {
     static CLUSTER: OnceLock<Cluster> = OnceLock::new();
     two_sessions_at(
@@ -23,7 +23,7 @@ async fn two_sessions(mode: &str) -> [Conn; 2] {
     .await
 }
 
-/// Each of these with each mode.
+/// Pairs every item of `all` with every transaction mode.
 fn in_each_mode<T: Copy>(all: &[T]) -> Vec<(&'static str, T)> {
     let of_mode = |mode| all.iter().map(move |one| (mode, *one));
     MODES.into_iter().flat_map(of_mode).collect()
@@ -55,7 +55,7 @@ async fn sum(c: &mut Conn) -> u32 {
 }
 
 #[tokio::test]
-async fn nothing_is_read_or_overwritten_before_commit() {
+async fn no_dirty_reads_or_dirty_writes() {
     for (mode, level) in in_each_mode(&LEVELS[..2]) {
         let [mut a, mut b] = two_sessions(mode).await;
         run(&mut a, &["BEGIN", "UPDATE t SET v = 1"]).await;
@@ -75,12 +75,12 @@ async fn nothing_is_read_or_overwritten_before_commit() {
 }
 
 #[tokio::test]
-async fn reads_repeat_and_phantoms_stay_away_from_repeatable_read_on() {
+async fn repeatable_read_prevents_fuzzy_reads_and_phantoms() {
     for (mode, (level, after)) in in_each_mode(&[("READ COMMITTED", 12), ("REPEATABLE READ", 0)]) {
         let [mut a, mut b] = two_sessions(mode).await;
         begin(&mut a, level).await;
         assert_eq!(sum(&mut a).await, 0);
-        // A changed row on each shard, and a new one.
+        // Change a row and insert a row on each shard.
         let changes = [
             "UPDATE t SET v = 1",
             "INSERT INTO t VALUES (10, 5), (20, 5)",
@@ -93,14 +93,14 @@ async fn reads_repeat_and_phantoms_stay_away_from_repeatable_read_on() {
 }
 
 #[tokio::test]
-async fn read_skew_over_shards_needs_a_snapshot_or_serializable() {
+async fn preventing_cross_shard_read_skew_needs_a_snapshot_or_serializable() {
     for mode in MODES {
         read_skew(mode).await;
     }
 }
 
 async fn read_skew(mode: &str) {
-    // A transaction begins to see a shard as it is when it first reads there.
+    // A transaction takes its snapshot of each shard when it first reads there.
     for (level, skewed) in [("READ COMMITTED", true), ("REPEATABLE READ", true)] {
         let [mut a, mut b] = two_sessions(mode).await;
         begin(&mut a, level).await;
@@ -120,7 +120,8 @@ async fn read_skew(mode: &str) {
     assert_eq!(value(&mut a, 2).await, 1);
 }
 
-/// Both read both rows, then each writes what it says. How many were ended with 1213.
+/// Both sessions read both rows, then each runs its write. Returns the number of deadlock victims and the
+/// final values.
 async fn both_write(mode: &str, level: &str, writes: [&str; 2]) -> (usize, [u32; 2]) {
     let [mut a, mut b] = two_sessions(mode).await;
     for c in [&mut a, &mut b] {
@@ -129,44 +130,44 @@ async fn both_write(mode: &str, level: &str, writes: [&str; 2]) -> (usize, [u32;
     }
     let write = async |c: &mut Conn, sql: &str| {
         let done = c.query_drop(sql).await;
-        let ended = match &done {
+        let victims = match &done {
             Err(mysql_async::Error::Server(e)) if e.code == 1213 => 1,
             Err(e) => panic!("{sql}: {e}"),
             Ok(()) => 0,
         };
         run(c, &["COMMIT"]).await;
-        ended
+        victims
     };
     let both = async { tokio::join!(write(&mut a, writes[0]), write(&mut b, writes[1])) };
-    let ended = tokio::time::timeout(DEADLINE, both).await.unwrap();
+    let victims = tokio::time::timeout(DEADLINE, both).await.unwrap();
     (
-        ended.0 + ended.1,
+        victims.0 + victims.1,
         [value(&mut a, 1).await, value(&mut a, 2).await],
     )
 }
 
 #[tokio::test]
-async fn write_skew_and_lost_updates_need_serializable_or_for_update() {
-    // Each writes the row of the other shard, because both were 0.
+async fn only_serializable_prevents_write_skew_and_lost_updates() {
+    // Each session writes a different shard's row after reading that both are 0.
     let skew = [
         "UPDATE t SET v = 1 WHERE id = 1",
         "UPDATE t SET v = 1 WHERE id = 2",
     ];
-    // Both write what they have computed from the row that they read.
+    // Both sessions write a value computed from the row that they read.
     let lost = [
         "UPDATE t SET v = 0 + 1 WHERE id = 1",
         "UPDATE t SET v = 0 + 2 WHERE id = 1",
     ];
     for (mode, level) in in_each_mode(&LEVELS) {
         let happens = level != "SERIALIZABLE";
-        let (ended, values) = both_write(mode, level, skew).await;
+        let (victims, values) = both_write(mode, level, skew).await;
         assert_eq!(
-            (ended, values == [1, 1]),
+            (victims, values == [1, 1]),
             (usize::from(!happens), happens),
             "{level}"
         );
-        let (ended, values) = both_write(mode, level, lost).await;
-        assert_eq!(ended, usize::from(!happens), "{level}: {values:?}");
+        let (victims, values) = both_write(mode, level, lost).await;
+        assert_eq!(victims, usize::from(!happens), "{level}: {values:?}");
     }
 }
 
@@ -195,11 +196,12 @@ async fn a_read_only_transaction_writes_nowhere_and_ddl_commits_everywhere() {
     assert_eq!(
         sum(&mut b).await,
         2,
-        "a change of structure commits as on one server"
+        "DDL commits implicitly, as on a single server"
     );
 }
 
-/// The total of accounts on two shards, between which others transfer, as transactions of one kind see it.
+/// Sums accounts on two shards during concurrent transfers, in transactions started by `begin`. Returns one
+/// total per round.
 async fn totals(begin: &str, settings: &[&str], rounds: usize) -> Vec<i64> {
     let one_by_one = async |reader: &mut Conn, _| {
         run(reader, &[begin]).await;
@@ -211,11 +213,11 @@ async fn totals(begin: &str, settings: &[&str], rounds: usize) -> Vec<i64> {
         run(reader, &["COMMIT"]).await;
         total
     };
-    beside_transfers(settings, rounds, one_by_one).await
+    during_transfers(settings, rounds, one_by_one).await
 }
 
-/// What `total` reads in each of so many rounds while others transfer.
-async fn beside_transfers(
+/// Calls `total` once per round while other sessions transfer money, and returns the results.
+async fn during_transfers(
     settings: &[&str],
     rounds: usize,
     total: impl AsyncFn(&mut Conn, usize) -> i64,
@@ -236,7 +238,7 @@ async fn beside_transfers(
             while !stop.load(Ordering::Relaxed) {
                 from = (from * 7 + 3) % 20;
                 let to = (from + 1 + n) % 20;
-                // In one order, so that they do not wait in circles.
+                // Lock in id order to avoid deadlocks.
                 let (a, b) = (from.min(to) + 1, from.max(to) + 1);
                 let first = format!("UPDATE bank SET balance = balance - 5 WHERE id = {a}");
                 let second = format!("UPDATE bank SET balance = balance + 5 WHERE id = {b}");
@@ -258,28 +260,28 @@ async fn beside_transfers(
     }
     assert!(
         done > rounds.min(60),
-        "only {done} transfers: nothing was in the way"
+        "only {done} concurrent transfers, too few to prove anything"
     );
     seen
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_consistent_snapshot_is_one_moment_of_all_shards() {
+async fn consistent_snapshot_spans_all_shards() {
     let snapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
     let rounds = crate::tier::by_tier(20, 60);
     assert_eq!(totals(snapshot, &[], rounds).await, vec![2000; rounds]);
     let on = ["SET shardwright_consistent_read = ON"];
     assert_eq!(totals("BEGIN", &on, rounds).await, vec![2000; rounds]);
-    // A statement begins it.
+    // With autocommit off, the first statement begins the transaction.
     let without = [on[0], "SET autocommit = 0"];
     assert_eq!(totals("DO 1", &without, rounds).await, vec![2000; rounds]);
-    // Without it there is something to see, or the test shows nothing.
+    // Without a consistent snapshot the anomaly must appear, or the test proves nothing.
     assert_ne!(totals("BEGIN", &[], 60).await, [2000; 60]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_consistent_read_under_autocommit_is_one_moment_of_all_shards() {
-    // Scatter, merge, aggregates that one shard finishes, and copies.
+async fn consistent_read_under_autocommit_spans_all_shards() {
+    // Scatter, merge, partial aggregation and gather.
     let reads = [
         "SELECT balance FROM bank",
         "SELECT SUM(balance) FROM bank",
@@ -299,14 +301,14 @@ async fn a_consistent_read_under_autocommit_is_one_moment_of_all_shards() {
     ];
     let rounds = crate::tier::by_tier(80, 200);
     assert_eq!(
-        beside_transfers(&settings, rounds, in_one).await,
+        during_transfers(&settings, rounds, in_one).await,
         vec![2000; rounds]
     );
 }
 
-/// What SET TRANSACTION says is for the session's next transaction, whichever connection that gets.
+/// SET TRANSACTION applies to the session's next transaction, on whichever connection that runs.
 #[tokio::test]
-async fn set_transaction_is_for_its_session_alone() {
+async fn set_transaction_affects_only_its_session() {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -328,7 +330,7 @@ async fn set_transaction_is_for_its_session_alone() {
         for other in &mut others {
             run(other, &["UPDATE s SET v = v + 1"]).await;
         }
-        // What reads no table leaves it for what follows.
+        // A statement that reads no table does not consume the setting.
         let write = "UPDATE s SET v = v + 1";
         match ahead.contains("FROM") {
             true => run(&mut c, &[write]).await,
@@ -337,9 +339,9 @@ async fn set_transaction_is_for_its_session_alone() {
     }
 }
 
-/// What ends a transaction ends what was said of the next one, though none was open.
+/// COMMIT, ROLLBACK and implicit commits reset SET TRANSACTION, even if no transaction is open.
 #[tokio::test]
-async fn commit_and_rollback_forget_set_transaction() {
+async fn commit_and_rollback_reset_set_transaction() {
     let (mut c, _) = database().await;
     run(&mut c, &["CREATE TABLE s (id INT PRIMARY KEY)"]).await;
     for (n, end) in ["COMMIT", "ROLLBACK", "CREATE TABLE other (id INT)"]
@@ -353,9 +355,9 @@ async fn commit_and_rollback_forget_set_transaction() {
     assert_eq!(error_of(&mut c, "INSERT INTO s VALUES (9)").await.0, 1792);
 }
 
-/// A setting without a default is undone too, before another session has the connection.
+/// A variable without a default is also reset before another session gets the connection.
 #[tokio::test]
-async fn seeds_of_rand_stay_with_their_session() {
+async fn rand_seeds_do_not_leak_between_sessions() {
     let (mut c, _db) = database().await;
     run(
         &mut c,
@@ -379,9 +381,9 @@ async fn seeds_of_rand_stay_with_their_session() {
     .await;
 }
 
-/// What a statement leaves on a server connection reaches no other session.
+/// State that a statement leaves on a server connection does not leak to other sessions.
 #[tokio::test]
-async fn what_stays_on_a_connection_is_nobody_elses() {
+async fn connection_state_does_not_leak_between_sessions() {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -420,7 +422,7 @@ async fn what_stays_on_a_connection_is_nobody_elses() {
 }
 
 #[tokio::test]
-async fn show_warnings_leaves_found_rows_alone() {
+async fn show_warnings_preserves_found_rows() {
     let (mut c, _db) = database().await;
     run(
         &mut c,
@@ -437,7 +439,7 @@ async fn show_warnings_leaves_found_rows_alone() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_taken_under_the_limits_of_its_session() {
+async fn snapshot_works_under_restrictive_session_limits() {
     for (mode, limit) in in_each_mode(&["SET max_join_size = 1", "SET sql_select_limit = 0"]) {
         let [mut a, mut b] = two_sessions(mode).await;
         let snapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT";

@@ -1,4 +1,4 @@
-//! Workers that take jobs with LIMIT and SKIP LOCKED get and lock the rows that they would on one server.
+//! Job queues: with LIMIT and SKIP LOCKED, workers get and lock the same rows as on a single server.
 
 use crate::cluster::{database, error_of, shared};
 use crate::locked_rows::{Site, locked, session, sites};
@@ -6,35 +6,35 @@ use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// What four workers get one after the other, and the rows of `t` that are locked after each.
-async fn turns(site: &Site, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)> {
-    let (mut workers, mut turns) = (Vec::new(), Vec::new());
+/// Runs `sql` in four workers in sequence. Returns each worker's rows and the rows of `t` locked afterwards.
+async fn rounds(site: &Site, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)> {
+    let (mut workers, mut rounds) = (Vec::new(), Vec::new());
     let mut other = site.session().await;
     for _ in 0..4 {
         let mut c = site.session().await;
         let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
-        // A savepoint frees no rows once the transaction has used a shard.
+        // Once the transaction has used a shard, rolling back to a savepoint releases no row locks.
         run(&mut c, &[&level, "BEGIN", "SELECT COUNT(*) FROM u"]).await;
         let rows = match sql.contains('?') {
             true => c.exec(sql, (1, 0, 3)).await,
             false => c.query(sql).await,
         };
         let [locked, _] = locked(&mut other).await;
-        turns.push((rows.unwrap_or_else(|e| panic!("{sql}: {e}")), locked));
+        rounds.push((rows.unwrap_or_else(|e| panic!("{sql}: {e}")), locked));
         workers.push(c);
     }
     for c in &mut workers {
         run(c, &["ROLLBACK"]).await;
     }
-    turns
+    rounds
 }
 
 #[tokio::test]
 async fn each_worker_locks_the_rows_that_it_gets() {
-    workers_lock_their_rows(&sites().await).await;
+    check_workers(&sites().await).await;
 }
 
-pub async fn workers_lock_their_rows([ours, theirs]: &[Site; 2]) {
+pub async fn check_workers([ours, theirs]: &[Site; 2]) {
     for sql in [
         "SELECT id FROM t WHERE done = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
         "SELECT id * ? FROM t j WHERE j.done = ? OR v < 0 ORDER BY j.id LIMIT ? FOR UPDATE SKIP LOCKED",
@@ -47,24 +47,24 @@ pub async fn workers_lock_their_rows([ours, theirs]: &[Site; 2]) {
             if theirs.frees_offset(level, sql) {
                 continue;
             }
-            let expected = turns(theirs, level, sql).await;
-            let got = turns(ours, level, sql).await;
+            let expected = rounds(theirs, level, sql).await;
+            let got = rounds(ours, level, sql).await;
             assert_eq!(got, expected, "{level}: {sql}");
         }
     }
 }
 
 #[tokio::test]
-async fn workers_that_join_lock_the_jobs_that_they_get() {
+async fn workers_with_a_join_lock_the_jobs_that_they_get() {
     let sites = sites().await;
-    crate::locked_joins::cross(&sites).await;
-    workers_join_their_jobs(&sites).await;
+    crate::locked_joins::reverse_matches(&sites).await;
+    check_joining_workers(&sites).await;
     let all = "SELECT t.id FROM t JOIN u ON u.id = t.v ORDER BY u.done, t.id LIMIT 1 FOR UPDATE SKIP LOCKED";
     assert_eq!(error_of(&mut sites[0].session().await, all).await.0, 1235);
 }
 
-/// After [`crate::locked_joins::cross`].
-pub async fn workers_join_their_jobs([ours, theirs]: &[Site; 2]) {
+/// Requires the data from [`crate::locked_joins::reverse_matches`].
+pub async fn check_joining_workers([ours, theirs]: &[Site; 2]) {
     let of = ["", "OF j"][usize::from(ours.is_mysql)];
     for (rest, of) in [
         ("JOIN u ON u.id = j.v ORDER BY j.id LIMIT 1", ""),
@@ -84,26 +84,26 @@ pub async fn workers_join_their_jobs([ours, theirs]: &[Site; 2]) {
         let sql = format!("SELECT j.id FROM t j {rest} FOR UPDATE {of} SKIP LOCKED");
         let nested_loop = sql.replace("j JOIN", "j STRAIGHT_JOIN");
         let nested_loop = nested_loop.replace("t j", "t j FORCE INDEX (PRIMARY)");
-        // Whether a server lets go of a job without a partner depends on its plan.
+        // Whether a server unlocks a job that has no matching row depends on its plan.
         let levels = ["REPEATABLE READ", "READ COMMITTED"];
         for level in &levels[..if rest.contains("u.done") { 1 } else { 2 }] {
-            let expected = turns(theirs, level, &nested_loop).await;
-            assert_eq!(turns(ours, level, &sql).await, expected, "{level}: {sql}");
+            let expected = rounds(theirs, level, &nested_loop).await;
+            assert_eq!(rounds(ours, level, &sql).await, expected, "{level}: {sql}");
         }
     }
 }
 
 #[tokio::test]
-async fn without_an_order_shards_give_what_is_missing() {
+async fn unordered_limit_is_filled_from_several_shards() {
     let [ours, _] = sites().await;
-    shards_give_what_is_missing(&ours).await;
+    check_unordered_limit(&ours).await;
 }
 
-pub async fn shards_give_what_is_missing(site: &Site) {
+pub async fn check_unordered_limit(site: &Site) {
     let sql = "SELECT t.id FROM t FORCE INDEX (PRIMARY) STRAIGHT_JOIN u ON u.id = t.id \
                LIMIT 45 FOR UPDATE SKIP LOCKED";
     let mut all = Vec::new();
-    for (rows, locked) in turns(site, "REPEATABLE READ", sql).await {
+    for (rows, locked) in rounds(site, "REPEATABLE READ", sql).await {
         assert_eq!(rows.len(), 45);
         all.extend(rows);
         all.sort_unstable();
@@ -112,12 +112,12 @@ pub async fn shards_give_what_is_missing(site: &Site) {
 }
 
 #[tokio::test]
-async fn rows_are_named_by_keys_of_texts_and_dates() {
+async fn rows_are_locked_by_string_and_date_keys() {
     let [ours, _] = sites().await;
-    keys_of_texts_and_dates(&ours).await;
+    check_string_and_date_keys(&ours).await;
 }
 
-pub async fn keys_of_texts_and_dates(site: &Site) {
+pub async fn check_string_and_date_keys(site: &Site) {
     let (mut c, mut other) = site.pair().await;
     let make = "CREATE TABLE jobs (n INT, name VARCHAR(9) CHARSET latin1, raw BINARY(3), day DATE, \
                 PRIMARY KEY (n, name, raw, day)) SHARD BY HASH (n)";
@@ -170,7 +170,7 @@ async fn finish(c: &mut Conn, jobs: &[u32]) {
 }
 
 #[tokio::test]
-async fn workers_at_once_get_all_jobs_and_none_twice() {
+async fn concurrent_workers_get_each_job_exactly_once() {
     const WORKERS: u32 = 6;
     let (mut c, db) = database().await;
     let make =
@@ -186,7 +186,7 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
     }
     for round in 0..14 {
         let sql = if round < 10 { TAKE } else { TAKE_JOINED };
-        // As many jobs as all workers take together: none may be locked in vain.
+        // There are exactly enough jobs for all workers, so none may be locked needlessly.
         let ids = Vec::from_iter((0..3 * WORKERS).map(|n| round * 100 + n));
         let rows = Vec::from_iter(ids.iter().map(|id| format!("({id}, 'new')"))).join(", ");
         run(&mut c, &[&format!("INSERT INTO jobs VALUES {rows}")]).await;
@@ -201,7 +201,7 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
         let mut all = Vec::from_iter(taken.iter().flat_map(|(jobs, _)| jobs.clone()));
         all.sort_unstable();
         assert_eq!(all, ids);
-        // Its own new job is free for a worker, and it waits for nothing that the others have skipped.
+        // A session can take its own uncommitted job, and does not wait for rows that the others skipped.
         assert_eq!(c.query::<u32, _>(TAKE).await.unwrap(), [9999]);
         for (jobs, mut worker) in taken {
             finish(&mut worker, &jobs).await;
@@ -211,9 +211,9 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
     }
 }
 
-/// The rows are found, tried and read by several statements on other connections, too.
+/// The auxiliary statements that find, probe and read the rows must use the same timestamp and settings.
 #[tokio::test]
-async fn all_steps_have_the_time_and_the_settings_of_the_statement() {
+async fn all_steps_use_the_statements_timestamp_and_settings() {
     let (mut c, _db) = crate::cluster::database().await;
     let made = [
         "CREATE TABLE e (id INT PRIMARY KEY, at DATETIME(6)) SHARD BY HASH (id)",
@@ -231,7 +231,7 @@ async fn all_steps_have_the_time_and_the_settings_of_the_statement() {
     assert_eq!(first(oldest).await, [1, 2, 3, 4]);
     let even = "WHERE id % 2 = @@autocommit ORDER BY id";
     assert_eq!(first(even).await, [2, 4, 6, 8]);
-    // Every other row, and which ones changes all the time.
+    // Selects the odd or the even rows, depending on the current microsecond.
     for _ in 0..20 {
         let rows = first("WHERE id % 2 = MICROSECOND(NOW(6)) % 2 ORDER BY id").await;
         assert!(rows == [1, 3, 5, 7] || rows == [2, 4, 6, 8], "{rows:?}");

@@ -1,11 +1,11 @@
-//! A server that joins a cluster gets what every shard has.
+//! A newly added shard receives the databases, tables and routines that every shard must have.
 
 use crate::cluster::{Cluster, connect};
 use crate::objects::run;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn a_new_shard_has_what_every_shard_has() {
+async fn new_shard_receives_the_shared_schema() {
     let cluster = Cluster::start("joins", 1, &[]);
     let mut c = connect(cluster.port).await;
     run(&mut c, &[
@@ -30,7 +30,7 @@ async fn a_new_shard_has_what_every_shard_has() {
         &port,
         "--force",
     ];
-    crate::shardctl::fine(&cluster, &add);
+    crate::shardctl::ctl_ok(&cluster, &add);
     run(
         &mut c,
         &[
@@ -46,8 +46,8 @@ async fn a_new_shard_has_what_every_shard_has() {
         let sql = format!("SELECT f(v) FROM new WHERE id = {id}");
         assert_eq!(c.query_first::<u8, _>(sql).await.unwrap(), Some(id + 1));
     }
-    let mut behind = connect(server.shard_port).await;
-    let tables: Vec<String> = behind.query("SHOW TABLES FROM joins").await.unwrap();
+    let mut shard = connect(server.shard_port).await;
+    let tables: Vec<String> = shard.query("SHOW TABLES FROM joins").await.unwrap();
     assert_eq!(tables, ["a_orders", "new", "users"]);
     run(
         &mut c,

@@ -1,4 +1,4 @@
-//! Keys with letters that a character set on their way lacks, or sorts in its own way.
+//! Sharding keys with characters that the connection's or column's character set lacks or sorts differently.
 
 use crate::cluster::{database, error_of};
 use mysql_async::Conn;
@@ -22,7 +22,7 @@ async fn assert_refused(c: &mut Conn, key: &str, case: &str) {
     }
 }
 
-/// Each row is where its stored key is searched for.
+/// Asserts that the table has `rows` rows and that each is found by its stored key.
 async fn assert_found(c: &mut Conn, rows: usize, case: &str) {
     c.query_drop("SET NAMES utf8mb4").await.unwrap();
     let keys: Vec<String> = c.query("SELECT k FROM t").await.unwrap();
@@ -34,7 +34,7 @@ async fn assert_found(c: &mut Conn, rows: usize, case: &str) {
 }
 
 #[tokio::test]
-async fn a_key_that_the_connection_makes_question_marks_of_is_not_placed() {
+async fn key_mangled_by_the_connection_charset_is_refused() {
     let (mut c, _db) = database().await;
     let converting = "SET character_set_client = utf8mb3, character_set_connection = utf8mb4";
     for (kind, names) in [
@@ -46,7 +46,7 @@ async fn a_key_that_the_connection_makes_question_marks_of_is_not_placed() {
         let case = format!("{kind}, {names}");
         create(&mut c, kind).await;
         c.query_drop(names).await.unwrap();
-        // Other columns may have what they like.
+        // Other columns may contain any characters.
         let sql = "INSERT INTO t VALUES ('é', '😀')";
         c.query_drop(sql).await.expect(&case);
         assert_refused(&mut c, "😀", &case).await;
@@ -60,7 +60,7 @@ async fn a_key_that_the_connection_makes_question_marks_of_is_not_placed() {
 }
 
 #[tokio::test]
-async fn a_key_that_its_column_makes_question_marks_of_is_not_placed() {
+async fn key_mangled_by_the_column_charset_is_refused() {
     let (mut c, _db) = database().await;
     for (collation, has, lacks) in [
         ("utf8mb3_bin", "Ж", "😀"),
@@ -75,11 +75,11 @@ async fn a_key_that_its_column_makes_question_marks_of_is_not_placed() {
         c.query_drop(sql).await.expect(collation);
         assert_refused(&mut c, lacks, collation).await;
         assert_found(&mut c, 3, collation).await;
-        // Its tables are not copied.
+        // Tables in this character set cannot be gathered.
         if collation == "gbk_bin" {
             continue;
         }
-        // Here a server stores the key first, and the row goes where that belongs.
+        // In a staged write a server converts the key first, and the row is routed by the stored value.
         for sql in [
             format!("INSERT INTO t (k) SELECT 'd{lacks}'"),
             format!("UPDATE t SET k = 'e{lacks}' WHERE k = 'a{has}'"),
@@ -91,24 +91,24 @@ async fn a_key_that_its_column_makes_question_marks_of_is_not_placed() {
 }
 
 #[tokio::test]
-async fn a_range_of_keys_is_in_the_order_of_their_own_character_set() {
+async fn key_ranges_use_the_order_of_the_column_charset() {
     let (mut c, _db) = database().await;
     let sql = "SET NAMES utf8mb4; CREATE TABLE t (k VARCHAR(9) COLLATE latin1_bin) SHARD BY RANGE (k) \
                (PARTITION a VALUES LESS THAN ('h') ON s1, PARTITION b VALUES LESS THAN (MAXVALUE) ON s2); \
                INSERT INTO t VALUES ('a'), ('z'), ('€'), ('à'), ('ü')";
     c.query_drop(sql).await.unwrap();
-    // The euro is 0x80 in latin1, and behind all of these in Unicode.
+    // The euro sign is 0x80 in latin1, but sorts after all these characters in Unicode.
     let sql = "SELECT k FROM t WHERE k BETWEEN '€' AND 'é' ORDER BY k";
     assert_eq!(c.query::<String, _>(sql).await.unwrap(), ["€", "à"]);
 }
 
 #[tokio::test]
-async fn ascii_is_not_placed_where_it_becomes_something_else() {
+async fn charsets_that_change_ascii_are_refused() {
     let (mut c, _db) = database().await;
     for charset in ["swe7", "sjis", "cp932"] {
         let sql = format!("CREATE TABLE t (k CHAR(9) COLLATE {charset}_bin) SHARD BY HASH (k)");
         let (_, message) = error_of(&mut c, &sql).await;
-        assert!(message.contains("does not know exactly"), "{message}");
+        assert!(message.contains("is not supported for sharding keys"), "{message}");
     }
     for charset in ["swe7", "sjis", "filename"] {
         let sql = format!("SET character_set_connection = {charset}");

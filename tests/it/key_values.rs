@@ -1,11 +1,11 @@
-//! Keys stay what they were when they placed their row, and every way to write a value finds the rows that
-//! one plain server finds by it.
+//! Sharding key values: a stored key always matches the value that routed its row, and every representation
+//! of a value finds the same rows as on a single server.
 
 use crate::cluster::{connect, database, error_of, plain, shared};
 use crate::protocol::Raw;
 use mysql_async::prelude::Queryable;
 
-/// Types of parameters as the protocol numbers them.
+/// Protocol type codes of parameters.
 const TINY: u8 = 1;
 const FLOAT: u8 = 4;
 const DOUBLE: u8 = 5;
@@ -16,7 +16,7 @@ const NEWDECIMAL: u8 = 246;
 const BLOB: u8 = 252;
 const VAR_STRING: u8 = 253;
 
-/// Each type of key, with values of it: those that one comparison by numbers finds together, and others.
+/// Key types with sample values, some of which are equal only when compared as numbers.
 const KEYS: [(&str, &[&str]); 11] = [
     ("INT", &["5", "-5", "0", "20260105", "6"]),
     (
@@ -86,7 +86,7 @@ const KEYS: [(&str, &[&str]); 11] = [
     ),
 ];
 
-/// A parameter: type, bytes, and what people call it.
+/// Returns the test parameters as (type code, encoded value, description).
 fn parameters() -> Vec<(u8, Vec<u8>, String)> {
     let mut out = Vec::new();
     for text in [
@@ -152,14 +152,14 @@ fn parameters() -> Vec<(u8, Vec<u8>, String)> {
     out
 }
 
-/// Code of the error, or the rows, sorted, as bytes.
-type Answer = Result<Vec<Vec<u8>>, u16>;
+/// The sorted raw rows, or the error code.
+type Response = Result<Vec<Vec<u8>>, u16>;
 
 fn is_end(packet: &[u8]) -> bool {
     packet[0] == 0xfe && packet.len() < 9
 }
 
-fn read_answer(raw: &mut Raw) -> Answer {
+fn read_response(raw: &mut Raw) -> Response {
     let first = raw.read().unwrap();
     match first[0] {
         0xff => return Err(u16::from_le_bytes([first[1], first[2]])),
@@ -180,12 +180,12 @@ fn read_answer(raw: &mut Raw) -> Answer {
     Ok(rows)
 }
 
-fn query(raw: &mut Raw, sql: &str) -> Answer {
+fn query(raw: &mut Raw, sql: &str) -> Response {
     raw.send(0, &[b"\x03", sql.as_bytes()].concat());
-    read_answer(raw)
+    read_response(raw)
 }
 
-/// Prepares a statement with one parameter; gives its number.
+/// Prepares a statement with one parameter and returns its id.
 fn prepare(raw: &mut Raw, sql: &str) -> [u8; 4] {
     raw.send(0, &[b"\x16", sql.as_bytes()].concat());
     let ok = raw.read().unwrap();
@@ -198,14 +198,14 @@ fn prepare(raw: &mut Raw, sql: &str) -> [u8; 4] {
     [ok[1], ok[2], ok[3], ok[4]]
 }
 
-fn execute(raw: &mut Raw, id: [u8; 4], kind: u8, value: &[u8]) -> Answer {
+fn execute(raw: &mut Raw, id: [u8; 4], kind: u8, value: &[u8]) -> Response {
     let head = [&[0x17][..], &id, &[0, 1, 0, 0, 0, 0, 1, kind, 0]].concat();
     raw.send(0, &[&head, value].concat());
-    read_answer(raw)
+    read_response(raw)
 }
 
 #[test]
-fn a_parameter_of_any_type_finds_what_it_finds_on_one_server() {
+fn parameters_of_every_type_match_the_same_rows_as_on_a_single_server() {
     let (mut ours, mut theirs) = (
         Raw::log_in_at(shared().port),
         Raw::log_in_at(plain().shard_port),
@@ -257,7 +257,7 @@ fn a_parameter_of_any_type_finds_what_it_finds_on_one_server() {
                 "{key}, {name}"
             );
         }
-        // Each row is where its own value leads.
+        // Each row must be on the shard that its stored key routes to.
         let by_key = format!(
             "SELECT COUNT(*) FROM s{n} a WHERE NOT EXISTS (SELECT 1 FROM s{n} b WHERE b.k = a.k)"
         );
@@ -274,7 +274,7 @@ fn a_parameter_of_any_type_finds_what_it_finds_on_one_server() {
 }
 
 #[tokio::test]
-async fn what_lets_a_server_change_a_key_is_refused() {
+async fn definitions_that_let_a_server_change_a_key_are_refused() {
     let (mut c, _db) = database().await;
     c.query_drop("CREATE TABLE city (id INT PRIMARY KEY) SHARD BY REFERENCE")
         .await
@@ -342,7 +342,7 @@ async fn what_lets_a_server_change_a_key_is_refused() {
         ),
         (
             "CREATE TRIGGER g BEFORE UPDATE ON x FOR EACH ROW SET NEW.k = 7",
-            "its trigger g sets k",
+            "trigger g sets k",
         ),
     ] {
         let (code, text) = error_of(&mut c, sql).await;
@@ -354,7 +354,7 @@ async fn what_lets_a_server_change_a_key_is_refused() {
 }
 
 #[tokio::test]
-async fn foreign_keys_may_come_before_their_table_if_they_are_not_checked() {
+async fn foreign_key_may_precede_its_parent_without_foreign_key_checks() {
     let (mut c, db) = database().await;
     let child = "CREATE TABLE a (id INT PRIMARY KEY, u INT, FOREIGN KEY (u) REFERENCES b (id))";
     assert_eq!(error_of(&mut c, child).await.0, 1146);
@@ -377,7 +377,7 @@ async fn foreign_keys_may_come_before_their_table_if_they_are_not_checked() {
         error_of(&mut c, "INSERT INTO a VALUES (1, 1)").await.0,
         1452
     );
-    // A shard without the other table would refuse its part, and the first would keep a stray one.
+    // A shard without the parent table would reject the CREATE, leaving an orphan table on the first shard.
     let sql = "CREATE TABLE s (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES b (id)) SHARD BY HASH (id)";
     let (code, text) = error_of(&mut c, sql).await;
     assert!(
@@ -389,9 +389,9 @@ async fn foreign_keys_may_come_before_their_table_if_they_are_not_checked() {
     assert_eq!(tables, ["a", "b"]);
 }
 
-/// Texts beyond ASCII lie where the server's collation says that their equals lie.
+/// Non-ASCII strings that are equal under the server's collation are placed on the same shard.
 #[tokio::test]
-async fn texts_beyond_ascii_are_keys_under_collations_that_fold() {
+async fn non_ascii_keys_work_under_case_insensitive_collations() {
     let (mut c, _db) = database().await;
     let mut one = connect(plain().shard_port).await;
     one.query_drop("CREATE DATABASE IF NOT EXISTS folded")
@@ -443,12 +443,12 @@ async fn texts_beyond_ascii_are_keys_under_collations_that_fold() {
             "日本",
         ] {
             let sql = format!("SELECT k, n FROM t WHERE k = '{name}'");
-            // A character that latin1 does not have cannot be compared there.
+            // Comparing with a character that latin1 lacks is an error.
             let rows: Option<Vec<(String, u8)>> = c.query(&sql).await.ok();
             let expected: Option<Vec<(String, u8)>> = one.query(&sql).await.ok();
             assert_eq!(rows, expected, "{collation} {sql}");
         }
-        // What a key beyond ASCII names is looked for on one shard.
+        // A lookup by a non-ASCII key is routed to one shard.
         let plan: Vec<(String, String)> = c
             .query("EXPLAIN SHARD SELECT n FROM t WHERE k = 'é'")
             .await
@@ -463,9 +463,9 @@ async fn texts_beyond_ascii_are_keys_under_collations_that_fold() {
     }
 }
 
-/// The bounds of BETWEEN decide together how the key compares: 'x' is a number beside a number.
+/// Both BETWEEN bounds determine the comparison type: with a numeric bound, 'x' is compared as a number.
 #[tokio::test]
-async fn bounds_of_two_types_find_what_one_server_finds() {
+async fn between_with_mixed_types_matches_a_single_server() {
     let (mut c, _) = database().await;
     for sql in [
         "CREATE TABLE s (k VARCHAR(9), v INT) SHARD BY RANGE (k) (PARTITION a VALUES LESS THAN ('h') ON s1, \
@@ -487,7 +487,7 @@ async fn bounds_of_two_types_find_what_one_server_finds() {
 }
 
 #[tokio::test]
-async fn a_row_is_not_placed_by_a_value_that_a_server_replaces() {
+async fn rows_are_not_routed_by_a_value_that_the_server_replaces() {
     let (mut c, _db) = database().await;
     let rows = |value: &dyn Fn(u32) -> String| {
         Vec::from_iter((1..30).map(|n| format!("({}, 1)", value(n)))).join(", ")

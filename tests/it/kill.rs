@@ -1,4 +1,4 @@
-//! KILL names connections of the proxy in every form, and never reaches a shard.
+//! Every form of KILL refers to proxy connection ids and is never forwarded to a shard.
 
 use crate::cluster::{connect, error_of, shared};
 use crate::objects::run;
@@ -34,7 +34,7 @@ async fn kill_resolves_its_operand_in_the_proxy() {
     assert_eq!(error_of(&mut c, "KILL @unset").await.0, 1094);
     assert_eq!(error_of(&mut c, "KILL QUERY CONNECTION_ID()").await.0, 1317);
     let _ = c.query_drop("KILL CONNECTION_ID()").await;
-    eventually("it has killed itself", async || c.ping().await.is_err()).await;
+    eventually("the session has killed itself", async || c.ping().await.is_err()).await;
 }
 
 #[tokio::test]

@@ -1,11 +1,12 @@
-//! A proxy as a service manager and a load balancer see it: checks, probes, signals and background tasks.
+//! The proxy as seen by a service manager and a load balancer: configuration checks, probes, signals and
+//! background tasks.
 
 use crate::admin::get;
-use crate::atomic::bed::{Bed, log_in};
+use crate::atomic::bed::{Testbed, log_in};
 use crate::binaries::SHARDWRIGHT;
-use crate::cluster::{Cluster, connect, connect_as, error_of, plain, servers_are_copies, shared};
-use crate::configured::{Configured, servers_of};
-use crate::folder::Folder;
+use crate::cluster::{Cluster, connect, connect_as, error_of, plain, cached_install_env, shared};
+use crate::configured::{ProxyProcess, servers_of};
+use crate::folder::TestDir;
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
 use crate::peers::signal;
@@ -16,7 +17,7 @@ use std::process::Command;
 
 const NO_TIMEOUT: (&str, &str) = ("SHARDWRIGHT_PROXY__DRAIN_TIMEOUT_MS", "3600000");
 
-async fn terminate(proxy: &Configured) {
+async fn terminate(proxy: &ProxyProcess) {
     signal("-TERM", proxy.pid());
     eventually("the proxy is not ready", async || {
         get(proxy.admin, "/readyz").starts_with("HTTP/1.1 503")
@@ -41,7 +42,7 @@ async fn a_proxy_stays_ready_while_a_shard_is_down() {
     })
     .await;
     assert!(get(cluster.admin, "/readyz").starts_with("HTTP/1.1 200"));
-    // What drivers and pools send, in sessions that would begin on each shard.
+    // Typical driver and pool statements, in enough sessions to start on each shard.
     for _ in 0..4 {
         let mut c = connect(cluster.port).await;
         let statements = [
@@ -64,8 +65,8 @@ async fn a_proxy_stays_ready_while_a_shard_is_down() {
 }
 
 #[tokio::test]
-async fn sighup_changes_nothing_and_sigterm_lets_transactions_finish() {
-    let mut bed = Bed::without_lines("drain", "compensating", 2, &[]).await;
+async fn sighup_is_ignored_and_sigterm_drains_transactions() {
+    let mut bed = Testbed::without_relays("drain", "compensating", 2, &[]).await;
     let mut proxy = bed.proxy();
     let [first, second] = [0, 1].map(|n| format!("INSERT INTO moves VALUES ({}, 1)", bed.keys[n]));
     let mut open = log_in(proxy.port).await.unwrap();
@@ -90,7 +91,7 @@ async fn sighup_changes_nothing_and_sigterm_lets_transactions_finish() {
         &["INSERT INTO dumped VALUES (1)", "UNLOCK TABLES"],
     )
     .await;
-    eventually("the proxy exits", async || proxy.has_ended()).await;
+    eventually("the proxy exits", async || proxy.has_exited()).await;
     assert_eq!(bed.settled().await, [[1].into(), [1].into()]);
     bed.cluster.stop();
 }
@@ -99,14 +100,14 @@ async fn sighup_changes_nothing_and_sigterm_lets_transactions_finish() {
 async fn draining_ends_with_its_timeout_or_a_second_signal() {
     for timeout in [(NO_TIMEOUT.0, "100"), NO_TIMEOUT] {
         let mut proxy =
-            Configured::start_set("undrained", &servers_of(plain(), 1), &users(), &[timeout]);
+            ProxyProcess::start_with_env("undrained", &servers_of(plain(), 1), &users(), &[timeout]);
         let mut open = connect_as(proxy.port, "sha2", PASSWORD).await;
         run(&mut open, &["BEGIN"]).await;
         if timeout == NO_TIMEOUT {
             terminate(&proxy).await;
         }
         signal("-TERM", proxy.pid());
-        eventually("the proxy exits", async || proxy.has_ended()).await;
+        eventually("the proxy exits", async || proxy.has_exited()).await;
     }
 }
 
@@ -133,7 +134,7 @@ async fn background_tasks_report_their_last_success() {
 
 #[test]
 fn check_reads_the_files_that_the_configuration_names() {
-    let dir = Folder::new("check");
+    let dir = TestDir::new("check");
     let check = |more: &str| {
         let shard = "[[shards]]\nname = 's1'\nhost = 'db'\nuser = 'u'";
         let file = dir.join("proxy.toml");
@@ -167,11 +168,11 @@ fn check_reads_the_files_that_the_configuration_names() {
 
 #[tokio::test]
 async fn the_quickstart_survives_a_closed_output() {
-    let (dir, port) = (Folder::new("closed-output"), free_port());
+    let (dir, port) = (TestDir::new("closed-output"), free_port());
     let quickstart = |args: &str| {
         let (_, closed) = std::io::pipe().unwrap();
         let status = Command::new(SHARDWRIGHT)
-            .envs(servers_are_copies())
+            .envs(cached_install_env())
             .args(["quickstart", "--dir"])
             .arg(&*dir)
             .args(args.split(' '))

@@ -1,4 +1,4 @@
-//! Rows that are named by an id which is not their sharding key, as object-relational mappers save them.
+//! Locking rows by an id that is not the sharding key, as ORMs do when they save an object.
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::compare::Pair;
@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 
 pub const CORPUS: &str = include_str!("../compare/by_id.sql");
 
-/// A table `o` whose rows 1 to 8 have their ids as sharding keys.
+/// Creates table `o` with rows 1 to 8, whose sharding keys equal their ids.
 async fn fill(site: &Site) -> (Conn, Conn) {
     let (mut c, mut other) = site.pair().await;
     let create = "CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL, v INT) \
@@ -21,7 +21,7 @@ async fn fill(site: &Site) -> (Conn, Conn) {
     (c, other)
 }
 
-/// Others insert on every shard meanwhile, and wait for that row alone.
+/// Checks that other sessions can insert on every shard and wait only for the locked row.
 pub async fn no_gaps_are_locked(site: &Site) {
     let (mut c, mut other) = fill(site).await;
     for (begin, sql) in [
@@ -37,7 +37,7 @@ pub async fn no_gaps_are_locked(site: &Site) {
             "SELECT v FROM o WHERE ? = id LOCK IN SHARE MODE",
         ),
     ] {
-        // The last row, so that other shards have nothing behind it.
+        // Use the last row, so that other shards have no row after it.
         run(&mut c, &[begin]).await;
         c.exec_drop(sql, (8,)).await.expect(sql);
         let insert = "INSERT INTO o (u) VALUES (11), (12), (13), (14), (15), (16), (17), (18)";
@@ -57,17 +57,17 @@ async fn shards_without_the_row_lock_nothing() {
 }
 
 #[tokio::test]
-async fn statements_by_id_agree_with_one_server() {
+async fn statements_by_id_match_a_single_server() {
     let mut pair = Pair::new("by_id").await;
     pair.corpus(CORPUS).await;
     pair.check(100);
 }
 
 #[tokio::test]
-async fn a_row_that_leaves_while_it_is_waited_for_is_followed() {
+async fn row_that_moves_during_a_lock_wait_is_followed() {
     let [site, _] = sites().await;
     let (mut c, mut other) = fill(&site).await;
-    // Whatever their shards are, some of these keys are on another.
+    // Whatever the placement, some of these keys are on another shard.
     for key in 2..=6 {
         run(
             &mut c,
@@ -92,7 +92,7 @@ async fn a_row_that_leaves_while_it_is_waited_for_is_followed() {
 }
 
 #[tokio::test]
-async fn the_search_fixes_no_snapshot_and_a_deadlock_ends_all() {
+async fn lookup_takes_no_snapshot_and_a_deadlock_rolls_back_the_transaction() {
     let [site, _] = sites().await;
     let (mut c, mut other) = fill(&site).await;
     run(&mut c, &["BEGIN", "UPDATE o SET v = 1 WHERE id = 1"]).await;
@@ -129,7 +129,7 @@ async fn the_search_fixes_no_snapshot_and_a_deadlock_ends_all() {
 }
 
 #[tokio::test]
-async fn an_upsert_gives_only_ids_that_are_there_with_its_keys() {
+async fn upsert_with_an_explicit_id_must_match_an_existing_row_and_key() {
     let [site, _] = sites().await;
     let (mut c, _) = fill(&site).await;
     run(&mut c, &["BEGIN", "UPDATE o SET v = 1 WHERE id = 8"]).await;
@@ -159,7 +159,7 @@ async fn an_upsert_gives_only_ids_that_are_there_with_its_keys() {
 }
 
 #[tokio::test]
-async fn rows_behind_a_limit_stay_free() {
+async fn rows_beyond_the_limit_stay_unlocked() {
     let [site, _] = sites().await;
     let (mut c, mut other) = fill(&site).await;
     run(&mut c, &["INSERT INTO o (u) VALUES (1), (1)"]).await;
@@ -171,7 +171,7 @@ async fn rows_behind_a_limit_stay_free() {
 }
 
 #[tokio::test]
-async fn a_shard_keeps_images_though_the_row_is_locked_first() {
+async fn undo_log_is_written_when_the_row_is_locked_first() {
     let cluster = Cluster::start("by-id", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(&mut c, &["CREATE DATABASE d"]).await;

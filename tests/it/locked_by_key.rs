@@ -1,10 +1,10 @@
-//! Every shard locks the reference rows of an answer: without copies where that is possible, and where each
-//! shard could come to other rows.
+//! Every shard locks the reference rows of a result: without a gather where possible, and also when shards
+//! could pick different rows.
 
 use crate::cluster::{Cluster, connect, error_of};
-use crate::gather::number_when;
+use crate::gather::poll_number;
 use crate::locked_changes::changed;
-use crate::locked_references::{effect, fill, kept_out};
+use crate::locked_references::{effect, fill, blocked_locks};
 use crate::locked_rows::{Site, sites};
 use crate::objects::{run, shards};
 use mysql_async::Conn;
@@ -12,11 +12,11 @@ use mysql_async::prelude::Queryable;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// For what must happen, however slow the machine is.
-const PATIENCE: Duration = Duration::from_secs(40);
+/// Timeout for events that must happen, long enough for a slow machine.
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 #[tokio::test]
-async fn joins_with_reference_rows_need_no_copies() {
+async fn joins_with_reference_rows_need_no_gather() {
     let log = ["log-bin=log", "binlog-format=MIXED"];
     let cluster = Cluster::start("locks_log", 2, &log.map(|o| ["--shard-option", o]).concat());
     let [_, theirs] = sites().await;
@@ -49,7 +49,7 @@ async fn joins_with_reference_rows_need_no_copies() {
 }
 
 #[tokio::test]
-async fn who_waits_for_its_own_row_holds_no_reference_row() {
+async fn statement_blocked_on_its_own_row_holds_no_reference_lock() {
     for site in &sites().await {
         fill(site).await;
         let (mut c, mut other) = site.pair().await;
@@ -71,10 +71,10 @@ async fn who_waits_for_its_own_row_holds_no_reference_row() {
 }
 
 #[tokio::test]
-async fn shards_that_would_take_other_first_rows_lock_those_of_the_answer() {
+async fn shards_with_different_plans_lock_the_returned_rows() {
     let [site, _] = sites().await;
     fill(&site).await;
-    // It stands for anything that gives a shard another plan, as its statistics do.
+    // The index stands in for anything that changes one shard's plan, such as its statistics.
     let [_, mut second] = shards().await;
     let index = format!("ALTER TABLE {}.r ADD KEY (n DESC)", site.database);
     run(&mut second, &[&index]).await;
@@ -87,7 +87,7 @@ async fn shards_that_would_take_other_first_rows_lock_those_of_the_answer() {
         run(&mut c, &["BEGIN"]).await;
         let row: Option<mysql_async::Row> = c.query_first(sql).await.unwrap();
         assert_eq!(row.unwrap().get(0), Some(1), "{sql}");
-        let waiting = kept_out(&mut other, &site).await;
+        let waiting = blocked_locks(&mut other, &site).await;
         for id in [1, 5, 9, 13] {
             let shared = format!("p.id = {id} LOCK IN SHARE MODE");
             assert!(waiting.iter().any(|w| w.contains(&shared)), "{sql}: {id}");
@@ -152,7 +152,7 @@ async fn stored_code_cannot_lock_reference_rows_for_update() {
         "CREATE PROCEDURE a() BEGIN SELECT n FROM r LOCK IN SHARE MODE; SELECT n FROM one FOR UPDATE; END",
         "CREATE PROCEDURE b() SELECT n FROM one WHERE id IN (SELECT id FROM r) FOR UPDATE",
         "CREATE PROCEDURE c() IF (SELECT 1 FROM r LIMIT 1) THEN SELECT n FROM one FOR UPDATE; END IF",
-        // Columns, aliases and variables may be called as a reference table is.
+        // Columns, aliases and variables may have the same name as a reference table.
         "CREATE TABLE own (id INT PRIMARY KEY, r INT)",
         "CREATE PROCEDURE d(OUT r INT) SELECT o.r INTO r FROM own o WHERE (o.r = 1 OR r = 2) FOR UPDATE",
         "CREATE TEMPORARY TABLE made SELECT id, r FROM own WHERE r > 0 ORDER BY id, r FOR UPDATE",
@@ -161,7 +161,7 @@ async fn stored_code_cannot_lock_reference_rows_for_update() {
 }
 
 #[tokio::test]
-async fn tables_of_one_name_from_two_databases_are_locked() {
+async fn same_named_tables_of_two_databases_are_both_locked() {
     let ([site, _], [far, _]) = tokio::join!(sites(), sites());
     tokio::join!(fill(&site), fill(&far));
     let (own, far) = (&site.database, &far.database);
@@ -176,7 +176,7 @@ async fn tables_of_one_name_from_two_databases_are_locked() {
 }
 
 #[tokio::test]
-async fn a_join_that_waits_for_a_row_that_it_passes_can_give_way() {
+async fn join_blocked_on_a_scanned_row_can_be_a_deadlock_victim() {
     let [site, _] = sites().await;
     fill(&site).await;
     let (mut c, mut other) = site.pair().await;
@@ -194,17 +194,17 @@ async fn a_join_that_waits_for_a_row_that_it_passes_can_give_way() {
     let join = format!(
         "SELECT 1 FROM g STRAIGHT_JOIN r FORCE INDEX (PRIMARY) ON r.id = g.n WHERE a = {a} FOR UPDATE"
     );
-    let close_circle = async {
+    let close_cycle = async {
         until_locked(&mut second, "r WHERE id = 1").await;
         changed(&mut other, "SELECT 1 FROM r WHERE id = 1 FOR UPDATE").await
     };
-    let close_circle = timeout(PATIENCE, close_circle);
-    let (joined, locked) = tokio::join!(changed(&mut c, &join), close_circle);
+    let close_cycle = timeout(TIMEOUT, close_cycle);
+    let (joined, locked) = tokio::join!(changed(&mut c, &join), close_cycle);
     assert_eq!((joined, locked), (Err(1213), Ok(Ok(0))));
     run(&mut other, &["ROLLBACK"]).await;
 }
 
-/// Waits until one of these rows has an exclusive lock on a shard.
+/// Waits until one of `rows` is locked exclusively on the shard.
 async fn until_locked(shard: &mut Conn, rows: &str) {
     let probe = format!("SELECT 1 FROM {rows} LOCK IN SHARE MODE NOWAIT");
     while changed(shard, &probe).await.is_ok() {
@@ -213,7 +213,7 @@ async fn until_locked(shard: &mut Conn, rows: &str) {
 }
 
 #[tokio::test]
-async fn the_end_of_an_answer_says_what_became_of_its_locks() {
+async fn end_of_the_result_reports_the_outcome_of_its_locks() {
     let [site, _] = sites().await;
     fill(&site).await;
     let (mut c, mut other) = site.pair().await;
@@ -246,17 +246,17 @@ async fn the_end_of_an_answer_says_what_became_of_its_locks() {
                 site.database
             );
             let end = async {
-                number_when(&mut watcher[1], &running, |n| n > 0).await;
+                poll_number(&mut watcher[1], &running, |n| n > 0).await;
                 run(&mut other, &[&kill]).await;
             };
             let (killed, ()) = tokio::join!(c.query::<u32, _>(&sql), end);
             assert!(killed.unwrap_err().to_string().contains("1317"), "{sql}");
-            number_when(&mut watcher[1], &running, |n| n == 0).await;
+            poll_number(&mut watcher[1], &running, |n| n == 0).await;
         }
         let is_open = c.query_first("SELECT @@in_transaction").await.unwrap();
         assert_eq!(is_open, Some(begin == "BEGIN"));
         run(&mut second, &["ROLLBACK"]).await;
         run(&mut c, &["ROLLBACK"]).await;
-        assert_eq!(kept_out(&mut other, &site).await, [""; 0]);
+        assert_eq!(blocked_locks(&mut other, &site).await, [""; 0]);
     }
 }

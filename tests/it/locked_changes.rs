@@ -1,4 +1,4 @@
-//! Queries inside of writes wait for, skip and lock the rows that they would on one server.
+//! Subqueries in DML wait for, skip and lock the same rows as on a single server.
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::locked_rows::{Site, fill, locked, sites};
@@ -6,7 +6,7 @@ use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Rows that a statement has changed, or its error.
+/// Runs a statement and returns its affected row count or error code.
 pub async fn changed(c: &mut Conn, sql: &str) -> Result<u64, u16> {
     let done = match sql.contains('?') {
         true => c.exec_drop(sql, (2,)).await,
@@ -19,8 +19,8 @@ pub async fn changed(c: &mut Conn, sql: &str) -> Result<u64, u16> {
     }
 }
 
-/// MySQL waits for a second at least.
-pub async fn impatient(site: &Site) -> Conn {
+/// Opens a session with the shortest lock wait timeout: 0 on MariaDB, 1 s on MySQL.
+pub async fn no_wait_session(site: &Site) -> Conn {
     let mut c = site.session().await;
     let wait = format!("SET innodb_lock_wait_timeout = {}", u8::from(site.is_mysql));
     run(&mut c, &[&wait]).await;
@@ -29,13 +29,13 @@ pub async fn impatient(site: &Site) -> Conn {
 
 #[tokio::test]
 async fn a_query_that_fills_a_temporary_table_waits_for_its_rows() {
-    temporary_tables_wait(&sites().await).await;
+    check_temporary_table_waits(&sites().await).await;
 }
 
-pub async fn temporary_tables_wait(sites: &[Site; 2]) {
+pub async fn check_temporary_table_waits(sites: &[Site; 2]) {
     let mut all = Vec::new();
     for site in sites {
-        let (mut c, mut other) = (impatient(site).await, site.session().await);
+        let (mut c, mut other) = (no_wait_session(site).await, site.session().await);
         let own = [
             "CREATE TEMPORARY TABLE own (n INT)",
             "CREATE TEMPORARY TABLE ids SELECT 7 AS id UNION SELECT 10",
@@ -57,7 +57,7 @@ pub async fn temporary_tables_wait(sites: &[Site; 2]) {
                 "INSERT INTO own VALUES ((SELECT v FROM t WHERE id = 10)), ((SELECT v FROM t WHERE id = 20))",
                 "CREATE TEMPORARY TABLE made SELECT SUM(done) AS n FROM t",
                 "DROP TEMPORARY TABLE IF EXISTS made",
-                // `id` is that of the temporary table.
+                // `id` refers to the temporary table's column.
                 "INSERT INTO own SELECT v FROM u WHERE EXISTS (SELECT 1 FROM ids WHERE id = 7) AND v < 50",
                 "INSERT INTO own SELECT id FROM u RIGHT JOIN ids USING (id) WHERE id < 20",
                 "INSERT INTO own SELECT v FROM u JOIN ids USING (id) ORDER BY u.id DESC LIMIT 1",
@@ -68,38 +68,38 @@ pub async fn temporary_tables_wait(sites: &[Site; 2]) {
         }
         run(&mut other, &["ROLLBACK"]).await;
         assert_eq!(locked(&mut other).await, [[0; 0]; 2]);
-        let kept: Option<u32> = c.query_first("SELECT SUM(n) FROM own").await.unwrap();
-        all.push((seen, kept));
+        let sum: Option<u32> = c.query_first("SELECT SUM(n) FROM own").await.unwrap();
+        all.push((seen, sum));
     }
     assert_eq!(all[1].0[0].1, Err(1205));
     assert_eq!(all[0], all[1]);
 }
 
-/// What three workers change one after the other, and the rows of `t` that are locked after each.
-async fn turns(site: &Site, level: &str, sql: &str) -> Vec<(Result<u64, u16>, Vec<u32>)> {
-    let (mut workers, mut turns) = (Vec::new(), Vec::new());
+/// Runs `sql` in three workers in sequence. Returns each outcome and the rows of `t` locked afterwards.
+async fn rounds(site: &Site, level: &str, sql: &str) -> Vec<(Result<u64, u16>, Vec<u32>)> {
+    let (mut workers, mut rounds) = (Vec::new(), Vec::new());
     let mut other = site.session().await;
     for _ in 0..3 {
         let mut c = site.session().await;
         let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
-        // Longer than the statement may take: one that waits gets another error than NOWAIT gives.
+        // The lock wait timeout exceeds this limit, so a statement that waits fails differently from NOWAIT.
         let limit = ["SET max_statement_time = 10", "DO 0"][usize::from(site.is_mysql)];
         run(&mut c, &[limit, &level, "BEGIN"]).await;
         let done = changed(&mut c, sql).await;
         let [locked, _] = locked(&mut other).await;
-        turns.push((done, locked));
+        rounds.push((done, locked));
         workers.push(c);
     }
     for c in &mut workers {
         run(c, &["ROLLBACK"]).await;
     }
-    turns
+    rounds
 }
 
 #[tokio::test]
-async fn workers_that_change_their_jobs_skip_those_of_others() {
+async fn updating_workers_skip_locked_jobs() {
     let sites = sites().await;
-    workers_change_their_jobs(&sites).await;
+    check_updating_workers(&sites).await;
     let mut c = sites[0].session().await;
     let jobs = "(SELECT id, v FROM t ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED) x";
     for sql in [
@@ -113,7 +113,7 @@ async fn workers_that_change_their_jobs_skip_those_of_others() {
     }
 }
 
-pub async fn workers_change_their_jobs([ours, theirs]: &[Site; 2]) {
+pub async fn check_updating_workers([ours, theirs]: &[Site; 2]) {
     let jobs = "FROM t WHERE done = 0 ORDER BY id LIMIT";
     let both = [
         format!(
@@ -138,13 +138,13 @@ pub async fn workers_change_their_jobs([ours, theirs]: &[Site; 2]) {
         .chain(of_mariadb.iter().filter(|_| !ours.is_mysql))
     {
         for level in ["READ COMMITTED", "REPEATABLE READ"] {
-            let (got, expected) = tokio::join!(turns(ours, level, sql), turns(theirs, level, sql));
+            let (got, expected) = tokio::join!(rounds(ours, level, sql), rounds(theirs, level, sql));
             assert!(expected[0].0.is_ok(), "{sql}: {expected:?}");
             if sql.contains("SKIP") {
                 assert_eq!(got, expected, "{level}: {sql}");
             } else {
-                // Without SKIP LOCKED a shard may lock its next row.
-                let done = |turns: Vec<(_, _)>| Vec::from_iter(turns.into_iter().map(|t| t.0));
+                // Without SKIP LOCKED, a shard may also lock its next row.
+                let done = |rounds: Vec<(_, _)>| Vec::from_iter(rounds.into_iter().map(|t| t.0));
                 assert_eq!(done(got), done(expected), "{level}: {sql}");
             }
         }
@@ -166,7 +166,7 @@ pub async fn workers_change_their_jobs([ours, theirs]: &[Site; 2]) {
 }
 
 #[tokio::test]
-async fn a_timeout_that_ends_the_transaction_keeps_its_code() {
+async fn rollback_on_timeout_keeps_the_lock_wait_error_code() {
     let options = ["--shard-option", "innodb-rollback-on-timeout=ON"];
     let cluster = Cluster::start("rollback_on_timeout", 2, &options);
     let (mut c, mut other) = (connect(cluster.port).await, connect(cluster.port).await);
@@ -180,7 +180,7 @@ async fn a_timeout_that_ends_the_transaction_keeps_its_code() {
     )
     .await;
     fill(&mut c).await;
-    // One of them is on each shard.
+    // Each shard has at least one of these rows.
     for held in [10, 20, 30, 40] {
         let hold = format!("UPDATE d.t SET v = 0 WHERE id = {held}");
         run(&mut other, &["BEGIN", &hold]).await;

@@ -1,4 +1,4 @@
-//! Joins off the sharding key lock what one server locks when it reads one table and looks up the partners.
+//! Cross-shard joins lock the same rows as a nested-loop join on a single server.
 
 use crate::locked_rows::{Probe, Site, assert_locks_alike, locked, sites};
 use crate::objects::run;
@@ -7,8 +7,9 @@ use mysql_async::prelude::Queryable;
 
 const LEVELS: [&str; 2] = ["READ COMMITTED", "REPEATABLE READ"];
 
-/// Rows of `t` have their partners in the opposite order; those of the first ten are done, but for two.
-pub async fn cross(sites: &[Site; 2]) {
+/// Makes the rows of `t` match those of `u` in reverse order. The matches of the first ten are done, except
+/// two.
+pub async fn reverse_matches(sites: &[Site; 2]) {
     let rows = [
         "UPDATE t SET v = 2010 - id",
         "UPDATE u SET done = 1 WHERE id > 1900 AND id NOT IN (1980, 1950)",
@@ -20,8 +21,9 @@ pub async fn cross(sites: &[Site; 2]) {
     }
 }
 
-/// `{t}` and `{u}` stand for the tables, `{,}` joins them: the plain server must read them in this order.
-fn texts(form: &str) -> [String; 2] {
+/// Expands a template into the proxy's query and a forced nested loop for the plain server. `{t}` and `{u}`
+/// stand for the tables, `{,}` for the join.
+fn expand(form: &str) -> [String; 2] {
     let with = |join: &str, index: &str| {
         let sql = form
             .replace("{,}", join)
@@ -35,7 +37,7 @@ fn texts(form: &str) -> [String; 2] {
 }
 
 async fn assert_same_rows([ours, theirs]: &mut [Probe; 2], levels: &[&str], form: &str) {
-    let [sql, nested_loop] = texts(form);
+    let [sql, nested_loop] = expand(form);
     for level in levels {
         if theirs.site.frees_offset(level, form) {
             continue;
@@ -46,7 +48,7 @@ async fn assert_same_rows([ours, theirs]: &mut [Probe; 2], levels: &[&str], form
     }
 }
 
-/// After [`cross`].
+/// Checks joins with LIMIT. Requires the data from [`reverse_matches`].
 pub async fn with_limit(both: &mut [Probe; 2]) {
     for form in [
         "SELECT t.id FROM {t} {,} {u} ON u.id = t.v ORDER BY t.id LIMIT 1 FOR UPDATE",
@@ -55,7 +57,7 @@ pub async fn with_limit(both: &mut [Probe; 2]) {
         "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE t.id > ? ORDER BY t.id LIMIT ? FOR UPDATE",
         "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE u.done = 2 ORDER BY t.id LIMIT 1 FOR UPDATE",
     ] {
-        // Rows of `u` that a server has looked up in vain stay locked or not by its plan.
+        // Whether non-matching rows of `u` stay locked depends on the server's plan.
         let levels = if form.contains("u.done") {
             &LEVELS[1..]
         } else {
@@ -71,7 +73,7 @@ pub async fn with_limit(both: &mut [Probe; 2]) {
     let delete = "DELETE FROM t WHERE v IN (SELECT id FROM u WHERE done = 0) ORDER BY id LIMIT 2";
     let (_, [t, u]) = both[0].rows(LEVELS[0], delete).await;
     assert_eq!((t, u), (vec![10, 20, 30, 40, 50, 60], vec![1950, 1980]));
-    // One row of `u` is read first, and finds those of `t`.
+    // One row of `u` is read first and drives the lookup in `t`.
     let of_one =
         "SELECT t.id FROM t JOIN u ON u.v = t.v WHERE u.id = 700 ORDER BY t.id LIMIT 1 FOR UPDATE";
     let expected = (vec![1310], [vec![1310], vec![700]]);
@@ -81,7 +83,7 @@ pub async fn with_limit(both: &mut [Probe; 2]) {
     assert_locks_alike(both, left).await;
 }
 
-/// After [`cross`].
+/// Checks joins without LIMIT. Requires the data from [`reverse_matches`].
 pub async fn without_limit(both: &mut [Probe; 2]) {
     for form in [
         "SELECT t.id FROM {u} {,} {t} ON t.id = u.v WHERE u.id IN (700, 900) ORDER BY 1 FOR UPDATE",
@@ -98,11 +100,11 @@ pub async fn without_limit(both: &mut [Probe; 2]) {
         let (_, locked) = both[0].rows(LEVELS[0], sql).await;
         assert_eq!(locked, [[700, 900]; 2], "{sql}");
     }
-    // A shard would rather go through its table than look up so many rows.
+    // For this many rows, a shard would prefer a table scan to lookups.
     let many = "SELECT t.id FROM t JOIN u ON u.v = t.v WHERE t.id <= 600 AND u.done < 9 FOR UPDATE";
     let (_, [_, u]) = both[0].rows(LEVELS[1], many).await;
     assert_eq!(u, Vec::from_iter((141..=200).map(|n| n * 10)));
-    // To go through `u` would lock all of it.
+    // A scan of `u` would lock all its rows.
     let ids = Vec::from_iter((1..=30).map(|n| format!("{n}0"))).join(", ");
     let form = "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE u.done = 0 AND t.id IN";
     assert_same_rows(
@@ -113,7 +115,7 @@ pub async fn without_limit(both: &mut [Probe; 2]) {
     .await;
 }
 
-/// After [`cross`].
+/// Checks views, subqueries and other locking clauses. Requires the data from [`reverse_matches`].
 pub async fn by_other_clauses(both: &mut [Probe; 2]) {
     for probe in &*both {
         let view = "CREATE VIEW open_t AS SELECT id, v FROM t WHERE done = 0";
@@ -144,7 +146,7 @@ pub async fn by_other_clauses(both: &mut [Probe; 2]) {
     for form in forms {
         assert_same_rows(both, &LEVELS, &form).await;
     }
-    // Exclusive locks, where the query of an INSERT has shared ones by itself.
+    // FOR UPDATE takes exclusive locks, where INSERT ... SELECT alone takes shared ones.
     for probe in &*both {
         let (mut c, mut other) = probe.site.pair().await;
         let insert = "INSERT INTO u SELECT 1, v, 0 FROM t WHERE id = 30 FOR UPDATE";
@@ -159,7 +161,7 @@ pub async fn by_other_clauses(both: &mut [Probe; 2]) {
 #[tokio::test]
 async fn a_join_locks_the_rows_of_a_nested_loop() {
     let sites = sites().await;
-    cross(&sites).await;
+    reverse_matches(&sites).await;
     let mut both = Probe::of_both(&sites).await;
     with_limit(&mut both).await;
     without_limit(&mut both).await;
@@ -167,16 +169,17 @@ async fn a_join_locks_the_rows_of_a_nested_loop() {
 }
 
 #[tokio::test]
-async fn the_rows_that_are_locked_decide_and_not_those_of_the_trial() {
+async fn result_comes_from_the_locked_rows_not_from_the_probe() {
     let sites = sites().await;
-    cross(&sites).await;
+    reverse_matches(&sites).await;
     let (mut c, mut other) = sites[0].pair().await;
     let first =
         "SELECT t.id FROM t JOIN u ON u.id = t.v WHERE u.done = 0 ORDER BY t.id LIMIT 2 FOR UPDATE";
     for level in LEVELS {
         let level = format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
         run(&mut c, &[&level, "BEGIN"]).await;
-        // The trial finds the first two rows; their partners turn out to be done, whenever it runs.
+        // The unlocked probe finds the first two rows, but their matches turn out to be done, whenever it
+        // runs.
         let open = "UPDATE u SET done = 0 WHERE id IN (2000, 1990)";
         run(&mut other, &["BEGIN", open]).await;
         let meanwhile = async {
@@ -187,7 +190,7 @@ async fn the_rows_that_are_locked_decide_and_not_those_of_the_trial() {
         assert_eq!(rows.unwrap(), [30, 60], "{level}");
         let [held, _] = locked(&mut other).await;
         assert!(held.contains(&60) && held.len() < 10, "{level}: {held:?}");
-        // Its own changes count, and the trial has not fixed its snapshot.
+        // The transaction sees its own changes, and the probe has not established its snapshot.
         run(&mut c, &["UPDATE u SET done = 1 WHERE id = 1980"]).await;
         assert_eq!(c.query::<u32, _>(first).await.unwrap(), [60, 110]);
         run(
@@ -202,7 +205,7 @@ async fn the_rows_that_are_locked_decide_and_not_those_of_the_trial() {
     }
 }
 
-/// Waits until another session has locked a row of `t`, without being in its way.
+/// Waits until another session has locked row `id` of `t`, without blocking that session.
 async fn until_locked(site: &Site, id: u32) {
     let mut c = site.session().await;
     let free = format!("SELECT id FROM t WHERE id = {id} FOR UPDATE SKIP LOCKED");

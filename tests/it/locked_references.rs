@@ -1,4 +1,4 @@
-//! Locks on rows of a reference table exclude each other as on one server, on whichever shard they are taken.
+//! Locks on reference table rows conflict as on a single server, whichever shard they are taken on.
 
 use crate::cluster::error_of;
 use crate::locked_rows::{Site, sites};
@@ -6,7 +6,7 @@ use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Rows of the reference table `r`; four rows of `k` and of `p` point to each.
+/// Row count of the reference table `r`. Four rows each of `k` and `p` refer to every row.
 const ROWS: u32 = 4;
 
 pub async fn fill(site: &Site) {
@@ -32,11 +32,11 @@ pub async fn fill(site: &Site) {
     run(&mut c, &views).await;
 }
 
-/// Those of many ways to lock a row of `r` that would have to wait.
-pub async fn kept_out(c: &mut Conn, site: &Site) -> Vec<String> {
+/// Tries many ways to lock a row of `r`, and returns the statements that would block.
+pub async fn blocked_locks(c: &mut Conn, site: &Site) -> Vec<String> {
     let mut waiting = Vec::new();
     let shared = ["LOCK IN SHARE MODE", "FOR SHARE"][usize::from(site.is_mysql)];
-    // Shared locks are taken on the shard of the row of `p`.
+    // Shared locks are taken on the shard that holds the row of `p`.
     for (lock, rows) in [("FOR UPDATE", ROWS), (shared, 4 * ROWS)] {
         let alone = (1..=ROWS).map(|id| format!("r WHERE id = {id}"));
         let joined = (1..=rows).map(|id| format!("p JOIN r ON r.id = p.n WHERE p.id = {id}"));
@@ -53,7 +53,7 @@ pub async fn kept_out(c: &mut Conn, site: &Site) -> Vec<String> {
     waiting
 }
 
-/// The answer of a statement in a transaction, and whom that keeps out.
+/// Runs a statement in a transaction. Returns its result and the statements that it blocks.
 pub async fn effect(site: &Site, sql: &str) -> (Vec<u32>, Vec<String>) {
     let (mut c, mut other) = site.pair().await;
     run(&mut c, &["SET @id = 3", "BEGIN"]).await;
@@ -62,13 +62,13 @@ pub async fn effect(site: &Site, sql: &str) -> (Vec<u32>, Vec<String>) {
         false => c.query(sql).await,
     };
     let rows = rows.unwrap_or_else(|e| panic!("{sql}: {e}"));
-    let waiting = kept_out(&mut other, site).await;
+    let waiting = blocked_locks(&mut other, site).await;
     run(&mut c, &["ROLLBACK"]).await;
     (rows, waiting)
 }
 
-/// After [`fill`].
-pub async fn exclude_each_other([ours, theirs]: &[Site; 2]) {
+/// Checks that locks conflict as on a single server. Requires the data from [`fill`].
+pub async fn check_lock_conflicts([ours, theirs]: &[Site; 2]) {
     let by_key = (1..=ROWS).flat_map(|id| {
         let join = format!("SELECT r.n FROM k JOIN r ON r.id = k.n WHERE k.id = {id}");
         ["FOR UPDATE", "LOCK IN SHARE MODE"].map(|lock| format!("{join} {lock}"))
@@ -106,7 +106,7 @@ pub async fn exclude_each_other([ours, theirs]: &[Site; 2]) {
     }
 }
 
-/// After [`fill`].
+/// Checks that SKIP LOCKED skips rows with shared locks. Requires the data from [`fill`].
 pub async fn rows_with_shared_locks_are_skipped(sites: &[Site; 2]) {
     for site in sites {
         let (mut c, mut other) = site.pair().await;
@@ -129,7 +129,7 @@ pub async fn rows_with_shared_locks_are_skipped(sites: &[Site; 2]) {
                     "UPDATE ({free}) x STRAIGHT_JOIN r FORCE INDEX (PRIMARY) ON r.id = x.id SET n = 0"
                 );
                 run(&mut c, &["BEGIN", &take]).await;
-                // Each shard joins its own copy.
+                // Each shard joins its own copy of the reference table.
                 let taken = "SELECT k.id FROM k JOIN r ON r.id = k.n WHERE r.n = 0 ORDER BY k.id";
                 let taken: Vec<u32> = c.query(taken).await.unwrap();
                 assert_eq!(taken, [2, 3, 6, 7, 10, 11, 14, 15], "{id}: {take}");
@@ -141,10 +141,10 @@ pub async fn rows_with_shared_locks_are_skipped(sites: &[Site; 2]) {
 }
 
 #[tokio::test]
-async fn locks_on_reference_rows_meet_on_every_shard() {
+async fn reference_row_locks_conflict_on_every_shard() {
     let sites = sites().await;
     tokio::join!(fill(&sites[0]), fill(&sites[1]));
-    exclude_each_other(&sites).await;
+    check_lock_conflicts(&sites).await;
     rows_with_shared_locks_are_skipped(&sites).await;
     let mut c = sites[0].session().await;
     run(&mut c, &["CREATE TEMPORARY TABLE own (n INT)"]).await;
@@ -196,7 +196,7 @@ async fn sessions_queue_for_a_reference_row_without_deadlocks() {
 }
 
 #[tokio::test]
-async fn a_refused_lock_ends_the_statement_and_a_deadlock_the_transaction() {
+async fn nowait_fails_the_statement_and_a_deadlock_rolls_back_the_transaction() {
     let [site, _] = sites().await;
     fill(&site).await;
     let (mut c, mut other) = site.pair().await;
@@ -211,7 +211,7 @@ async fn a_refused_lock_ends_the_statement_and_a_deadlock_the_transaction() {
         assert_eq!(error_of(&mut c, &format!("{lock} NOWAIT")).await.0, 1205);
         let own = "SELECT n FROM one WHERE id = 1";
         assert_eq!(c.query_first(own).await.unwrap(), Some(7), "{id}: {lock}");
-        // Each waits for the other.
+        // The two sessions deadlock.
         let change = "UPDATE one SET n = 7 WHERE id = 1";
         let both = tokio::join!(c.query_drop(&lock), other.query_drop(change));
         let (loser, error) = match both {
@@ -234,7 +234,7 @@ async fn a_refused_lock_ends_the_statement_and_a_deadlock_the_transaction() {
 }
 
 #[tokio::test]
-async fn a_change_that_fails_on_the_first_shard_leaves_the_copies_alike() {
+async fn write_that_fails_on_the_first_shard_leaves_the_copies_identical() {
     let [site, _] = sites().await;
     fill(&site).await;
     let mut c = site.session().await;
@@ -244,7 +244,7 @@ async fn a_change_that_fails_on_the_first_shard_leaves_the_copies_alike() {
         error_of(&mut c, "INSERT INTO m VALUES (1), (1)").await.0,
         1062
     );
-    // Each shard joins its own copy.
+    // Each shard joins its own copy of the reference table.
     let joined = c
         .query::<u32, _>("SELECT k.id FROM k JOIN m ON m.id = 1")
         .await;

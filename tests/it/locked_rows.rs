@@ -1,4 +1,4 @@
-//! Locking reads over several shards lock the rows that one server locks.
+//! Cross-shard locking reads lock the same rows as a single server.
 
 use crate::cluster::{connect, connect_as, database, error_of, plain, shared};
 use crate::objects::run;
@@ -6,7 +6,7 @@ use crate::wait::until_row_lock_waits;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Rows of each table; their ids are 10, 20, ...
+/// Row count of each table. The ids are 10, 20, ...
 const ROWS: u32 = 200;
 
 pub async fn fill(c: &mut Conn) {
@@ -26,7 +26,7 @@ pub async fn session(port: u16, database: &str) -> Conn {
     c
 }
 
-/// The rows of `t` and of `u` that others have locked.
+/// Returns the ids in `t` and in `u` that other sessions have locked.
 pub async fn locked(c: &mut Conn) -> [Vec<u32>; 2] {
     let mut out = [Vec::new(), Vec::new()];
     for (table, out) in ["t", "u"].into_iter().zip(&mut out) {
@@ -37,7 +37,7 @@ pub async fn locked(c: &mut Conn) -> [Vec<u32>; 2] {
     out
 }
 
-/// A database at a proxy or at a plain server.
+/// A database on a proxy or on a plain server.
 #[derive(Clone)]
 pub struct Site {
     pub port: u16,
@@ -59,7 +59,7 @@ impl Site {
         (self.session().await, self.session().await)
     }
 
-    /// True where one server lets go of the rows of an offset again, which shards keep locked.
+    /// Returns true if a single server unlocks the rows skipped by the offset, which shards keep locked.
     pub fn frees_offset(&self, level: &str, sql: &str) -> bool {
         let has_offset = sql
             .split_once("LIMIT")
@@ -67,7 +67,7 @@ impl Site {
         self.is_mysql && level == "READ COMMITTED" && has_offset
     }
 
-    /// MySQL knows no RETURNING.
+    /// Removes RETURNING for MySQL, which does not support it.
     fn text(&self, sql: &str) -> String {
         match self.is_mysql {
             true => sql.replace(" RETURNING id", ""),
@@ -76,7 +76,7 @@ impl Site {
     }
 }
 
-/// The proxy and a plain server, with the same rows.
+/// Creates the same rows on the proxy and on a plain server.
 pub async fn sites() -> [Site; 2] {
     let (_, database) = database().await;
     let create = format!("CREATE DATABASE {database}");
@@ -93,13 +93,13 @@ pub async fn sites() -> [Site; 2] {
     sites
 }
 
-/// Two sessions of each.
+/// Opens two sessions each on the proxy and on the plain server.
 async fn both() -> [(Conn, Conn); 2] {
     let [ours, theirs] = sites().await;
     [ours.pair().await, theirs.pair().await]
 }
 
-/// Sessions that find out what a statement locks.
+/// Sessions that determine which rows and gaps a statement locks.
 pub struct Probe {
     pub site: Site,
     pair: (Conn, Conn),
@@ -112,7 +112,7 @@ impl Probe {
     }
 
     async fn at(site: &Site) -> Probe {
-        // MySQL waits for a second at least, so many wait at once.
+        // MySQL's shortest lock wait is one second, so probe in parallel.
         let (count, seconds) = if site.is_mysql { (32, 1) } else { (1, 0) };
         let mut inserters = Vec::new();
         for _ in 0..count {
@@ -132,12 +132,13 @@ impl Probe {
         }
     }
 
-    /// The answer of a statement, and the rows that it has locked.
+    /// Returns a statement's result and the rows that it locked.
     pub async fn rows(&mut self, level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
         effect(&mut self.pair, level, &self.site.text(sql)).await
     }
 
-    /// The same for `t`, and which new rows near its ends must wait.
+    /// Returns a statement's result, the rows of `t` that it locked, and the sampled ids whose insertion it
+    /// blocks.
     async fn rows_and_gaps(&mut self, level: &str, sql: &str) -> [Vec<u32>; 3] {
         let (rows, [locked, _]) = begin(&mut self.pair, level, &self.site.text(sql)).await;
         let ids = (1..130).chain(480..560).chain(1900..2020);
@@ -145,7 +146,7 @@ impl Probe {
         let count = self.inserters.len();
         let insert = |(n, c)| {
             let own = Vec::from_iter(ids.clone().skip(n).step_by(count));
-            tokio::spawn(kept_out(c, own))
+            tokio::spawn(blocked_inserts(c, own))
         };
         let mut waiting = Vec::new();
         for task in Vec::from_iter(self.inserters.drain(..).enumerate().map(insert)) {
@@ -158,8 +159,8 @@ impl Probe {
     }
 }
 
-/// Those of some new rows of `t` that must wait.
-async fn kept_out(mut c: Conn, ids: Vec<u32>) -> (Conn, Vec<u32>) {
+/// Tries to insert each of `ids` into `t`, and returns those that block.
+async fn blocked_inserts(mut c: Conn, ids: Vec<u32>) -> (Conn, Vec<u32>) {
     let mut waiting = Vec::new();
     for id in ids {
         run(&mut c, &["BEGIN"]).await;
@@ -175,7 +176,7 @@ async fn kept_out(mut c: Conn, ids: Vec<u32>) -> (Conn, Vec<u32>) {
     (c, waiting)
 }
 
-/// The answer of a statement in a transaction that stays open, and what it has locked.
+/// Runs a statement in a transaction that stays open. Returns its result and the rows that it locked.
 async fn begin((c, other): &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
     let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
     run(c, &[&level, "BEGIN"]).await;
@@ -188,17 +189,18 @@ async fn begin((c, other): &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u3
     (rows, locked(other).await)
 }
 
-/// The answer of a statement, and what it has locked.
+/// Like `begin`, but rolls the transaction back.
 async fn effect(pair: &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
     let effect = begin(pair, level, sql).await;
     run(&mut pair.0, &["ROLLBACK"]).await;
     effect
 }
 
-/// The same answer and the same locked rows, and no new row comes in that one server keeps out.
+/// Asserts the same result and row locks as on a single server, and that every insert blocked there is
+/// blocked here.
 pub async fn assert_locks_alike([ours, theirs]: &mut [Probe; 2], sql: &str) {
     for level in ["READ COMMITTED", "REPEATABLE READ"] {
-        let ([rows, mut locked, waiting], [expected, needed, kept_out]) = tokio::join!(
+        let ([rows, mut locked, waiting], [expected, needed, blocked]) = tokio::join!(
             ours.rows_and_gaps(level, sql),
             theirs.rows_and_gaps(level, sql)
         );
@@ -206,19 +208,19 @@ pub async fn assert_locks_alike([ours, theirs]: &mut [Probe; 2], sql: &str) {
             locked.retain(|id| rows.contains(id));
         }
         assert_eq!((rows, locked), (expected, needed), "{level}: {sql}");
-        // A shard's gaps are wider: it has fewer rows.
-        let is_kept_out = kept_out.iter().all(|id| waiting.contains(id));
-        assert!(is_kept_out, "{level}: {sql}: {waiting:?}, {kept_out:?}");
-        assert_eq!(waiting.is_empty(), kept_out.is_empty(), "{level}: {sql}");
+        // A shard has fewer rows, so its gaps are wider.
+        let all_blocked = blocked.iter().all(|id| waiting.contains(id));
+        assert!(all_blocked, "{level}: {sql}: {waiting:?}, {blocked:?}");
+        assert_eq!(waiting.is_empty(), blocked.is_empty(), "{level}: {sql}");
     }
 }
 
 #[tokio::test]
-async fn gaps_are_locked_without_the_rows_behind_them() {
-    gaps_alone(&mut Probe::of_both(&sites().await).await).await;
+async fn gaps_are_locked_without_the_following_rows() {
+    check_gap_locks(&mut Probe::of_both(&sites().await).await).await;
 }
 
-pub async fn gaps_alone(both: &mut [Probe; 2]) {
+pub async fn check_gap_locks(both: &mut [Probe; 2]) {
     for sql in [
         "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE",
         "SELECT id FROM t x ORDER BY x.id LIMIT 7 FOR UPDATE",
@@ -233,11 +235,11 @@ pub async fn gaps_alone(both: &mut [Probe; 2]) {
 }
 
 #[tokio::test]
-async fn changes_and_copies_with_limit_lock_the_first_rows_of_all_shards() {
-    changes_and_copies(&mut Probe::of_both(&sites().await).await).await;
+async fn dml_and_gather_with_limit_lock_the_first_rows_of_all_shards() {
+    check_dml_and_gather(&mut Probe::of_both(&sites().await).await).await;
 }
 
-pub async fn changes_and_copies(both: &mut [Probe; 2]) {
+pub async fn check_dml_and_gather(both: &mut [Probe; 2]) {
     for sql in [
         "DELETE FROM t ORDER BY id LIMIT 1",
         "DELETE FROM t ORDER BY id DESC LIMIT 6 RETURNING id",
@@ -277,7 +279,7 @@ async fn limit_locks_the_first_rows_of_all_shards() {
         let (expected, [needed, _]) = effect(&mut theirs, "REPEATABLE READ", sql).await;
         assert_eq!(rows, expected, "{sql}");
         assert!(needed.iter().all(|id| more.contains(id)), "{sql}: {more:?}");
-        // That of the other shard, which has the lock on the gap in front of it.
+        // The extra row is on the other shard and carries the lock on the gap before it.
         more.retain(|id| !needed.contains(id));
         assert_eq!(more.len(), 1, "{sql}: {more:?}");
     }
@@ -293,14 +295,14 @@ async fn limit_locks_the_first_rows_of_all_shards() {
         );
         assert_eq!(error_of(other, &sql).await.0, 1205, "{id}");
     }
-    // The look has not fixed the transaction's snapshot.
+    // The unlocked probe has not established the transaction's snapshot.
     run(other, &["UPDATE u SET done = 1"]).await;
     let done: Option<u32> = c.query_first("SELECT SUM(done) FROM u").await.unwrap();
     assert_eq!(done, Some(ROWS));
 }
 
 #[tokio::test]
-async fn rows_that_change_between_look_and_lock_are_seen() {
+async fn rows_changed_between_probe_and_lock_are_seen() {
     let (mut c, db) = database().await;
     fill(&mut c).await;
     let mut other = session(shared().port, &db).await;
@@ -320,8 +322,8 @@ async fn rows_that_change_between_look_and_lock_are_seen() {
                 ids[0],
                 ids[1 + n / 2 % 2]
             );
-            // A change that is committed comes behind the look, one that is taken back in front of it.
-            let (before, behind) = if end == "COMMIT" {
+            // A committed change happens after the probe, a rolled-back one before it.
+            let (before, after) = if end == "COMMIT" {
                 (&hold, &*take)
             } else {
                 (&take, "DO 0")
@@ -330,7 +332,7 @@ async fn rows_that_change_between_look_and_lock_are_seen() {
             run(&mut c, &["BEGIN"]).await;
             let meanwhile = async {
                 until_row_lock_waits(shared(), &db, 1).await;
-                run(&mut other, &[behind, end]).await;
+                run(&mut other, &[after, end]).await;
             };
             let (rows, ()) = tokio::join!(c.query::<u32, _>(&locking), meanwhile);
             let expected: Vec<u32> = other.query(first).await.unwrap();
@@ -339,7 +341,7 @@ async fn rows_that_change_between_look_and_lock_are_seen() {
             assert!(expected.iter().all(|id| held.contains(id)), "{held:?}");
             run(&mut c, &["ROLLBACK"]).await;
         }
-        // Its own changes count.
+        // The transaction sees its own changes.
         run(
             &mut c,
             &[
@@ -378,7 +380,7 @@ async fn each_clause_locks_the_tables_of_its_own_select() {
 }
 
 #[tokio::test]
-async fn a_row_that_comes_in_front_between_look_and_lock_is_seen() {
+async fn earlier_row_that_appears_between_probe_and_lock_is_seen() {
     let (mut c, db) = database().await;
     fill(&mut c).await;
     let mut other = session(shared().port, &db).await;
@@ -387,7 +389,7 @@ async fn a_row_that_comes_in_front_between_look_and_lock_is_seen() {
         "SELECT id FROM t ORDER BY v LIMIT 4 FOR UPDATE",
         "DELETE FROM t ORDER BY id LIMIT 4 RETURNING id",
     ] {
-        // The look does not see these rows, on whichever shard they are; the lock waits for them.
+        // The probe does not see these rows, whichever shard they are on; the locking read waits for them.
         for id in [10, 20, 30, 40] {
             let delete = format!("DELETE FROM t WHERE id = {id}");
             run(&mut other, &["BEGIN", &delete]).await;
@@ -404,14 +406,14 @@ async fn a_row_that_comes_in_front_between_look_and_lock_is_seen() {
 }
 
 #[tokio::test]
-async fn sessions_queue_once_a_statement_has_met_others() {
+async fn sessions_queue_after_a_statement_has_seen_contention() {
     let (mut c, db) = database().await;
     fill(&mut c).await;
     let sql = "DELETE FROM t ORDER BY id LIMIT 1";
     let mut sessions = Vec::new();
     for _ in 0..4 {
         let mut c = session(shared().port, &db).await;
-        // With a new row that is not committed, reads without locks cannot prove the answer.
+        // With an uncommitted new row, non-locking reads cannot verify the result.
         let level = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
         let insert = "INSERT INTO t VALUES (1, 0, 0)";
         run(&mut c, &[level, "BEGIN", insert, sql, "ROLLBACK"]).await;
@@ -426,12 +428,12 @@ async fn sessions_queue_once_a_statement_has_met_others() {
 }
 
 #[tokio::test]
-async fn deleted_rows_leave_no_gap_open_and_a_refused_lock_ends_the_statement_alone() {
+async fn deleted_rows_leave_no_unlocked_gap_and_a_lock_timeout_fails_only_the_statement() {
     let (mut c, db) = database().await;
     fill(&mut c).await;
     let mut other = session(shared().port, &db).await;
     let mut reader = session(shared().port, &db).await;
-    // Its snapshot keeps the deleted rows in the index.
+    // The reader's snapshot keeps the deleted rows in the index.
     run(&mut reader, &["BEGIN", "SELECT COUNT(*) FROM t"]).await;
     let no_wait = "SET innodb_lock_wait_timeout = 0";
     run(&mut other, &[no_wait, "DELETE FROM t WHERE id < 100"]).await;

@@ -1,12 +1,11 @@
-//! LOCK TABLES on one shard and on several, DDL under it; and nothing that waits for a lock outlives KILL or
-//! its client.
+//! LOCK TABLES on one or several shards, and DDL under it. Every lock wait ends on KILL or client disconnect.
 
 use crate::cluster::{connect, database, error_of, shared};
 use crate::wait::{IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
-async fn drops(c: &mut Conn, list: &[&str]) {
+async fn run(c: &mut Conn, list: &[&str]) {
     for sql in list {
         within_deadline(sql, c.query_drop(*sql))
             .await
@@ -15,29 +14,29 @@ async fn drops(c: &mut Conn, list: &[&str]) {
 }
 
 #[tokio::test]
-async fn a_dump_switches_keys_under_its_locks() {
+async fn dump_can_disable_keys_under_lock_tables() {
     let (mut c, _) = database().await;
     let tables = [
         "CREATE TABLE post (id INT PRIMARY KEY, n INT, KEY (n))",
         "CREATE TABLE spread (id INT PRIMARY KEY, n INT, KEY (n)) SHARD BY HASH (id)",
         "CREATE TABLE everywhere (id INT PRIMARY KEY, n INT, KEY (n)) SHARD BY REFERENCE",
     ];
-    drops(&mut c, &tables).await;
+    run(&mut c, &tables).await;
     for table in ["post", "spread", "everywhere"] {
-        // As every dump does it.
+        // Every dump contains this sequence.
         let sql = [
             format!("LOCK TABLES `{table}` WRITE"),
             format!("/*!40000 ALTER TABLE `{table}` DISABLE KEYS */"),
             format!("INSERT INTO `{table}` VALUES (1,1),(2,2),(3,3),(4,4)"),
             format!("/*!40000 ALTER TABLE `{table}` ENABLE KEYS */"),
         ];
-        drops(&mut c, &sql.each_ref().map(|s| s.as_str())).await;
-        drops(
+        run(&mut c, &sql.each_ref().map(|s| s.as_str())).await;
+        run(
             &mut c,
             &[&format!("ALTER TABLE {table} ADD COLUMN more INT")],
         )
         .await;
-        drops(&mut c, &["UNLOCK TABLES"]).await;
+        run(&mut c, &["UNLOCK TABLES"]).await;
         let sum: Option<u32> = c
             .query_first(format!("SELECT SUM(n) FROM {table}"))
             .await
@@ -54,17 +53,17 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
         "CREATE TABLE spread (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)",
         "INSERT INTO spread VALUES (1,0),(2,0),(3,0),(4,0),(5,0),(6,0)",
         "LOCK TABLES one READ, spread AS s READ LOCAL, spread WRITE",
-        // Several shards: one statement is one transaction, and the locks stay.
+        // The cross-shard statement is atomic, and the table locks are retained.
         "UPDATE spread SET n = n + 1",
     ];
-    drops(&mut c, &setup).await;
+    run(&mut c, &setup).await;
     let (code, _) = error_of(&mut c, "INSERT INTO spread VALUES (7,0),(8,0),(1,0)").await;
     assert_eq!(code, 1062);
     let counted: Vec<Row> = c.query("SELECT n FROM spread WHERE n = 1").await.unwrap();
-    assert_eq!(counted.len(), 6, "nothing of the INSERT stayed");
+    assert_eq!(counted.len(), 6, "the INSERT was rolled back completely");
     let (code, _) = error_of(&mut c, "INSERT INTO one VALUES (1)").await;
     assert_eq!(code, 1099, "locked for reading");
-    // Another session waits, on whichever shard the row is.
+    // Another session blocks, whichever shard the row is on.
     let mut other = connect(shared().port).await;
     other.query_drop(format!("USE {db}")).await.unwrap();
     other.query_drop("SET lock_wait_timeout = 1").await.unwrap();
@@ -72,16 +71,16 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
         let sql = format!("UPDATE spread SET n = 9 WHERE id = {id}");
         assert_eq!(error_of(&mut other, &sql).await.0, 1205, "{id}");
     }
-    // A new LOCK TABLES, BEGIN and UNLOCK TABLES end the locks.
+    // A new LOCK TABLES, BEGIN and UNLOCK TABLES each release the locks.
     for ends in ["LOCK TABLES one READ", "BEGIN", "UNLOCK TABLES"] {
-        drops(&mut c, &["LOCK TABLES spread WRITE", ends]).await;
+        run(&mut c, &["LOCK TABLES spread WRITE", ends]).await;
         let update = "UPDATE spread SET n = 2 WHERE id = 1 OR id = 2";
         within_deadline(ends, other.query_drop(update))
             .await
             .unwrap();
-        drops(&mut c, &["ROLLBACK", "UNLOCK TABLES"]).await;
+        run(&mut c, &["ROLLBACK", "UNLOCK TABLES"]).await;
     }
-    // What fails on a shard leaves no locks on the others.
+    // A failure on one shard leaves no locks on the others.
     let sql = "LOCK TABLES spread WRITE, nothing WRITE";
     assert_eq!(error_of(&mut c, sql).await.0, 1146);
     within_deadline(
@@ -90,9 +89,9 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
     )
     .await
     .unwrap();
-    // With the last of the session, its locks go too.
-    drops(&mut c, &["SET autocommit = 0", "LOCK TABLES spread WRITE"]).await;
-    drops(&mut c, &["UPDATE spread SET n = 4", "COMMIT"]).await;
+    // Closing the session releases its locks.
+    run(&mut c, &["SET autocommit = 0", "LOCK TABLES spread WRITE"]).await;
+    run(&mut c, &["UPDATE spread SET n = 4", "COMMIT"]).await;
     let sql = "UPDATE spread SET n = 9 WHERE id = 1";
     assert_eq!(
         error_of(&mut other, sql).await.0,
@@ -101,7 +100,7 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
     );
     drop(c);
     within_deadline(
-        "after its end",
+        "after the session is closed",
         other.query_drop("UPDATE spread SET n = n + 1"),
     )
     .await
@@ -111,8 +110,8 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
     assert_eq!(n, Some((5, 5)));
 }
 
-/// Runs a statement that waits, and gives its session's number.
-async fn waits(
+/// Starts a statement and waits until it blocks. Returns its session id and its task.
+async fn start_blocked(
     db: &str,
     sql: &'static str,
     prepared: bool,
@@ -148,14 +147,14 @@ async fn waits(
 }
 
 #[tokio::test]
-async fn whatever_waits_ends_with_kill_and_with_its_client() {
+async fn blocked_statements_end_on_kill_and_on_disconnect() {
     let (mut c, db) = database().await;
     let setup = [
         "CREATE TABLE t (id INT PRIMARY KEY) ENGINE=InnoDB",
         "CREATE TABLE s (id INT PRIMARY KEY) SHARD BY HASH (id)",
         "LOCK TABLES t WRITE, s WRITE",
     ];
-    drops(&mut c, &setup).await;
+    run(&mut c, &setup).await;
     let waiting = [
         ("ALTER TABLE t ADD COLUMN a INT", false),
         ("ALTER TABLE s ADD COLUMN a INT", false),
@@ -173,31 +172,31 @@ async fn whatever_waits_ends_with_kill_and_with_its_client() {
         ),
     ];
     for (sql, prepared) in waiting {
-        let (id, task) = waits(&db, sql, prepared).await;
+        let (id, task) = start_blocked(&db, sql, prepared).await;
         c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
         assert_eq!(
             within_deadline(sql, task).await.unwrap(),
             Some(1317),
             "KILL QUERY of {sql}"
         );
-        let (id, task) = waits(&db, sql, prepared).await;
+        let (id, task) = start_blocked(&db, sql, prepared).await;
         c.query_drop(format!("KILL {id}")).await.unwrap();
         assert!(
             within_deadline(sql, task).await.unwrap().is_some(),
             "KILL of {sql}"
         );
-        let (id, task) = waits(&db, sql, prepared).await;
+        let (id, task) = start_blocked(&db, sql, prepared).await;
         task.abort();
         eventually(&format!("the session of {sql} is closed"), async || {
             !sessions(&mut c).await.contains(&id)
         })
         .await;
     }
-    drops(&mut c, &["UNLOCK TABLES"]).await;
-    // Nothing of it was done, and nothing waits any more.
+    run(&mut c, &["UNLOCK TABLES"]).await;
+    // None of the statements took effect, and none is still waiting.
     let columns: Vec<Row> = c.query("SHOW COLUMNS FROM s").await.unwrap();
     assert_eq!(columns.len(), 1);
-    drops(
+    run(
         &mut c,
         &[
             "ALTER TABLE t ADD COLUMN b INT",
@@ -215,7 +214,7 @@ async fn sessions(c: &mut Conn) -> Vec<u32> {
 }
 
 #[tokio::test]
-async fn a_table_changes_under_its_lock_while_others_wait() {
+async fn alter_runs_under_lock_tables_while_others_wait() {
     let (mut c, db) = database().await;
     let setup = [
         "CREATE TABLE one (id INT PRIMARY KEY)",
@@ -223,8 +222,8 @@ async fn a_table_changes_under_its_lock_while_others_wait() {
         "SET lock_wait_timeout = 1",
         "LOCK TABLES one WRITE, spread WRITE",
     ];
-    drops(&mut c, &setup).await;
-    // Rows of one shard might forbid it.
+    run(&mut c, &setup).await;
+    // This change could fail on one shard's rows, so it is refused under LOCK TABLES.
     assert_eq!(
         error_of(&mut c, "ALTER TABLE spread MODIFY n TINYINT")
             .await
@@ -252,32 +251,32 @@ async fn a_table_changes_under_its_lock_while_others_wait() {
         };
         within_deadline("the reader", is_waiting).await;
     }
-    drops(
+    run(
         &mut c,
         &["ALTER TABLE one ADD n INT", "INSERT INTO one VALUES (1, 2)"],
     )
     .await;
-    // Its reader was planned by the old structure.
+    // The waiting reader was planned against the old schema.
     assert_eq!(
         error_of(&mut c, "ALTER TABLE spread ADD m INT").await.0,
         1205
     );
     assert!(readers.iter().all(|r| !r.is_finished()));
-    drops(&mut c, &["UNLOCK TABLES"]).await;
+    run(&mut c, &["UNLOCK TABLES"]).await;
     assert_eq!(readers.remove(0).await.unwrap(), [(1, 2)]);
     assert_eq!(readers.remove(0).await.unwrap(), []);
 }
 
-/// In an empty current database.
+/// Checks that SKIP LOCKED gives each worker one job. Needs an empty current database.
 pub async fn workers_take_one_job_each(workers: &mut [Conn]) {
     let setup = [
         "CREATE TABLE jobs (id INT PRIMARY KEY, done INT DEFAULT 0) SHARD BY HASH (id)",
         "INSERT INTO jobs (id) VALUES (1), (2), (3), (4), (5), (6), (7), (8)",
     ];
-    drops(&mut workers[0], &setup).await;
+    run(&mut workers[0], &setup).await;
     let take = "SELECT id FROM jobs WHERE done = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
     for (id, c) in (1..).zip(workers.iter_mut()) {
-        drops(
+        run(
             c,
             &[if id % 2 == 0 {
                 "BEGIN"
@@ -290,7 +289,7 @@ pub async fn workers_take_one_job_each(workers: &mut [Conn]) {
     }
     for (id, c) in (1..).zip(workers.iter_mut()) {
         let finish = format!("UPDATE jobs SET done = 1 WHERE id = {id}");
-        drops(
+        run(
             c,
             &[
                 &finish,
@@ -298,7 +297,7 @@ pub async fn workers_take_one_job_each(workers: &mut [Conn]) {
             ],
         )
         .await;
-        drops(c, &["DELETE FROM jobs WHERE id >= 20", "COMMIT"]).await;
+        run(c, &["DELETE FROM jobs WHERE id >= 20", "COMMIT"]).await;
     }
     let done = workers[0]
         .query_first("SELECT SUM(done) FROM jobs")
@@ -313,7 +312,7 @@ async fn skip_locked_leaves_other_shards_rows_to_other_workers() {
     let mut workers = Vec::new();
     for _ in 0..6 {
         let mut c = connect(shared().port).await;
-        drops(&mut c, &[&format!("USE {db}")]).await;
+        run(&mut c, &[&format!("USE {db}")]).await;
         workers.push(c);
     }
     workers_take_one_job_each(&mut workers).await;

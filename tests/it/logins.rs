@@ -1,7 +1,7 @@
-//! Password logins: each plugin and way, by raw packets and by every driver.
+//! Password authentication: each plugin and exchange, tested with raw packets and with every driver.
 
 use crate::cluster::{Cluster, shared};
-use crate::configured::{Configured, Server, servers_of, verifiers};
+use crate::configured::{ProxyProcess, Server, servers_of, verifiers};
 use crate::protocol::Raw;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
@@ -10,10 +10,10 @@ use wire::auth::{native_scramble, rsa_encrypt_password, sha2_scramble};
 use wire::caps::*;
 use wire::handshake::*;
 
-/// Password of all of them.
+/// Password of all test users.
 pub const PASSWORD: &str = "s3cret! word";
 
-/// Users: `both` plugins, `native` and `sha2` alone.
+/// Returns the configuration of three users: `both` has both plugins, `native` and `sha2` one each.
 pub fn users() -> String {
     let [native, sha2] = verifiers(PASSWORD);
     let user =
@@ -26,9 +26,9 @@ pub fn users() -> String {
     .concat()
 }
 
-/// A proxy of the test's own: a static one would outlive the tests.
-fn proxy() -> Configured {
-    Configured::start("logins", &servers_of(shared(), 2), &users())
+/// Starts a proxy for one test. A static one would outlive the tests.
+fn proxy() -> ProxyProcess {
+    ProxyProcess::start("logins", &servers_of(shared(), 2), &users())
 }
 
 async fn log_in(port: u16, user: &str, password: &str, tls: bool) -> Result<(), u16> {
@@ -52,9 +52,9 @@ async fn log_in(port: u16, user: &str, password: &str, tls: bool) -> Result<(), 
 }
 
 #[tokio::test]
-async fn each_user_logs_in_with_the_right_password_alone() {
-    let own = proxy();
-    let port = own.port;
+async fn each_user_logs_in_only_with_the_correct_password() {
+    let server = proxy();
+    let port = server.port;
     for tls in [false, true] {
         for user in ["both", "native", "sha2"] {
             assert_eq!(log_in(port, user, PASSWORD, tls).await, Ok(()), "{user}");
@@ -66,7 +66,7 @@ async fn each_user_logs_in_with_the_right_password_alone() {
     }
 }
 
-/// What a client with one plugin sends first; the nonce is that of the greeting.
+/// Sends the handshake response of a client with one plugin. `auth` is computed from the greeting's nonce.
 fn respond(raw: &mut Raw, user: &str, plugin: &str, auth: Vec<u8>) {
     let response = HandshakeResponse {
         capabilities: CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION,
@@ -82,15 +82,15 @@ fn respond(raw: &mut Raw, user: &str, plugin: &str, auth: Vec<u8>) {
 
 #[test]
 fn full_authentication_over_rsa_then_the_fast_path() {
-    let own = proxy();
+    let server = proxy();
     for full in [true, false] {
-        let mut raw = Raw::connect(own.port);
+        let mut raw = Raw::connect(server.port);
         let greeting = Greeting::decode(&raw.read().unwrap()).unwrap();
         let scramble = sha2_scramble(PASSWORD.as_bytes(), &greeting.nonce);
         respond(&mut raw, "sha2", CACHING_SHA2, scramble);
-        let answer = raw.read().unwrap();
+        let response = raw.read().unwrap();
         if full {
-            assert_eq!(answer, [1, 4], "the first login needs the password itself");
+            assert_eq!(response, [1, 4], "the first login needs full authentication");
             raw.send(3, &[2]);
             let key = raw.read().unwrap();
             let pem = String::from_utf8(key[1..].to_vec()).unwrap();
@@ -98,7 +98,7 @@ fn full_authentication_over_rsa_then_the_fast_path() {
             let sent = rsa_encrypt_password(&der, PASSWORD.as_bytes(), &greeting.nonce).unwrap();
             raw.send(5, &sent);
         } else {
-            assert_eq!(answer, [1, 3], "the second one is proven by the scramble");
+            assert_eq!(response, [1, 3], "the second login uses the fast path");
         }
         assert_eq!(raw.read().unwrap()[0], 0);
     }
@@ -113,9 +113,9 @@ fn pem_bytes(pem: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_password_in_clear_on_a_plain_socket_is_refused() {
-    let own = proxy();
-    let mut raw = Raw::connect(own.port);
+fn cleartext_password_without_tls_is_refused() {
+    let server = proxy();
+    let mut raw = Raw::connect(server.port);
     let greeting = Greeting::decode(&raw.read().unwrap()).unwrap();
     let scramble = sha2_scramble(PASSWORD.as_bytes(), &greeting.nonce);
     respond(&mut raw, "sha2", CACHING_SHA2, scramble);
@@ -125,24 +125,24 @@ fn a_password_in_clear_on_a_plain_socket_is_refused() {
 }
 
 #[test]
-fn a_client_without_the_greetings_plugin_is_asked_for_its_own() {
-    let own = proxy();
-    let mut raw = Raw::connect(own.port);
+fn client_without_the_default_plugin_gets_an_auth_switch() {
+    let server = proxy();
+    let mut raw = Raw::connect(server.port);
     Greeting::decode(&raw.read().unwrap()).unwrap();
-    // As the client of MySQL 9 does: it has no mysql_native_password and sends nothing yet.
+    // Like the MySQL 9 client, which lacks mysql_native_password and sends no auth data yet.
     respond(&mut raw, "both", CACHING_SHA2, Vec::new());
     let switch = AuthSwitch::decode(&raw.read().unwrap()).unwrap();
     assert_eq!(switch.plugin, CACHING_SHA2);
 }
 
 #[test]
-fn unknown_users_are_answered_like_known_ones_up_to_the_verdict() {
-    let own = proxy();
+fn unknown_users_get_the_same_exchange_as_known_ones() {
+    let server = proxy();
     for (plugin, scramble) in [
         (NATIVE, native_scramble as fn(&[u8], &[u8]) -> Vec<u8>),
         (CACHING_SHA2, sha2_scramble),
     ] {
-        let mut raw = Raw::connect(own.port);
+        let mut raw = Raw::connect(server.port);
         let greeting = Greeting::decode(&raw.read().unwrap()).unwrap();
         respond(
             &mut raw,
@@ -160,16 +160,16 @@ fn unknown_users_are_answered_like_known_ones_up_to_the_verdict() {
     }
 }
 
-/// Every driver runs its whole scenario as a user with a caching_sha2 password alone; Connector/J takes
-/// a "5.5.5-" greeting, which MariaDB 10 sends, for a server too old for that plugin.
+/// Every driver runs its scenario as a user with only a caching_sha2 password. Connector/J is the exception:
+/// it treats MariaDB 10's "5.5.5-" greeting as a server too old for that plugin.
 #[test]
 fn drivers_log_in_with_passwords() {
     static SERVERS: OnceLock<Cluster> = OnceLock::new();
     let servers = SERVERS.get_or_init(|| Cluster::start("drivers", 2, &[]));
     let shards: Vec<Server> = servers_of(servers, 2);
-    let own = Configured::start("drivers-proxy", &shards, &users());
+    let server = ProxyProcess::start("drivers-proxy", &shards, &users());
     for driver in crate::clients::DRIVERS {
         let user = if driver.0 == "java" { "both" } else { "sha2" };
-        crate::clients::run(driver, own.port, user, PASSWORD);
+        crate::clients::run(driver, server.port, user, PASSWORD);
     }
 }

@@ -1,15 +1,15 @@
-//! The log of a role: colours on terminals alone, text or JSON.
+//! Log output: text or JSON format, with colours only on terminals.
 
-use crate::folder::Folder;
+use crate::folder::TestDir;
 use crate::ports::free_port;
 use serde_json::Value;
 use std::io::Read;
 use std::process::{Command, Stdio};
 
-/// What a metadata node writes to its log from its start to its end, under these variables. `script` runs
-/// it on a terminal.
+/// Runs a metadata node with the given environment variables and returns its complete log. `script` provides
+/// the terminal.
 fn logged(name: &str, on_terminal: bool, more: &str, variables: &[(&str, &str)]) -> String {
-    let dir = Folder::new(name);
+    let dir = TestDir::new(name);
     let token = dir.join("token");
     std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
@@ -49,7 +49,7 @@ fn logged(name: &str, on_terminal: bool, more: &str, variables: &[(&str, &str)])
 const COLOUR: char = '\u{1b}';
 
 #[test]
-fn colours_are_for_terminals() {
+fn colours_are_used_only_on_terminals() {
     let text = logged("log-terminal", true, "", &[]);
     assert!(text.contains(COLOUR), "{text}");
     let spared = logged("log-spared", true, "", &[("NO_COLOR", "1")]);
@@ -59,7 +59,7 @@ fn colours_are_for_terminals() {
 }
 
 #[test]
-fn json_is_an_object_a_line() {
+fn json_format_writes_one_object_per_line() {
     let flag = logged("log-json", true, "--log-format json", &[]);
     let variable = [("SHARDWRIGHT_LOG_FORMAT", "json")];
     let variable = logged("log-variable", false, "", &variable);
@@ -74,7 +74,7 @@ fn json_is_an_object_a_line() {
 }
 
 #[test]
-fn a_filter_that_cannot_be_read_is_an_error() {
+fn invalid_log_filter_is_an_error() {
     let out = Command::new(crate::binaries::SHARDWRIGHT)
         .args([
             "meta",
@@ -89,7 +89,7 @@ fn a_filter_that_cannot_be_read_is_an_error() {
         .env("SHARDWRIGHT_LOG", "shard=loud")
         .output()
         .unwrap();
-    let said = String::from_utf8(out.stderr).unwrap();
+    let stderr = String::from_utf8(out.stderr).unwrap();
     assert!(!out.status.success());
-    assert!(said.contains("SHARDWRIGHT_LOG = shard=loud"), "{said}");
+    assert!(stderr.contains("SHARDWRIGHT_LOG = shard=loud"), "{stderr}");
 }

@@ -1,11 +1,11 @@
-//! Statements on several shards while the way to one of them is cut at a byte that a seed chooses: an
-//! answer is whole or an error, a write is there on all shards or on none, or the error says that a commit
-//! tore; and nobody's later answer is touched.
+//! Cross-shard statements while the connections to one shard are cut at a pseudo-random byte. A result is
+//! complete or an error. A write is on all shards or on none, unless the error reports a partial commit.
+//! Later responses are never corrupted.
 //!
-//! More rounds: SHARDWRIGHT_LOSSY_ROUNDS=2000.
+//! Set `SHARDWRIGHT_LOSSY_ROUNDS=2000` for more rounds.
 
 use crate::cluster::{connect, connect_as, shared};
-use crate::configured::{Configured, Server, servers_of};
+use crate::configured::{ProxyProcess, Server, servers_of};
 use crate::logins::{PASSWORD, users};
 use crate::pipelines::counter;
 use crate::ports::free_port;
@@ -18,29 +18,29 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// Rounds of a soak run.
+/// Number of rounds in a soak run.
 const ROUNDS: u64 = 120;
-/// Rows of the table, before any write of the test.
+/// Initial row count of the table.
 const ROWS: u64 = 400;
 /// ER_ERROR_DURING_COMMIT: some shards committed and some did not.
 const PARTIALLY_COMMITTED: u16 = 1180;
 
-/// A way to a server that can be cut.
+/// A TCP relay to a server whose connections can be cut.
 #[derive(Clone)]
-struct Line {
-    /// Bytes toward the proxy until the cut; negative: none is due.
+struct Relay {
+    /// Bytes toward the proxy until the cut; negative if no cut is scheduled.
     left: Arc<AtomicI64>,
     cut: watch::Sender<u64>,
 }
 
-impl Line {
-    async fn open(to: u16, port: u16) -> Line {
-        let line = Line {
+impl Relay {
+    async fn open(to: u16, port: u16) -> Relay {
+        let relay = Relay {
             left: Arc::new(AtomicI64::new(-1)),
             cut: watch::Sender::new(0),
         };
         let listener = TcpListener::bind(("127.0.0.1", port)).await.unwrap();
-        let own = line.clone();
+        let own = relay.clone();
         tokio::spawn(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
@@ -50,25 +50,25 @@ impl Line {
                 client.set_nodelay(true).unwrap();
                 server.set_nodelay(true).unwrap();
                 let ((from_c, to_c), (from_s, to_s)) = (client.into_split(), server.into_split());
-                let (line, mut cut) = (own.clone(), own.cut.subscribe());
+                let (relay, mut cut) = (own.clone(), own.cut.subscribe());
                 tokio::spawn(async move {
                     tokio::select! {
-                        () = own_pipe(from_c, to_s, None) => {}
-                        () = own_pipe(from_s, to_c, Some(&line)) => {}
+                        () = pipe(from_c, to_s, None) => {}
+                        () = pipe(from_s, to_c, Some(&relay)) => {}
                         _ = cut.changed() => {}
                     }
                 });
             }
         });
-        line
+        relay
     }
 
-    /// Cuts every connection after so many more bytes toward the proxy.
+    /// Cuts all connections after `bytes` more bytes toward the proxy.
     fn cut_after(&self, bytes: u64) {
         self.left.store(bytes as i64, Ordering::SeqCst);
     }
 
-    /// Takes bytes off; how many may pass, and whether the line is to be cut behind them.
+    /// Accounts for `n` bytes. Returns how many may pass, and whether to cut after them.
     fn pass(&self, n: usize) -> (usize, bool) {
         let left = self.left.load(Ordering::SeqCst);
         if left < 0 {
@@ -82,27 +82,27 @@ impl Line {
     }
 }
 
-async fn own_pipe(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, line: Option<&Line>) {
+async fn pipe(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, relay: Option<&Relay>) {
     let mut buf = vec![0; 16 * 1024];
     loop {
         let n = from.read(&mut buf).await.unwrap_or(0);
         if n == 0 {
             return;
         }
-        let (passed, cut) = line.map_or((n, false), |l| l.pass(n));
+        let (passed, cut) = relay.map_or((n, false), |l| l.pass(n));
         if to.write_all(&buf[..passed]).await.is_err() {
             return;
         }
-        if let (true, Some(line)) = (cut, line) {
-            line.cut.send_modify(|n| *n += 1);
+        if let (true, Some(relay)) = (cut, relay) {
+            relay.cut.send_modify(|n| *n += 1);
             return;
         }
     }
 }
 
-struct Dice(u64);
+struct Lcg(u64);
 
-impl Dice {
+impl Lcg {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self
             .0
@@ -112,7 +112,7 @@ impl Dice {
     }
 }
 
-/// Error code of a statement; 0 if the connection went with it.
+/// Returns the server error code, or 0 for a connection error.
 fn code(e: &Error) -> u16 {
     match e {
         Error::Server(e) => e.code,
@@ -121,11 +121,11 @@ fn code(e: &Error) -> u16 {
 }
 
 struct Round<'a> {
-    proxy: &'a Configured,
-    /// Past the proxy: the first shard, and the second.
-    behind: &'a mut [Conn; 2],
+    proxy: &'a ProxyProcess,
+    /// Direct connections to the first and second shard.
+    shards: &'a mut [Conn; 2],
     number: u64,
-    /// Commits that tore.
+    /// Number of partial commits.
     partial_commits: u64,
 }
 
@@ -136,17 +136,17 @@ impl Round<'_> {
         c
     }
 
-    /// How many rows each shard has of this round.
-    async fn there(&mut self) -> [u64; 2] {
+    /// Counts this round's rows on each shard.
+    async fn row_counts(&mut self) -> [u64; 2] {
         let sql = format!("SELECT COUNT(*) FROM lossy.t WHERE round = {}", self.number);
         let mut out = [0; 2];
-        for (n, shard) in out.iter_mut().zip(self.behind.iter_mut()) {
+        for (n, shard) in out.iter_mut().zip(self.shards.iter_mut()) {
             *n = shard.query_first(sql.as_str()).await.unwrap().unwrap();
         }
         out
     }
 
-    /// Reads rows of both shards; true if it was answered.
+    /// Reads rows from both shards. Returns true if the read succeeded.
     async fn read(&mut self, prepared: bool) -> bool {
         let mut c = self.client().await;
         let sql = "SELECT id FROM t WHERE round = 0";
@@ -162,8 +162,8 @@ impl Round<'_> {
         true
     }
 
-    /// Rows on both shards by one statement, which is a transaction of its own or part of one; true if it
-    /// was acknowledged.
+    /// Inserts rows on both shards with one statement, in autocommit mode or in a transaction. Returns true
+    /// if it was acknowledged.
     async fn write(&mut self, in_transaction: bool) -> bool {
         let mut c = self.client().await;
         let first = self.number * 1_000;
@@ -183,26 +183,26 @@ impl Round<'_> {
         };
         let outcome = done.await;
         drop(c);
-        let there = self.settled().await;
-        let (all, none) = (there.iter().sum::<u64>() == 40, there == [0, 0]);
+        let stored = self.settled().await;
+        let (all, none) = (stored.iter().sum::<u64>() == 40, stored == [0, 0]);
         let acknowledged = outcome.is_ok();
         match outcome {
-            Ok(()) => assert!(all, "round {}: acknowledged, {there:?} there", self.number),
-            // The client does not know.
+            Ok(()) => assert!(all, "round {}: acknowledged, but stored {stored:?}", self.number),
+            // The outcome is unknown to the client.
             Err(e) if code(&e) == 0 => {}
             Err(Error::Server(e)) if e.message.contains("in doubt") => {}
-            // The client knows that it is partially committed, and where.
+            // The error reports a partial commit and names the shards.
             Err(Error::Server(e)) if e.code == PARTIALLY_COMMITTED => {
-                self.check_partially_committed(&e.message, there);
+                self.check_partially_committed(&e.message, stored);
                 self.partial_commits += 1;
             }
-            Err(e) => assert!(none, "round {}: {e}, and {there:?} is there", self.number),
+            Err(e) => assert!(none, "round {}: {e}, but stored {stored:?}", self.number),
         }
         acknowledged
     }
 
-    /// The error of a partial commit is right about each shard.
-    fn check_partially_committed(&self, text: &str, there: [u64; 2]) {
+    /// Checks that a partial commit error reports each shard correctly.
+    fn check_partially_committed(&self, text: &str, stored: [u64; 2]) {
         let of = |start: &str, end: &str| {
             let (_, rest) = text.split_once(start).unwrap_or_else(|| panic!("{text}"));
             rest.split_once(end).unwrap_or_else(|| panic!("{text}")).0
@@ -210,11 +210,11 @@ impl Round<'_> {
         let committed = of("committed on ", "; not committed on ");
         let refused = of("; not committed on ", "; unknown on ");
         let unknown = of("; unknown on ", ". Check the data");
-        for (shard, rows) in ["s1", "s2"].iter().zip(there) {
+        for (shard, rows) in ["s1", "s2"].iter().zip(stored) {
             let number = self.number;
             let is_in = |list: &str| list.split(", ").any(|s| s == *shard);
             match (is_in(committed), is_in(refused), is_in(unknown)) {
-                (true, false, false) => assert!(rows > 0, "round {number}: {text}: {there:?}"),
+                (true, false, false) => assert!(rows > 0, "round {number}: {text}: {stored:?}"),
                 (false, true, false) => assert_eq!(rows, 0, "round {number}: {text}"),
                 (false, false, true) => {}
                 _ => panic!("round {number}: {shard} in {text}"),
@@ -223,29 +223,29 @@ impl Round<'_> {
         assert!(!committed.is_empty(), "{text}");
     }
 
-    /// The rows once branches that were cut off have been rolled back by their server.
+    /// Counts the rows after the servers have rolled back the disconnected branches.
     async fn settled(&mut self) -> [u64; 2] {
         let lock = format!(
             "SELECT id FROM lossy.t WHERE round = {} FOR UPDATE",
             self.number
         );
-        for shard in self.behind.iter_mut() {
+        for shard in self.shards.iter_mut() {
             shard.query_drop(lock.as_str()).await.unwrap();
         }
-        self.there().await
+        self.row_counts().await
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_cut_off_is_whole_or_an_error() {
+async fn cut_connections_give_complete_results_or_errors() {
     let [one, two] = <[Server; 2]>::try_from(servers_of(shared(), 2))
         .ok()
         .unwrap();
-    let mut behind = [connect(one.port).await, connect(two.port).await];
+    let mut shards = [connect(one.port).await, connect(two.port).await];
     let port = free_port();
-    let line = Line::open(two.port, port).await;
-    let way = Server { port, ..two };
-    let proxy = Configured::start("lossy", &[one, way], &users());
+    let relay = Relay::open(two.port, port).await;
+    let relayed = Server { port, ..two };
+    let proxy = ProxyProcess::start("lossy", &[one, relayed], &users());
     let mut c = connect_as(proxy.port, "both", PASSWORD).await;
     for sql in [
         "CREATE DATABASE lossy",
@@ -257,32 +257,32 @@ async fn what_is_cut_off_is_whole_or_an_error() {
     let fill = format!("INSERT INTO lossy.t VALUES {}", rows.join(", "));
     c.query_drop(fill).await.unwrap();
     let rounds = crate::tier::count("SHARDWRIGHT_LOSSY_ROUNDS", ROUNDS / 2, ROUNDS);
-    let (mut dice, mut answered_in_all, mut partial_commits) = (Dice(7), 0, 0);
+    let (mut rng, mut successes, mut partial_commits) = (Lcg(7), 0, 0);
     for number in 1..=rounds {
-        line.cut_after(dice.below(if number.is_multiple_of(2) { 3_000 } else { 250 }));
+        relay.cut_after(rng.below(if number.is_multiple_of(2) { 3_000 } else { 250 }));
         let mut round = Round {
             proxy: &proxy,
-            behind: &mut behind,
+            shards: &mut shards,
             number,
             partial_commits: 0,
         };
-        let answered = match dice.below(4) {
+        let succeeded = match rng.below(4) {
             0 => round.read(false).await,
             1 => round.read(true).await,
             2 => round.write(false).await,
             _ => round.write(true).await,
         };
-        answered_in_all += u64::from(answered);
+        successes += u64::from(succeeded);
         partial_commits += round.partial_commits;
     }
-    let cut = rounds - answered_in_all;
+    let cut = rounds - successes;
     assert!(
-        cut > rounds / 10 && answered_in_all > rounds / 10,
+        cut > rounds / 10 && successes > rounds / 10,
         "{cut} of {rounds} were cut"
     );
     let counted = "shardwright_multi_shard_transactions_total{outcome=\"partially_committed\"}";
     assert_eq!(counter(proxy.admin, counted).await, partial_commits);
-    line.cut_after(u64::MAX >> 2);
+    relay.cut_after(u64::MAX >> 2);
     let n: Option<u64> = c
         .query_first("SELECT id FROM lossy.t WHERE id = 1")
         .await

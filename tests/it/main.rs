@@ -1,6 +1,6 @@
-//! End-to-end tests: the real binary over real MariaDB servers, through clients nobody here wrote.
+//! End-to-end tests: the real binary in front of real MariaDB servers, accessed through third-party clients.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-// Nothing of a test is public: here `pub` says that other files of it use something.
+// A test binary exports nothing: here `pub` marks the items that other test modules use.
 #![allow(unreachable_pub)]
 
 mod aborted;

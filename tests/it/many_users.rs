@@ -1,4 +1,5 @@
-//! More users with different rights than there are connections: they share what they can, and no rights.
+//! More users with different privileges than the pool has connections: users share connections, but never
+//! privileges.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::pipelines::counter;
@@ -12,7 +13,8 @@ const USERS: u32 = 8;
 const SMALL_POOL: [&str; 4] = ["--workers", "1", "--connections", "4"];
 const PIPELINED: &str = "shardwright_statements_total{path=\"pipelined\"}";
 
-/// A session of each user, who may read `everybodys` and do everything in a database of their own.
+/// Creates the users and returns one session for each. A user can read `everybodys` and has all privileges on
+/// a database of their own.
 pub async fn users(root: &mut Conn, port: u16) -> Vec<Conn> {
     let all = "CREATE DATABASE everybodys; CREATE TABLE everybodys.t (id INT PRIMARY KEY); \
                INSERT INTO everybodys.t VALUES (7)";
@@ -34,9 +36,9 @@ pub async fn users(root: &mut Conn, port: u16) -> Vec<Conn> {
     sessions
 }
 
-/// Connections go from account to account: each write has its own user's rights, database and settings, and
-/// few streams carry them all.
-pub async fn writes_take_turns(sessions: &mut [Conn], shard: &mut Conn) {
+/// Checks that connections are reused across accounts: each write runs with its own user's privileges,
+/// database and settings, and few TCP connections carry all of them.
+pub async fn check_connection_reuse(sessions: &mut [Conn], shard: &mut Conn) {
     let connections = async |shard: &mut Conn| {
         let status = shard.query_first("SHOW GLOBAL STATUS LIKE 'Connections'");
         let (_, count): (String, u32) = status.await.unwrap().unwrap();
@@ -54,7 +56,7 @@ pub async fn writes_take_turns(sessions: &mut [Conn], shard: &mut Conn) {
             c.query_drop(add).await.unwrap();
         }
     }
-    // A stream for each login would be four in every round at least.
+    // A new TCP connection for each login would mean at least four per round.
     let opened = connections(shard).await - before;
     assert!(opened < rounds * 2, "{opened} connections were opened");
     for (n, c) in (0..).zip(sessions) {
@@ -65,14 +67,14 @@ pub async fn writes_take_turns(sessions: &mut [Conn], shard: &mut Conn) {
 }
 
 #[tokio::test]
-async fn users_with_different_rights_share_pipelines_and_streams() {
+async fn users_with_different_privileges_share_pipelines_and_connections() {
     let cluster = Cluster::start("many-users", 1, &SMALL_POOL);
     let mut root = connect(cluster.port).await;
     let mut shard = connect(cluster.shard_port).await;
     let mut sessions = users(&mut root, cluster.port).await;
-    writes_take_turns(&mut sessions, &mut shard).await;
+    check_connection_reuse(&mut sessions, &mut shard).await;
 
-    // The server's log says on which connections the reads ran, and as whom.
+    // The server's general log shows which connections and accounts ran the reads.
     let log = "SET GLOBAL log_output = 'TABLE', general_log = ON";
     shard.query_drop(log).await.unwrap();
     let read = "SELECT id FROM everybodys.t WHERE id = 7";
@@ -98,14 +100,14 @@ async fn users_with_different_rights_share_pipelines_and_streams() {
             ),
         }
     };
-    let rights = format!(
+    let privileges = format!(
         "SELECT CONCAT(Db, ' ', Select_priv, Insert_priv, Update_priv, Delete_priv, Execute_priv) \
          FROM mysql.db WHERE User = '{account}'"
     );
-    let rights: Vec<String> = shard.query(rights).await.unwrap();
-    assert_eq!(rights, ["everybodys YNNNN"]);
+    let privileges: Vec<String> = shard.query(privileges).await.unwrap();
+    assert_eq!(privileges, ["everybodys YNNNN"]);
 
-    // What needs the session's own database or rights still has them.
+    // Statements that need the session's own database or privileges still get them.
     let both = "SELECT e.id, DATABASE() FROM everybodys.t e JOIN t USING (id)";
     let named = "SELECT id, DATABASE() FROM everybodys.t WHERE id = 7";
     for sql in [both, named].repeat(5) {
@@ -120,32 +122,32 @@ async fn users_with_different_rights_share_pipelines_and_streams() {
     cluster.stop();
 }
 
-/// Logins over a stream that is there, and new streams.
+/// Returns the shard's login count: logins on existing connections plus new connections.
 async fn logins(shard: &mut Conn) -> u64 {
     let sql = "SELECT CAST(SUM(VARIABLE_VALUE) AS UNSIGNED) FROM information_schema.GLOBAL_STATUS \
                WHERE VARIABLE_NAME IN ('COM_ADMIN_COMMANDS', 'CONNECTIONS')";
     shard.query_first(sql).await.unwrap().unwrap()
 }
 
-/// When each statement of a session was sent, and when it was answered.
+/// The start and end time of each statement of a session.
 type Times = Vec<(Instant, Instant)>;
 
-/// Logins that a pool allows itself for the time that the statements of one account took: where it was away
-/// too long to count as busy, and where one of them has sat out as long as any does.
-fn logins_by_time(mut times: Times) -> usize {
+/// Returns the number of logins that the pool may make because of one account's statement timings: when the
+/// account paused for too long to count as busy, and when a statement waited for the maximum time.
+fn logins_explained_by_timing(mut times: Times) -> usize {
     const BUSY: Duration = Duration::from_millis(20);
-    const TURN: Duration = Duration::from_millis(50);
-    times.sort_by_key(|(_, answered)| *answered);
-    let away = times.windows(2).filter(|t| t[1].1 - t[0].1 >= BUSY);
-    let sat_out = times
+    const WAIT_MAX: Duration = Duration::from_millis(50);
+    times.sort_by_key(|(_, finished)| *finished);
+    let pauses = times.windows(2).filter(|t| t[1].1 - t[0].1 >= BUSY);
+    let long_waits = times
         .iter()
-        .filter(|(sent, answered)| *answered - *sent >= TURN);
-    // Another account logs in on its connection meanwhile.
-    2 * away.count() + sat_out.count()
+        .filter(|(sent, finished)| *finished - *sent >= WAIT_MAX);
+    // During a pause, another account logs in on this account's connection.
+    2 * pauses.count() + long_waits.count()
 }
 
-/// All sessions, which are those of `accounts` in turn, write at once and without a pause. Gives the logins
-/// for each hundred statements, but for those that a slow machine explains.
+/// Makes all sessions write concurrently without pausing. The sessions belong to `accounts` accounts in
+/// round-robin order. Returns the logins per 100 statements, excluding those that a slow machine explains.
 async fn logins_percent(sessions: &mut Vec<Conn>, accounts: usize, shard: &mut Conn) -> usize {
     const EACH: usize = 400;
     let before = logins(shard).await;
@@ -153,7 +155,7 @@ async fn logins_percent(sessions: &mut Vec<Conn>, accounts: usize, shard: &mut C
         let mut times = Times::new();
         for _ in 0..EACH {
             let sent = Instant::now();
-            // No row changes: the disk has no say in how long it takes.
+            // No row changes, so disk speed does not affect the duration.
             c.query_drop("UPDATE t SET v = 1 WHERE id = 0")
                 .await
                 .unwrap();
@@ -162,14 +164,14 @@ async fn logins_percent(sessions: &mut Vec<Conn>, accounts: usize, shard: &mut C
         (c, times)
     };
     let writers: Vec<_> = sessions.drain(..).map(write).map(tokio::spawn).collect();
-    let mut of_accounts = vec![Times::new(); accounts];
+    let mut by_account = vec![Times::new(); accounts];
     for (n, writer) in writers.into_iter().enumerate() {
         let (c, times) = writer.await.unwrap();
         sessions.push(c);
-        of_accounts[n % accounts].extend(times);
+        by_account[n % accounts].extend(times);
     }
     let all = (logins(shard).await - before) as usize;
-    let explained: usize = of_accounts.into_iter().map(logins_by_time).sum();
+    let explained: usize = by_account.into_iter().map(logins_explained_by_timing).sum();
     all.saturating_sub(explained) * 100 / (EACH * sessions.len())
 }
 
@@ -179,7 +181,7 @@ async fn busy_writers_keep_their_connections() {
     let mut root = connect(cluster.port).await;
     let mut shard = connect(cluster.shard_port).await;
     let mut sessions = users(&mut root, cluster.port).await;
-    // Pipelines take half of the pool, and are not used again.
+    // Let pipelines take half of the pool; they are not used again.
     for c in &mut sessions {
         for _ in 0..3 {
             c.query_drop("SELECT v FROM t WHERE id = 7").await.unwrap();
@@ -189,7 +191,7 @@ async fn busy_writers_keep_their_connections() {
     let as_many = logins_percent(&mut sessions, USERS as usize, &mut shard).await;
     assert!(as_many < 10, "{as_many} of 100 statements logged in");
 
-    // Many sessions of few accounts wait for a connection of their own.
+    // When many sessions share few accounts, they wait for a connection of their own account.
     let mut few = Vec::new();
     for n in (0..3).cycle().take(18) {
         let mut c = connect_as(cluster.port, &format!("u{n}"), "p").await;

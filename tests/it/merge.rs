@@ -1,4 +1,5 @@
-//! Streams of several shards that are merged: interruptible, never short, and nothing stays behind.
+//! Streaming merges of results from several shards: they can be interrupted, never return a truncated result,
+//! and leave no unread rows on connections.
 
 use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
 use crate::compare::Pair;
@@ -11,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 pub const REGROUPED: &str = include_str!("../compare/regrouped.sql");
 
-/// A table with rows 1 to `n` on both shards.
+/// Creates sharded table `t` with rows 1 to `n`, spread over both shards.
 async fn fill(c: &mut Conn, n: u32) {
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT, s VARCHAR(300)) SHARD BY HASH (id)")
         .await
@@ -33,16 +34,17 @@ async fn plan_of(c: &mut Conn, sql: &str) -> String {
 }
 
 #[tokio::test]
-async fn what_one_server_refuses_is_not_merged() {
+async fn queries_that_a_single_server_rejects_are_not_merged() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "regrouped").await;
     pair.corpus(REGROUPED).await;
     pair.check(200);
 }
 
-/// As a text first, the plan would know that it cannot be merged.
+/// The statements are only run prepared: after a text execution, the cached plan would already know that they
+/// cannot be merged.
 #[tokio::test]
-async fn added_columns_that_are_not_grouped_do_not_fail_a_prepared_statement() {
+async fn added_ungrouped_columns_do_not_fail_a_prepared_statement() {
     let (mut c, _db) = database().await;
     fill(&mut c, 3).await;
     c.query_drop("SET sql_mode = 'ONLY_FULL_GROUP_BY'")
@@ -60,7 +62,7 @@ async fn added_columns_that_are_not_grouped_do_not_fail_a_prepared_statement() {
 }
 
 #[tokio::test]
-async fn a_shard_that_prepares_no_more_statements_still_merges() {
+async fn merge_works_when_a_shard_is_at_max_prepared_stmt_count() {
     let cluster = Cluster::start("merge_unprepared", 2, &[]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE d").await.unwrap();
@@ -74,7 +76,7 @@ async fn a_shard_that_prepares_no_more_statements_still_merges() {
         .unwrap();
     let valid = c.query_first("SELECT COUNT(*) AS n FROM t ORDER BY n");
     assert_eq!(valid.await.unwrap(), Some(20));
-    // What could not be asked is not remembered as accepted.
+    // A statement that could not be validated is not cached as valid.
     let invalid = "SELECT COUNT(*) FROM t ORDER BY id";
     c.query_drop(invalid).await.unwrap();
     first.query_drop(limit("DEFAULT")).await.unwrap();
@@ -83,7 +85,7 @@ async fn a_shard_that_prepares_no_more_statements_still_merges() {
 }
 
 #[tokio::test]
-async fn kill_ends_a_merge_and_its_transaction_goes_on() {
+async fn kill_query_interrupts_a_merge_and_keeps_the_transaction() {
     let (mut c, db) = database().await;
     fill(&mut c, 20).await;
     let id: u64 = c
@@ -120,7 +122,7 @@ async fn kill_ends_a_merge_and_its_transaction_goes_on() {
 }
 
 #[tokio::test]
-async fn rows_that_nobody_wants_do_not_stay_on_connections() {
+async fn rows_beyond_the_limit_are_not_left_on_connections() {
     let (mut c, db) = database().await;
     fill(&mut c, 20_000).await;
     let all: Vec<(u32, u32)> = c.query("SELECT v, id FROM t ORDER BY v, id").await.unwrap();
@@ -157,7 +159,7 @@ async fn rows_that_nobody_wants_do_not_stay_on_connections() {
 }
 
 #[tokio::test]
-async fn a_shard_that_dies_in_the_middle_gives_an_error_and_no_short_result() {
+async fn shard_crash_during_a_merge_returns_an_error_not_a_truncated_result() {
     let cluster = Cluster::start("merge_gone", 2, &[]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE gone").await.unwrap();
@@ -182,7 +184,7 @@ async fn a_shard_that_dies_in_the_middle_gives_an_error_and_no_short_result() {
     cluster.stop();
 }
 
-/// An id of a row on this shard.
+/// Returns the id of a row on `shard`.
 async fn id_on(c: &mut Conn, shard: &str) -> u32 {
     for id in 1..=50 {
         let sql = format!("EXPLAIN SHARD SELECT v FROM t WHERE id = {id}");
@@ -195,7 +197,7 @@ async fn id_on(c: &mut Conn, shard: &str) -> u32 {
 }
 
 #[tokio::test]
-async fn two_merges_that_lock_each_others_rows_do_not_wait_for_ever() {
+async fn deadlock_between_two_locking_merges_is_detected() {
     let (mut a, db) = database().await;
     fill(&mut a, 50).await;
     let mut b = connect(shared().port).await;
@@ -229,7 +231,7 @@ async fn two_merges_that_lock_each_others_rows_do_not_wait_for_ever() {
 }
 
 #[tokio::test]
-async fn the_next_free_row_is_taken_by_one_client_alone() {
+async fn skip_locked_gives_each_client_a_different_row() {
     let (mut a, db) = database().await;
     fill(&mut a, 20).await;
     let mut b = connect(shared().port).await;
@@ -239,7 +241,8 @@ async fn the_next_free_row_is_taken_by_one_client_alone() {
         .unwrap();
     for next in [
         "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
-        // Shards that were asked to sort these by id would lock all of them for the first client.
+        // If the shards were asked to sort these rows by id, they would lock all of them for the first
+        // client.
         "SELECT id FROM t FORCE INDEX (by_v) WHERE v > 0 LIMIT 1 FOR UPDATE SKIP LOCKED",
     ] {
         assert_eq!(plan_of(&mut a, next).await, "merge");
@@ -256,9 +259,10 @@ async fn the_next_free_row_is_taken_by_one_client_alone() {
     assert_eq!(a.query_first(count).await.unwrap(), Some(20));
 }
 
-/// A text that is longer than what servers sort by comes when rows are out already.
+/// A string longer than the prefix that servers sort by arrives after rows have already been sent to the
+/// client.
 #[tokio::test]
-async fn groups_of_long_texts_run_on_copies_from_the_second_time_on() {
+async fn group_by_long_strings_falls_back_to_gather_on_retry() {
     let (mut c, _db) = crate::cluster::database().await;
     for sql in [
         "CREATE TABLE hits (id INT PRIMARY KEY, url VARCHAR(250) COLLATE utf8mb4_unicode_ci) \
@@ -268,7 +272,7 @@ async fn groups_of_long_texts_run_on_copies_from_the_second_time_on() {
     ] {
         c.query_drop(sql).await.unwrap();
     }
-    // A plan with such a name is made anew each time.
+    // A plan with a quoted alias like this one is rebuilt for every execution.
     let groups = "SELECT url, COUNT(*) AS 'hits' FROM hits GROUP BY url ORDER BY url DESC";
     assert_eq!(crate::cluster::error_of(&mut c, groups).await.0, 1105);
     let rows: Vec<(String, u32)> = c.query(groups).await.unwrap();
@@ -277,13 +281,13 @@ async fn groups_of_long_texts_run_on_copies_from_the_second_time_on() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_ends_the_parts_on_all_shards() {
+async fn client_disconnect_kills_the_query_on_all_shards() {
     let (mut c, db) = database().await;
     fill(&mut c, 20).await;
-    // A driver would say goodbye first: its connection is cut.
+    // A driver would send COM_QUIT first, so connect through a relay that can be cut.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let line = tokio::spawn(async move {
+    let relay = tokio::spawn(async move {
         let (mut client, _) = listener.accept().await.unwrap();
         let mut proxy = TcpStream::connect(("127.0.0.1", shared().port))
             .await
@@ -300,7 +304,7 @@ async fn a_client_that_leaves_ends_the_parts_on_all_shards() {
         wait_for_statements(&mut shard, "left_by_client", 1).await;
         shards.push(shard);
     }
-    line.abort();
+    relay.abort();
     assert!(read.await.unwrap().is_err());
     for shard in &mut shards {
         wait_for_statements(shard, "left_by_client", 0).await;

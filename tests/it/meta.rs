@@ -1,7 +1,8 @@
-//! A cluster with metadata nodes of its own: they are killed under load, all at once, and nobody notices.
+//! A cluster with separate metadata nodes: clients see no errors when the nodes are killed or frozen under
+//! load, even all at once.
 
 use crate::cluster::{Cluster, connect, error_of};
-use crate::folder::Folder;
+use crate::folder::TestDir;
 use crate::wait::{DEADLINE, eventually};
 use mysql_async::prelude::Queryable;
 use std::process::Command;
@@ -26,7 +27,7 @@ fn signal(name: &str, pid: i32) {
     assert!(done.success());
 }
 
-/// Point statements on two connections until `stop`; every error fails the test.
+/// Runs point writes and reads on one connection until `stop` is set. Any error fails the test.
 async fn load(port: u16, stop: Arc<AtomicBool>, done: Arc<AtomicU64>) {
     let mut c = connect(port).await;
     c.query_drop("USE k").await.unwrap();
@@ -44,7 +45,7 @@ async fn load(port: u16, stop: Arc<AtomicBool>, done: Arc<AtomicU64>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
+async fn killing_and_freezing_metadata_nodes_causes_no_client_errors() {
     let cluster = Cluster::start("meta3", 2, &["--meta", "3"]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE k").await.unwrap();
@@ -62,7 +63,8 @@ async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
     for (round, node) in [1, 2, 3, 1].into_iter().enumerate() {
         let killed = pid(&cluster, node);
         if round == 2 {
-            // It neither answers nor goes away, for longer than an election takes.
+            // Freeze the node for longer than an election takes: it neither responds nor closes its
+            // connections.
             signal("-STOP", killed);
         } else {
             signal("-KILL", killed);
@@ -86,7 +88,8 @@ async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
         })
         .await;
     }
-    // All at once: statements go on, a change of structure waits and then works or says why not.
+    // Freeze all nodes at once. Queries and DML continue; DDL waits, and then succeeds or reports why it
+    // failed.
     let before = done.load(Ordering::Relaxed);
     let pids = [1, 2, 3].map(|n| pid(&cluster, n));
     pids.iter().for_each(|p| signal("-STOP", *p));
@@ -110,10 +113,10 @@ async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_through_one_proxy_is_known_to_the_others_before_it_is_answered() {
+async fn ddl_reaches_all_proxies_before_it_returns() {
     let cluster = Cluster::start("two", 2, &["--meta", "1"]);
     let node = std::fs::read_to_string(cluster.dir.join("meta/n1/port")).unwrap();
-    let own = Folder::new("second");
+    let own = TestDir::new("second");
     let more = format!(
         "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"second\"\n",
         node.trim(),
@@ -123,7 +126,7 @@ async fn a_change_through_one_proxy_is_known_to_the_others_before_it_is_answered
     let servers = crate::configured::servers_of(&cluster, 2);
     let [native, _] = crate::configured::verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-    let second = crate::configured::Configured::start_with("second", &servers, &users, &more);
+    let second = crate::configured::ProxyProcess::start_with_meta("second", &servers, &users, &more);
     let mut c = connect(cluster.port).await;
     let mut d = crate::cluster::connect_as(second.port, "app", "pw").await;
     c.query_drop("CREATE DATABASE two").await.unwrap();
@@ -142,7 +145,7 @@ async fn a_change_through_one_proxy_is_known_to_the_others_before_it_is_answered
         let rows: Vec<u32> = one.query(format!("SELECT id FROM two.t{n}")).await.unwrap();
         assert_eq!(rows.len(), 3);
     }
-    // A proxy that hears nothing: nothing is changed behind its back.
+    // While a proxy is unresponsive, schema changes fail instead of happening without its knowledge.
     signal("-STOP", second.pid());
     let (code, text) = error_of(&mut c, "ALTER TABLE two.t0 ADD COLUMN v INT").await;
     assert!(code == 1105 && text.contains("second"), "{code}: {text}");
@@ -159,7 +162,7 @@ async fn a_change_through_one_proxy_is_known_to_the_others_before_it_is_answered
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_starts_without_the_service_from_its_last_catalog() {
+async fn proxy_starts_from_its_cached_catalog_without_the_service() {
     let cluster = Cluster::start("cached", 1, &["--meta", "1"]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE k").await.unwrap();
@@ -168,8 +171,9 @@ async fn a_proxy_starts_without_the_service_from_its_last_catalog() {
         .unwrap();
     c.query_drop("INSERT INTO k.t VALUES (1)").await.unwrap();
     let token = cluster.dir.join("token");
-    let own = Folder::new("second");
-    // The first proxy has written its cache; a second one that gets a copy starts without any node.
+    let own = TestDir::new("second");
+    // The first proxy has written its catalog cache. A second proxy with a copy of it starts without any
+    // metadata node.
     std::fs::copy(
         cluster.dir.join("meta/catalog.cache"),
         own.join("catalog.cache"),
@@ -183,7 +187,7 @@ async fn a_proxy_starts_without_the_service_from_its_last_catalog() {
     let servers = crate::configured::servers_of(&cluster, 1);
     let [native, _] = crate::configured::verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-    let second = crate::configured::Configured::start_with("second", &servers, &users, &more);
+    let second = crate::configured::ProxyProcess::start_with_meta("second", &servers, &users, &more);
     let mut d = crate::cluster::connect_as(second.port, "app", "pw").await;
     let id: Option<u32> = d
         .query_first("SELECT id FROM k.t WHERE id = 1")
@@ -201,10 +205,10 @@ async fn a_proxy_starts_without_the_service_from_its_last_catalog() {
     cluster.stop();
 }
 
-/// A service that was restored from a backup knows less than this proxy did: it would look for rows elsewhere
-/// than the others.
+/// A metadata service restored from a backup has an older catalog than this proxy's cache, so the proxy would
+/// route to other shards than its peers do.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_that_knows_more_than_the_service_does_not_start() {
+async fn proxy_with_a_newer_catalog_than_the_service_does_not_start() {
     let (before, after) = (
         Cluster::start("before", 1, &["--meta", "1"]),
         Cluster::start("restored", 1, &["--meta", "1"]),
@@ -215,7 +219,7 @@ async fn a_proxy_that_knows_more_than_the_service_does_not_start() {
         c.query_drop(sql).await.unwrap();
     }
     drop(c);
-    let own = Folder::new("knows-more");
+    let own = TestDir::new("knows-more");
     let cache = before.dir.join("meta/catalog.cache");
     let node = std::fs::read_to_string(after.dir.join("meta/n1/port")).unwrap();
     std::fs::copy(cache, own.join("catalog.cache")).unwrap();
@@ -255,8 +259,8 @@ impl Drop for Node {
 }
 
 #[test]
-fn a_service_is_founded_from_outside() {
-    let dir = Folder::new("found");
+fn shardctl_cluster_init_bootstraps_the_service() {
+    let dir = TestDir::new("found");
     let token = dir.join("token");
     std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
@@ -291,7 +295,7 @@ fn a_service_is_founded_from_outside() {
     assert!(code == Some(0) && text.contains("leader 1"), "{text}");
     let (code, text) = shardctl(&["cluster", "init", &at]);
     assert!(
-        code == Some(1) && text.contains("belongs to a service already"),
+        code == Some(1) && text.contains("already belongs to a metadata service"),
         "{text}"
     );
     let (code, text) = shardctl(&["cluster", "init", "192.0.2.1:7001"]);

@@ -1,5 +1,6 @@
-//! Texts that servers read otherwise than they look: in comments, quotes, character sets and names. Each of
-//! them once gave rows of one shard for all, or ran with rights that its user does not have.
+//! Statements that servers tokenize differently than they appear to read: comments, quotes, character sets
+//! and names. Each case once returned the rows of only one shard, or ran with privileges that its user does
+//! not have.
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::protocol::Raw;
@@ -14,8 +15,8 @@ async fn run(c: &mut Conn, statements: &[&str]) {
     }
 }
 
-/// A sharded table `t` of twenty rows.
-async fn twenty() -> (Conn, String) {
+/// Creates a database with a sharded table `t` of twenty rows.
+async fn table_with_twenty_rows() -> (Conn, String) {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -29,8 +30,8 @@ async fn twenty() -> (Conn, String) {
 }
 
 #[tokio::test]
-async fn comments_hide_nothing() {
-    let (mut c, db) = twenty().await;
+async fn comments_hide_nothing_from_routing_or_privilege_checks() {
+    let (mut c, db) = table_with_twenty_rows().await;
     let mut elsewhere = connect(shared().port).await;
     elsewhere.query_drop("USE shardwright").await.unwrap();
     let hidden = format!("SELECT COUNT(*) FROM {db}/*+x*/.t");
@@ -71,7 +72,7 @@ async fn comments_hide_nothing() {
 
 #[tokio::test]
 async fn quotes_end_where_the_server_ends_them() {
-    let (mut c, _) = twenty().await;
+    let (mut c, _) = table_with_twenty_rows().await;
     run(&mut c, &["SET sql_mode = 'ANSI_QUOTES'"]).await;
     let (code, text) = error_of(&mut c, r#"SELECT COUNT(*), @"a\", 1 FROM t -- ""#).await;
     assert!(code == 1235 && text.contains(r#"name @"a\" is"#), "{text}");
@@ -92,7 +93,7 @@ async fn quotes_end_where_the_server_ends_them() {
 }
 
 #[tokio::test]
-async fn what_is_made_is_evaluated_with_the_users_rights() {
+async fn definitions_are_evaluated_with_the_users_privileges() {
     let (mut root, db) = database().await;
     run(
         &mut root,
@@ -161,8 +162,8 @@ async fn what_is_made_is_evaluated_with_the_users_rights() {
 }
 
 #[tokio::test]
-async fn prepared_statements_keep_to_their_character_sets() {
-    let (mut first, db) = twenty().await;
+async fn prepared_statements_keep_their_character_sets() {
+    let (mut first, db) = table_with_twenty_rows().await;
     let sql = "SELECT 'ß' = 's', 'ß' = 'ss' FROM t WHERE id = ?";
     for _ in 0..8 {
         let mut german = connect(shared().port).await;
@@ -180,7 +181,7 @@ async fn prepared_statements_keep_to_their_character_sets() {
 }
 
 #[tokio::test]
-async fn keys_are_found_by_what_was_stored() {
+async fn keys_are_routed_by_their_stored_value() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -223,8 +224,8 @@ async fn keys_are_found_by_what_was_stored() {
 }
 
 #[tokio::test]
-async fn a_text_in_a_variable_is_planned_as_it_is_run() {
-    // Where a table has such a name, sessions in other character sets may use fewer letters.
+async fn sql_in_a_user_variable_is_planned_as_it_is_executed() {
+    // Once a table has such a name, sessions in other character sets may be limited to fewer characters.
     let cluster = Cluster::start("misread", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -247,7 +248,7 @@ async fn a_text_in_a_variable_is_planned_as_it_is_run() {
 }
 
 #[tokio::test]
-async fn a_name_apart_from_its_scope_is_the_sessions() {
+async fn variable_name_separated_from_its_scope_reads_the_session_value() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -269,7 +270,7 @@ async fn a_name_apart_from_its_scope_is_the_sessions() {
 }
 
 #[tokio::test]
-async fn settings_that_procedures_make_reach_no_other_session() {
+async fn settings_changed_by_procedures_do_not_leak_to_other_sessions() {
     let cluster = Cluster::start("set-inside", 2, &["--workers", "1"]);
     let mut c = connect(cluster.port).await;
     run(
@@ -308,8 +309,8 @@ async fn settings_that_procedures_make_reach_no_other_session() {
 }
 
 #[tokio::test]
-async fn heads_of_definitions_are_read_as_servers_do() {
-    let (mut root, db) = twenty().await;
+async fn routine_headers_are_parsed_as_the_server_parses_them() {
+    let (mut root, db) = table_with_twenty_rows().await;
     let user = format!("heads_{db}");
     run(
         &mut root,
@@ -344,8 +345,8 @@ async fn heads_of_definitions_are_read_as_servers_do() {
 }
 
 #[tokio::test]
-async fn letters_of_other_character_sets_are_kept_or_refused() {
-    let (mut c, db) = twenty().await;
+async fn characters_in_other_character_sets_are_preserved_or_refused() {
+    let (mut c, db) = table_with_twenty_rows().await;
     run(
         &mut c,
         &[
@@ -376,7 +377,7 @@ async fn letters_of_other_character_sets_are_kept_or_refused() {
 
 #[tokio::test]
 async fn a_space_can_make_an_aggregate_a_stored_function() {
-    let (mut c, _) = twenty().await;
+    let (mut c, _) = table_with_twenty_rows().await;
     let function = "CREATE FUNCTION `max`(a INT) RETURNS INT DETERMINISTIC RETURN -a";
     run(&mut c, &["UPDATE t SET v = id", function]).await;
     let built_in: Vec<i32> = c.query("SELECT max(v) FROM t").await.unwrap();
@@ -391,7 +392,7 @@ async fn a_space_can_make_an_aggregate_a_stored_function() {
 }
 
 #[tokio::test]
-async fn a_sequence_is_a_table_and_its_last_value_is_no_other_sessions() {
+async fn sequence_is_a_table_and_its_last_value_does_not_leak() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -421,8 +422,8 @@ async fn a_sequence_is_a_table_and_its_last_value_is_no_other_sessions() {
 }
 
 #[tokio::test]
-async fn what_is_assigned_is_read_back_or_refused() {
-    let (mut c, _) = twenty().await;
+async fn variable_assignments_are_read_back_or_refused() {
+    let (mut c, _) = table_with_twenty_rows().await;
     for sql in [
         &br"SELECT 1 INTO @'\x'"[..],
         b"SET @`a``b` = 1",
@@ -445,7 +446,7 @@ async fn what_is_assigned_is_read_back_or_refused() {
     run(&mut c, &utf16).await;
     let sum: Vec<f64> = c.query("SELECT @x + @y FROM t").await.unwrap();
     assert_eq!(sum, [6.5; 20]);
-    // More than an answer of the proxy's own may have.
+    // The value is larger than the size limit for results of the proxy's internal queries.
     run(
         &mut c,
         &["SET @b = 'old'", "SELECT REPEAT('x', 6000000) INTO @b"],
@@ -458,21 +459,21 @@ async fn what_is_assigned_is_read_back_or_refused() {
 }
 
 #[test]
-fn a_decimal_is_no_sql_and_errors_keep_their_letters() {
+fn decimal_parameters_cannot_inject_sql_and_errors_keep_their_charset() {
     let mut r = Raw::log_in_at(shared().port);
-    let mut ask = |command: &[u8], expect| {
+    let mut request = |command: &[u8], expect| {
         r.send(0, command);
-        r.answer(expect, 0).remove(0).1
+        r.read_response(expect, 0).remove(0).1
     };
-    let id = ask(b"\x16SET @a = ?", Expect::Prepare)[1..5].to_vec();
+    let id = request(b"\x16SET @a = ?", Expect::Prepare)[1..5].to_vec();
     for (digits, first) in [(&b"-1.5"[..], 0), (b"1, @b = 7", 0xff)] {
         let head = [0, 1, 0, 0, 0, 0, 1, 246, 0, digits.len() as u8];
         assert_eq!(
-            ask(&[&[0x17][..], &id, &head, digits].concat(), Expect::Result)[0],
+            request(&[&[0x17][..], &id, &head, digits].concat(), Expect::Result)[0],
             first
         );
     }
-    ask(b"\x03SET NAMES latin1", Expect::Result);
-    let error = ask(b"\x03SET time_zone = '\xe9'", Expect::Result);
+    request(b"\x03SET NAMES latin1", Expect::Result);
+    let error = request(b"\x03SET time_zone = '\xe9'", Expect::Result);
     assert!(error.ends_with(b"'\xe9'"), "{error:?}");
 }

@@ -1,5 +1,5 @@
-//! Shards that are real MySQL servers. `make test-mysql` installs them, names one in SHARDWRIGHT_MYSQL and
-//! runs the short suite; `make soak` runs all of these on each version.
+//! Tests with real MySQL servers as shards. `make test-mysql` installs the servers, selects one through
+//! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
 mod compared;
 mod documents;
@@ -18,7 +18,7 @@ mod variables;
 
 use crate::cluster::{connect, connect_as};
 use crate::compare::{self, Pair};
-use crate::configured::{Configured, Server};
+use crate::configured::{ProxyProcess, Server};
 use crate::logins::{PASSWORD, users};
 use crate::ports::free_port;
 use mysql_async::prelude::Queryable;
@@ -26,16 +26,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// A server that ends with the test.
+/// A MySQL server that is killed when dropped.
 struct MySql {
     port: u16,
     pid: i32,
-    /// Its folder; the files beside it have its name.
+    /// The data directory. The server's other files are next to it and share its name.
     data: PathBuf,
 }
 
 impl MySql {
-    /// Started with these options too.
+    /// Starts a server with the additional command-line `options`.
     async fn start(dir: &Path, options: &[&str]) -> MySql {
         let port = free_port();
         let server = Self::run(dir.join(format!("mysql-{port}")), port, options);
@@ -45,12 +45,12 @@ impl MySql {
         c.query_drop("GRANT ALL ON *.* TO 'sw'@'%' WITH GRANT OPTION")
             .await
             .unwrap();
-        // Off by default there, and one scenario loads a file.
+        // MySQL disables `local_infile` by default, and one scenario loads a file.
         c.query_drop("SET GLOBAL local_infile = 1").await.unwrap();
         server
     }
 
-    /// Kills it, and starts it again over the same data on another port.
+    /// Kills the server and restarts it with the same data on another port.
     fn kill_and_start(self) -> MySql {
         let data = self.data.clone();
         drop(self);
@@ -60,7 +60,7 @@ impl MySql {
 
     fn run(data: PathBuf, port: u16, options: &[&str]) -> MySql {
         let root = std::env::var_os("SHARDWRIGHT_MYSQL").map(PathBuf::from);
-        let root = root.expect("SHARDWRIGHT_MYSQL names the folder of a MySQL server");
+        let root = root.expect("SHARDWRIGHT_MYSQL must name the directory of a MySQL server");
         let out = Command::new("tests/servers/mysql.sh")
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .arg("start")
@@ -72,7 +72,7 @@ impl MySql {
         let pid = String::from_utf8(out.stdout).unwrap();
         let pid = pid.trim().parse().unwrap_or_else(|_| {
             panic!(
-                "MySQL does not start: {}",
+                "MySQL failed to start: {}",
                 String::from_utf8_lossy(&out.stderr)
             )
         });
@@ -82,7 +82,7 @@ impl MySql {
 
 impl Drop for MySql {
     fn drop(&mut self) {
-        // At once: a server that ends slowly while its folder goes runs on for ever.
+        // Use SIGKILL: a server that shuts down gracefully while its directory is removed never exits.
         let pid = self.pid.to_string();
         let _ = Command::new("kill").args(["-9", &pid]).status();
         let until = Instant::now() + Duration::from_secs(10);
@@ -104,15 +104,15 @@ fn shard(server: &MySql) -> Server {
 }
 
 #[tokio::test]
-async fn mysql_shards_answer_like_one_mysql_server() {
-    let dir = crate::folder::Folder::new("mysql");
+async fn single_shard_results_match_a_single_mysql_server() {
+    let dir = crate::folder::TestDir::new("mysql");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     crate::definitions::check(servers[2].port, "sw", SHARD_PASSWORD).await;
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = Configured::start("mysql-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-proxy", &shards, &users());
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let theirs = connect(servers[2].port).await;
     let mut pair = Pair::between(ours, theirs, "corpus").await;
@@ -132,39 +132,39 @@ async fn mysql_shards_answer_like_one_mysql_server() {
     for driver in crate::clients::DRIVERS {
         crate::clients::run(driver, proxy.port, "sha2", PASSWORD);
     }
-    a_shard_of_another_kind_is_not_used(&servers[2]).await;
+    shard_of_another_flavor_is_not_used(&servers[2]).await;
 }
 
 #[tokio::test]
-async fn mysql_connections_go_from_account_to_account() {
-    let dir = crate::folder::Folder::new("mysql-accounts");
+async fn mysql_connections_are_reused_across_accounts() {
+    let dir = crate::folder::TestDir::new("mysql-accounts");
     let server = MySql::start(&dir, &[]).await;
     let small_pool = [
         ("SHARDWRIGHT_PROXY__WORKERS", "1"),
         ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "4"),
     ];
-    let proxy = Configured::start_set("mysql-turns", &[shard(&server)], &users(), &small_pool);
+    let proxy = ProxyProcess::start_with_env("mysql-turns", &[shard(&server)], &users(), &small_pool);
     let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
     let mut sessions = crate::many_users::users(&mut root, proxy.port).await;
-    crate::many_users::writes_take_turns(&mut sessions, &mut connect(server.port).await).await;
+    crate::many_users::check_connection_reuse(&mut sessions, &mut connect(server.port).await).await;
 }
 
-/// What one MySQL server answers, several shards answer together.
+/// Cross-shard statements return the same results as a single MySQL server.
 #[tokio::test]
-async fn mysql_shards_answer_together() {
-    let dir = crate::folder::Folder::new("mysql-together");
+async fn cross_shard_results_match_a_single_mysql_server() {
+    let dir = crate::folder::TestDir::new("mysql-together");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = Configured::start("mysql-together-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-together-proxy", &shards, &users());
     let partial_results = crate::reduction::partial_results::corpus();
     for (name, corpus, at_least) in [
         ("partial", &*partial_results, 700),
         ("merged", compare::MERGE, 1_000),
         ("by_key", compare::BY_KEY, 500),
-        ("several", compare::SEVERAL, 700),
+        ("several", compare::GATHER, 700),
         ("writes", compare::WRITES, 150),
         ("through_views", crate::views::THROUGH_VIEWS, 150),
         ("ctes", include_str!("../compare/changes_with.sql"), 50),
@@ -178,12 +178,12 @@ async fn mysql_shards_answer_together() {
         pair.check(at_least);
     }
     let mut ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-    // The parameters of a statement stay what they are where a table is read twice.
+    // Parameters keep their values when a statement reads a table twice.
     let sql = "SELECT a.id, b.id, ? FROM several.u a JOIN several.u b ON b.id = a.id + 1 \
         WHERE a.id > ? AND b.id IN (SELECT id FROM several.u WHERE id < ?) ORDER BY 1";
     let pairs: Vec<(u32, u32, String)> = ours.exec(sql, ("x", 2, 6)).await.unwrap();
     assert_eq!(pairs, [(3, 4, "x".to_string()), (4, 5, "x".to_string())]);
-    // A server that lacks a function takes it for a stored one.
+    // A server that lacks a built-in function treats the name as a stored function.
     let sql = "SELECT a.id FROM u a JOIN u b ON b.id = a.id + 1 WHERE MD5(a.id) > ''";
     let mut errors = Vec::new();
     for c in [&mut ours, &mut connect(servers[2].port).await] {
@@ -198,15 +198,15 @@ async fn mysql_shards_answer_together() {
 }
 
 #[tokio::test]
-async fn mysql_shards_copy_what_is_needed() {
-    let dir = crate::folder::Folder::new("mysql-reduction");
+async fn mysql_gather_copies_only_the_needed_rows() {
+    let dir = crate::folder::TestDir::new("mysql-reduction");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let config = users() + crate::reduction::LIMITS;
-    let proxy = Configured::start("mysql-reduction-proxy", &shards, &config);
+    let proxy = ProxyProcess::start("mysql-reduction-proxy", &shards, &config);
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
     crate::reduction::copies_less_than_a_table(ours().await).await;
     for seed in crate::random::seeds().take(3) {
@@ -216,7 +216,8 @@ async fn mysql_shards_copy_what_is_needed() {
     let mut pair = Pair::between(ours().await, theirs, "ahead")
         .await
         .in_any_order();
-    // MySQL sorts small copies where it reads the table by its index. The number of warnings is compared.
+    // MySQL sorts small temporary tables where it would read the original table by its index. Only the number
+    // of warnings is compared.
     let corpus = crate::reduction::sent_ahead::corpus();
     for line in corpus
         .lines()
@@ -229,8 +230,8 @@ async fn mysql_shards_copy_what_is_needed() {
     c.query_drop("CREATE DATABASE sized; USE sized")
         .await
         .unwrap();
-    crate::sizes::are_added_up(&mut c).await;
-    crate::ids::are_those_of_new_rows(&mut c).await;
+    crate::sizes::check_sizes_are_summed(&mut c).await;
+    crate::ids::check_upsert_ids(&mut c).await;
     let mut workers = [c, ours().await, ours().await, ours().await];
     for c in &mut workers {
         c.query_drop("USE sized").await.unwrap();
@@ -239,15 +240,15 @@ async fn mysql_shards_copy_what_is_needed() {
 }
 
 #[tokio::test]
-async fn mysql_aggregates_are_folded_as_one_server_computes_them() {
+async fn mysql_folded_aggregates_match_a_single_server() {
     use crate::reduction::folded;
-    let dir = crate::folder::Folder::new("mysql-folded");
+    let dir = crate::folder::TestDir::new("mysql-folded");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = Configured::start("mysql-folded-proxy", &shards, &(users() + folded::LIMITS));
+    let proxy = ProxyProcess::start("mysql-folded-proxy", &shards, &(users() + folded::LIMITS));
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = Pair::between(ours, connect(servers[2].port).await, "folded").await;
     folded::agrees(pair.in_any_order(), false).await;
@@ -263,28 +264,28 @@ async fn mysql_aggregates_are_folded_as_one_server_computes_them() {
     pair.check(200);
 }
 
-async fn a_shard_of_another_kind_is_not_used(other: &MySql) {
+async fn shard_of_another_flavor_is_not_used(other: &MySql) {
     let mut shards = crate::configured::servers_of(crate::cluster::plain(), 1);
     shards.push(shard(other));
-    let proxy = Configured::start("mixed-kinds", &shards, &users());
+    let proxy = ProxyProcess::start("mixed-kinds", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     let shown: Vec<mysql_async::Row> = c.query("SHOW SHARDS").await.unwrap();
     let states: Vec<String> = shown.iter().map(|r| r.get("State").unwrap()).collect();
     assert_eq!(states[0], "up");
-    let why = "it is a MySQL server, and the other shards are MariaDB";
+    let why = "it is a MySQL server, but the other shards are MariaDB";
     assert!(states[1].contains(why), "{states:?}");
 }
 
 #[tokio::test]
-async fn deadlocks_over_mysql_shards_are_found() {
-    let dir = crate::folder::Folder::new("mysql-deadlocks");
+async fn deadlocks_across_mysql_shards_are_detected() {
+    let dir = crate::folder::TestDir::new("mysql-deadlocks");
     let options = ["--performance-schema=ON"];
     let servers = [
         MySql::start(&dir, &options).await,
         MySql::start(&dir, &options).await,
     ];
     let shards: Vec<Server> = servers.iter().map(shard).collect();
-    let proxy = Configured::start("mysql-deadlocks-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-deadlocks-proxy", &shards, &users());
     let mut a = connect_as(proxy.port, "sha2", PASSWORD).await;
     let mut b = connect_as(proxy.port, "sha2", PASSWORD).await;
     let table = "CREATE TABLE d.t (id INT PRIMARY KEY, v INT) SHARD BY LIST (id) \
@@ -300,7 +301,7 @@ async fn deadlocks_over_mysql_shards_are_found() {
     for sql in ["BEGIN", "INSERT INTO d.t VALUES (2, 0)"] {
         b.query_drop(sql).await.unwrap();
     }
-    // Who has inserted a row has no lock on it before somebody else wants one.
+    // The lock on an inserted row is implicit until another transaction requests it.
     let started = Instant::now();
     let both = async {
         tokio::join!(
@@ -322,8 +323,8 @@ async fn deadlocks_over_mysql_shards_are_found() {
     assert_eq!(rows, [(1, 0), (2, 5), (10, 0)]);
 }
 
-/// `ctl` runs a verb of `shardctl reshard`.
-async fn a_switch_is_checked_and_does_not_queue(
+/// `ctl` runs a subcommand of `shardctl reshard`.
+async fn cutover_is_checked_and_blocks_no_readers(
     c: &mut mysql_async::Conn,
     first: &MySql,
     ctl: impl Fn(&[&str]) -> (i32, String),
@@ -345,7 +346,7 @@ async fn a_switch_is_checked_and_does_not_queue(
     c.query_drop("SELECT COUNT(*) FROM m.t").await.unwrap();
     let (code, text) = ctl(&["cutover", &job, "--dry-run"]);
     assert!(code == 1 && text.contains("uses the tables"), "{text}");
-    // It did not wait for lock_wait_timeout, with all other readers behind it.
+    // The cutover did not wait for `lock_wait_timeout` with all other readers queued behind it.
     let kills = first
         .query_first("SHOW GLOBAL STATUS LIKE 'Com_kill'")
         .await;
@@ -357,14 +358,14 @@ async fn a_switch_is_checked_and_does_not_queue(
 
 #[tokio::test]
 async fn rows_move_between_mysql_servers() {
-    let dir = crate::folder::Folder::new("mysql-reshard");
+    let dir = crate::folder::TestDir::new("mysql-reshard");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards: Vec<Server> = servers.iter().map(shard).collect();
     let token = dir.join("token");
-    meta_client::token::read_or_make(&token).unwrap();
+    meta_client::token::read_or_create(&token).unwrap();
     let token = token.to_str().unwrap().to_string();
     let open = [("SHARDWRIGHT_ADMIN__TOKEN_FILE", &*token)];
-    let proxy = Configured::start_set("mysql-reshard-proxy", &shards, &users(), &open);
+    let proxy = ProxyProcess::start_with_env("mysql-reshard-proxy", &shards, &users(), &open);
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     let rows: Vec<String> = (1..=3_000)
         .map(|n| format!("({n}, 'é{n}', {n}.25, '[{n}]')"))
@@ -379,10 +380,10 @@ async fn rows_move_between_mysql_servers() {
     }
     let ctl = |args: &[&str]| {
         let all = [&["reshard"], args, &["--token-file", &token]].concat();
-        crate::shardctl::at(proxy.admin, &all)
+        crate::shardctl::ctl_at(proxy.admin, &all)
     };
-    a_switch_is_checked_and_does_not_queue(&mut c, &servers[0], ctl).await;
-    compared::a_copy_with_the_same_text_differs(&mut c, ctl).await;
+    cutover_is_checked_and_blocks_no_readers(&mut c, &servers[0], ctl).await;
+    compared::verification_detects_hidden_differences(&mut c, ctl).await;
     let writer = async {
         let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
         for n in 3_001..=4_000 {
@@ -402,7 +403,7 @@ async fn rows_move_between_mysql_servers() {
             "--token-file",
             &file,
         ];
-        crate::shardctl::at(admin, &args)
+        crate::shardctl::ctl_at(admin, &args)
     });
     let ((), moved) = tokio::join!(writer, moved);
     let (code, text) = moved.unwrap();
@@ -419,5 +420,5 @@ async fn rows_move_between_mysql_servers() {
         let (code, text) = ctl(&[&["start"], args].concat());
         assert_eq!(code, 0, "{text}");
     };
-    crate::reshard::unshown::tables_are_made_again(&mut c, start).await;
+    crate::reshard::unshown::check_recreated_tables(&mut c, start).await;
 }

@@ -1,30 +1,31 @@
-//! Shards with lower_case_table_names=1 are as one server with it.
+//! Shards with `lower_case_table_names=1` behave like a single server with that setting.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of, plain, try_connect};
 use crate::compare::{self, Pair};
-use crate::configured::{Configured, servers_of};
+use crate::configured::{ProxyProcess, servers_of};
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
 use crate::protocol::Raw;
-use crate::shardctl::{fine, refused};
+use crate::shardctl::{ctl_ok, refused};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use sql::{Flavor, LexMode, Lexed, TokenKind};
 use std::time::{Duration, Instant};
 
 const LOWER_CASE: [&str; 2] = ["--shard-option", "lower_case_table_names=1"];
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const CORPUS: &str = include_str!("../compare/name_case.sql");
 
-/// The corpus with some small letters of its names in capitals, others wherever a name stands.
+/// Returns the corpus with random letters of its names in upper case, chosen anew for each occurrence of a
+/// name.
 pub fn respelled(corpus: &str) -> String {
     let mut random = 1u32;
     let mut respell = |line: &str| {
         let mut text = line.as_bytes().to_vec();
         let lexed = Lexed::new(&text, LexMode::default(), Flavor::default()).unwrap_or_default();
         let is_name = |t: &&sql::Token| matches!(t.kind, TokenKind::Word | TokenKind::QuotedName);
-        // The first word may be `sorted`.
+        // Skip the first word, which may be the directive `sorted`.
         let names = lexed.tokens.iter().skip(1).filter(is_name);
         for at in names.flat_map(|t| t.range()) {
             random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -37,13 +38,13 @@ pub fn respelled(corpus: &str) -> String {
     corpus.lines().map(&mut respell).collect()
 }
 
-/// What the proxies make of a letter, the server does.
-pub async fn letters_are_folded_as_by(server: &mut Conn) {
+/// Checks that the proxy and the server fold every letter to the same lower-case letter.
+pub async fn check_case_folding(server: &mut Conn) {
     let folds = |c: &char| sql::name_case::folded(&c.to_string()) != c.to_string();
     let capitals: String = ('A'..='\u{ffff}').filter(folds).collect();
     let sql = format!("SELECT LOWER(_utf8mb3'{capitals}' COLLATE utf8mb3_general_ci)");
-    let small: Option<String> = server.query_first(sql).await.unwrap();
-    assert_eq!(small, Some(sql::name_case::folded(&capitals)));
+    let lower: Option<String> = server.query_first(sql).await.unwrap();
+    assert_eq!(lower, Some(sql::name_case::folded(&capitals)));
 }
 
 async fn log_in(port: u16, user: &str, database: &str) -> Result<Conn, u16> {
@@ -65,8 +66,8 @@ async fn number(c: &mut Conn, sql: &str) -> u64 {
     found.unwrap_or_else(|e| panic!("{sql}: {e}")).unwrap()
 }
 
-/// `root` is a session at the proxy on this port.
-pub async fn no_spelling_gets_around_rights(root: &mut Conn, port: u16) {
+/// Checks that no letter case bypasses privilege checks. `root` is a session on the proxy at `port`.
+pub async fn privileges_ignore_case(root: &mut Conn, port: u16) {
     let statements = [
         "CREATE DATABASE Mine",
         "CREATE DATABASE Bank",
@@ -110,17 +111,17 @@ pub async fn no_spelling_gets_around_rights(root: &mut Conn, port: u16) {
         "PREPARE s FROM 'SELECT * FROM BANK.PINS'",
     ] {
         let (code, text) = error_of(&mut c, sql).await;
-        // The proxy's own words: a shard's account would refuse most of these too.
-        let (small_code, small_text) = error_of(&mut c, &sql.to_lowercase()).await;
+        // Check that the error is the proxy's own: the shard account would deny most of these too.
+        let (lower_code, lower_text) = error_of(&mut c, &sql.to_lowercase()).await;
         assert!([1044, 1142, 1227].contains(&code), "{sql}: {code} {text}");
-        assert_eq!((code, &text), (small_code, &small_text), "{sql}");
+        assert_eq!((code, &text), (lower_code, &lower_text), "{sql}");
         assert!(!text.contains("shardwright_"), "{sql}: {text}");
     }
     run(root, &["REVOKE SELECT ON sEEn.* FROM Clerk"]).await;
     assert_eq!(error_of(&mut c, "SELECT * FROM seen.s").await.0, 1142);
 }
 
-pub async fn no_spelling_gets_around_guards(root: &mut Conn) {
+pub async fn refusals_ignore_case(root: &mut Conn) {
     for (sql, code) in [
         ("SELECT * FROM SHARDWRIGHT_SYS.OWNER", 1049),
         ("USE Shardwright_Sys", 1049),
@@ -142,14 +143,14 @@ pub async fn no_spelling_gets_around_guards(root: &mut Conn) {
     for name in ["SHARDWRIGHT_SYS", "Shardwright", "MYSQL"] {
         for verb in ["CREATE", "DROP"] {
             let sql = format!("{verb} DATABASE {name}");
-            let small = error_of(root, &sql.to_lowercase()).await;
-            assert_eq!(error_of(root, &sql).await, small);
+            let lower = error_of(root, &sql.to_lowercase()).await;
+            assert_eq!(error_of(root, &sql).await, lower);
         }
     }
 }
 
-/// COM_INIT_DB, COM_FIELD_LIST, and `İ` in a character set for Turkish.
-fn commands_name_tables_in_any_case(port: u16) {
+/// Checks `COM_INIT_DB`, `COM_FIELD_LIST`, and `İ` in a Turkish character set.
+fn protocol_commands_ignore_case(port: u16) {
     let mut r = Raw::log_in_at(port);
     r.send(0, b"\x02BANK");
     assert_eq!(r.read().unwrap()[0], 0);
@@ -162,15 +163,15 @@ fn commands_name_tables_in_any_case(port: u16) {
     assert_eq!(r.error(), 1235);
 }
 
-async fn orders_name_tables_in_any_case(cluster: &Cluster, c: &mut Conn) {
+async fn admin_commands_ignore_case(cluster: &Cluster, c: &mut Conn) {
     for server in servers_of(cluster, 2) {
         let made = "CREATE TABLE Mine.Old (id INT PRIMARY KEY)";
         run(&mut connect(server.port).await, &[made]).await;
     }
     let rule = "HASH (id) WITH MINE.T";
-    fine(cluster, &["table", "import", "MINE.OLD", rule]);
-    fine(cluster, &["table", "show", "mine.OLD"]);
-    fine(cluster, &["rule", "create", "MINE.Later", "HASH (id)"]);
+    ctl_ok(cluster, &["table", "import", "MINE.OLD", rule]);
+    ctl_ok(cluster, &["table", "show", "mine.OLD"]);
+    ctl_ok(cluster, &["rule", "create", "MINE.Later", "HASH (id)"]);
     let statements = [
         "CREATE TABLE mine.LATER (id INT PRIMARY KEY)",
         "INSERT INTO Mine.old SELECT id FROM mine.T",
@@ -182,18 +183,18 @@ async fn orders_name_tables_in_any_case(cluster: &Cluster, c: &mut Conn) {
     assert!((1..20).contains(&number(&mut first, there).await));
     let start = ["reshard", "start", "--auto", "--wait"];
     let rule = ["--rule", "MINE.LATER", "SINGLE ON s1"];
-    fine(cluster, &[&start[..], &rule].concat());
+    ctl_ok(cluster, &[&start[..], &rule].concat());
     assert_eq!(number(&mut first, there).await, 20);
     let port = plain().shard_port.to_string();
     let add = ["shard", "add", "s3", "127.0.0.1", "--port", &port, "--yes"];
     refused(cluster, &add, "lower_case_table_names is 0");
 }
 
-async fn traffic_rules_hold(cluster: &Cluster, c: &mut Conn) {
+async fn traffic_rules_ignore_case(cluster: &Cluster, c: &mut Conn) {
     run(c, &["USE mine", "SELECT COUNT(*) FROM t AS held_back"]).await;
     let digest = crate::seeing::digest(cluster.admin, "held_back").unwrap();
     let limit = ["traffic", "limit", "--database", "MINE", "--digest"];
-    fine(
+    ctl_ok(
         cluster,
         &[&limit[..], &[digest["id"].as_str().unwrap()]].concat(),
     );
@@ -201,8 +202,8 @@ async fn traffic_rules_hold(cluster: &Cluster, c: &mut Conn) {
     assert_eq!(error_of(c, respelled).await.0, 1227);
 }
 
-/// A transaction without XA keeps images of a table however it is spelled.
-async fn images_are_kept(cluster: &Cluster, c: &mut Conn) {
+/// A transaction without XA records before images of a table, whatever the case of its name.
+async fn undo_log_ignores_case(cluster: &Cluster, c: &mut Conn) {
     let statements = [
         "SET shardwright_transaction_mode = compensating",
         "BEGIN",
@@ -217,12 +218,12 @@ async fn images_are_kept(cluster: &Cluster, c: &mut Conn) {
     for server in servers_of(cluster, 2) {
         made += number(&mut connect(server.port).await, triggers).await;
     }
-    // On the shard that is not the transaction's home.
+    // The undo triggers exist only on the participant, not on the coordinator.
     assert_eq!(made, 3);
 }
 
-/// What the other shard has committed is undone if home refuses its COMMIT.
-async fn images_are_put_back(cluster: &Cluster, c: &mut Conn) {
+/// The participant's provisional commit is compensated if the coordinator rejects its COMMIT.
+async fn compensation_ignores_case(cluster: &Cluster, c: &mut Conn) {
     let before: Vec<(u32, u32)> = c
         .query("SELECT * FROM bank.pins ORDER BY id")
         .await
@@ -234,10 +235,10 @@ async fn images_are_put_back(cluster: &Cluster, c: &mut Conn) {
         "INSERT INTO Bank.PINS SELECT seq, 1 FROM bank.seq_10_to_20",
     ];
     run(c, &statements).await;
-    let mut home = connect(cluster.shard_port).await;
-    run(&mut home, &["SET GLOBAL read_only = 1"]).await;
+    let mut coordinator = connect(cluster.shard_port).await;
+    run(&mut coordinator, &["SET GLOBAL read_only = 1"]).await;
     let (_, text) = error_of(c, "COMMIT").await;
-    run(&mut home, &["SET GLOBAL read_only = 0"]).await;
+    run(&mut coordinator, &["SET GLOBAL read_only = 0"]).await;
     assert!(text.contains("rolled back"), "{text}");
     let after: Vec<(u32, u32)> = c
         .query("SELECT * FROM bank.pins ORDER BY id")
@@ -247,11 +248,11 @@ async fn images_are_put_back(cluster: &Cluster, c: &mut Conn) {
 }
 
 #[tokio::test]
-async fn every_spelling_is_the_same_table() {
+async fn table_names_are_case_insensitive() {
     let cluster = Cluster::start("name-case", 2, &LOWER_CASE);
     let plain = Cluster::start("name-case-plain", 1, &LOWER_CASE);
-    letters_are_folded_as_by(&mut connect(plain.shard_port).await).await;
-    // A name with that letter is refused.
+    check_case_folding(&mut connect(plain.shard_port).await).await;
+    // The proxy refuses names that contain this letter.
     let views = crate::views::THROUGH_VIEWS.replace('İ', "I");
     for (name, corpus, at_least) in [
         ("Shop", CORPUS.to_string(), 300),
@@ -272,33 +273,33 @@ async fn every_spelling_is_the_same_table() {
 async fn shards_must_agree(lower_case: &Cluster) {
     let mut shards = servers_of(plain(), 1);
     shards.extend(servers_of(lower_case, 1));
-    let proxy = Configured::start("name-case-mixed", &shards, &users());
+    let proxy = ProxyProcess::start("name-case-mixed", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     let state = |row: mysql_async::Row| row.get::<String, _>("State").unwrap();
     let states = c.query_map("SHOW SHARDS", state).await.unwrap();
-    let why = "lower_case_table_names is 1, and that of the cluster is 0: all shards must";
+    let why = "lower_case_table_names is 1, but the cluster's is 0: all shards must";
     assert!(states[0] == "up" && states[1].contains(why), "{states:?}");
 }
 
 #[tokio::test]
-async fn rights_guards_and_orders_hold_for_every_spelling() {
+async fn privileges_refusals_and_admin_commands_ignore_case() {
     let cluster = Cluster::start("name-case-rights", 2, &LOWER_CASE);
     let mut root = connect(cluster.port).await;
-    no_spelling_gets_around_rights(&mut root, cluster.port).await;
-    no_spelling_gets_around_guards(&mut root).await;
-    commands_name_tables_in_any_case(cluster.port);
-    traffic_rules_hold(&cluster, &mut root).await;
-    images_are_kept(&cluster, &mut root).await;
-    images_are_put_back(&cluster, &mut root).await;
-    orders_name_tables_in_any_case(&cluster, &mut root).await;
+    privileges_ignore_case(&mut root, cluster.port).await;
+    refusals_ignore_case(&mut root).await;
+    protocol_commands_ignore_case(cluster.port);
+    traffic_rules_ignore_case(&cluster, &mut root).await;
+    undo_log_ignores_case(&cluster, &mut root).await;
+    compensation_ignores_case(&cluster, &mut root).await;
+    admin_commands_ignore_case(&cluster, &mut root).await;
     cluster.stop();
 }
 
-/// Until what a read of both shards gives, a number or an error, has this text.
+/// Waits until the result of a cross-shard `COUNT(*)`, a number or an error, contains `text`.
 async fn wait_for(cluster: &Cluster, table: &str, text: &str) {
     let (sql, until) = (
         format!("SELECT COUNT(*) FROM {table}"),
-        Instant::now() + PATIENCE,
+        Instant::now() + TIMEOUT,
     );
     loop {
         let read = async {
@@ -317,7 +318,7 @@ async fn wait_for(cluster: &Cluster, table: &str, text: &str) {
 }
 
 #[tokio::test]
-async fn a_catalog_follows_its_servers_unless_it_has_capitals() {
+async fn catalog_adopts_the_server_setting_unless_it_has_upper_case_names() {
     let cluster = Cluster::start("name-case-later", 2, &[]);
     let statements = [
         "CREATE DATABASE d",
@@ -327,14 +328,14 @@ async fn a_catalog_follows_its_servers_unless_it_has_capitals() {
     run(&mut connect(cluster.port).await, &statements).await;
     let cluster = cluster.restart(2, &LOWER_CASE);
     let why =
-        "lower_case_table_names is 1, and that of the cluster is 0: the catalog has the name d.Big";
+        "lower_case_table_names is 1, but the cluster's is 0: the catalog contains the name d.Big";
     wait_for(&cluster, "d.Big", why).await;
     let cluster = cluster.restart(2, &[]);
     let rename = "RENAME TABLE d.Big TO d.small";
     run(&mut connect(cluster.port).await, &[rename]).await;
     let cluster = cluster.restart(2, &LOWER_CASE);
     wait_for(&cluster, "D.SMALL", "Ok(Some(6))").await;
-    // And back: two spellings are two tables again.
+    // After switching back, the two spellings are different tables again.
     let cluster = cluster.restart(2, &[]);
     wait_for(&cluster, "d.small", "Ok(Some(6))").await;
     let other = "CREATE TABLE d.SMALL (id INT PRIMARY KEY) SHARD BY HASH (id)";

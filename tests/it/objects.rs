@@ -1,12 +1,12 @@
-//! What runs inside one server, and changes that one server refuses: nothing is left that would answer from a
-//! part of the rows, and nothing is half done.
+//! Stored objects, which run inside one server, and DDL that one server rejects: no object may be left that
+//! reads only one shard's rows, and no change is half applied.
 
 use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
 use crate::compare::{Seen, see};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
-/// Connections to the two shards of the shared cluster.
+/// Opens direct connections to the two shards of the shared cluster.
 pub async fn shards() -> [Conn; 2] {
     let port = |shard: &str| {
         let text = std::fs::read_to_string(shared().dir.join(format!("shards/{shard}/port")));
@@ -23,8 +23,9 @@ pub async fn run(c: &mut Conn, list: &[&str]) {
     }
 }
 
-/// Objects that use the table vt of a database: their CREATE, what drops them, and their kind.
-fn users_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)> {
+/// Returns objects that depend on table `vt` of `db`: the CREATE statement, the operand of DROP, and the
+/// object kind.
+fn dependents_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)> {
     vec![
         (
             "CREATE VIEW x AS SELECT v FROM vt".to_string(),
@@ -68,8 +69,8 @@ fn users_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)> {
     ]
 }
 
-/// A name that an object uses becomes a table on several shards in no way, as long as the object is there.
-async fn stands_in_the_way(c: &mut Conn, create: &str, drop: &str, object: &str) {
+/// Checks that, while the object exists, no statement can turn a name that it uses into a sharded table.
+async fn check_dependent_blocks_sharding(c: &mut Conn, create: &str, drop: &str, object: &str) {
     let sharded = "CREATE TABLE vt (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
     run(
         c,
@@ -85,7 +86,7 @@ async fn stands_in_the_way(c: &mut Conn, create: &str, drop: &str, object: &str)
         code == 1235 && text.contains(object) && text.contains(".x"),
         "{create}: {code} {text}"
     );
-    // Another name that becomes this one is no better.
+    // Renaming a sharded table to that name is refused too.
     run(
         c,
         &["CREATE TABLE w (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)"],
@@ -122,7 +123,7 @@ async fn stands_in_the_way(c: &mut Conn, create: &str, drop: &str, object: &str)
 }
 
 #[tokio::test]
-async fn nothing_that_is_older_than_a_sharded_table_uses_it_inside_one_server() {
+async fn existing_dependent_objects_prevent_sharding_a_table() {
     let (mut c, db) = database().await;
     let other = format!("{db}_other");
     run(
@@ -135,10 +136,10 @@ async fn nothing_that_is_older_than_a_sharded_table_uses_it_inside_one_server() 
         ],
     )
     .await;
-    for (create, drop, object) in users_of_vt(&db, &other) {
-        stands_in_the_way(&mut c, &create, &drop, object).await;
+    for (create, drop, object) in dependents_of_vt(&db, &other) {
+        check_dependent_blocks_sharding(&mut c, &create, &drop, object).await;
     }
-    // A view may read a table that is the same everywhere; a routine must not write it on one shard.
+    // A view may read a reference table; a routine must not write to it on only one shard.
     run(
         &mut c,
         &[
@@ -191,7 +192,7 @@ async fn create_table_does_not_open_unrelated_tables_and_views() {
 }
 
 #[tokio::test]
-async fn a_prepared_text_means_what_its_names_mean_when_it_runs() {
+async fn prepared_statement_resolves_names_at_execution_time() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -221,7 +222,7 @@ async fn a_prepared_text_means_what_its_names_mean_when_it_runs() {
 }
 
 #[tokio::test]
-async fn a_value_of_each_server_is_one_value_in_an_answer() {
+async fn per_server_variable_has_one_value_in_a_result() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -240,7 +241,7 @@ async fn a_value_of_each_server_is_one_value_in_an_answer() {
 }
 
 #[tokio::test]
-async fn words_are_not_weighed_by_the_rows_of_one_shard() {
+async fn full_text_relevance_is_not_computed_per_shard() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -270,7 +271,7 @@ async fn words_are_not_weighed_by_the_rows_of_one_shard() {
 }
 
 #[tokio::test]
-async fn structure_does_not_change_inside_a_server() {
+async fn ddl_inside_stored_programs_is_refused() {
     let (mut c, _) = database().await;
     for sql in [
         "CREATE PROCEDURE p() CREATE TABLE x (a INT)",
@@ -313,7 +314,7 @@ async fn a_function_without_tables_is_on_every_shard() {
     }
     let sum = c.query_first::<u8, _>("SELECT SUM(f(id)) FROM t").await;
     assert_eq!(sum.unwrap(), Some(27));
-    // Whatever a shard has of that name is not what was asked for.
+    // An existing function of that name on a shard is not the requested one and is replaced.
     run(
         &mut shards().await[1],
         &[&format!(
@@ -353,8 +354,8 @@ async fn a_function_without_tables_is_on_every_shard() {
     }
 }
 
-/// What both sides say of one statement after the other.
-async fn same(list: &[&str]) {
+/// Runs the statements through the proxy and on a plain server, and asserts that the results agree.
+async fn assert_matches_single_server(list: &[&str]) {
     let (mut ours, db) = database().await;
     let mut theirs = connect(plain().shard_port).await;
     run(
@@ -366,14 +367,14 @@ async fn same(list: &[&str]) {
         let one = see(&mut ours, sql, false, Params::Empty, false).await;
         let other = see(&mut theirs, sql, false, Params::Empty, false).await;
         match (one, other) {
-            // Numbers of ids and flags of columns are not the question.
+            // Insert ids and column flags are not compared.
             (
-                Seen::Answer {
+                Seen::Success {
                     rows: a,
                     warnings: v,
                     ..
                 },
-                Seen::Answer {
+                Seen::Success {
                     rows: b,
                     warnings: w,
                     ..
@@ -387,8 +388,8 @@ async fn same(list: &[&str]) {
 }
 
 #[tokio::test]
-async fn changes_of_what_is_there_or_not_are_answered_as_by_a_server() {
-    same(&[
+async fn ddl_with_if_exists_or_wait_matches_a_single_server() {
+    assert_matches_single_server(&[
         "CREATE TABLE s (id INT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'",
         "ALTER TABLE IF EXISTS nope ADD x INT",
         "RENAME TABLE IF EXISTS nope TO nope2",
@@ -416,8 +417,8 @@ async fn changes_of_what_is_there_or_not_are_answered_as_by_a_server() {
 }
 
 #[tokio::test]
-async fn ids_follow_those_that_statements_give() {
-    same(&[
+async fn auto_increment_continues_after_explicit_ids() {
+    assert_matches_single_server(&[
         "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'",
         "INSERT INTO t VALUES (1, 1), (NULL, 2)",
         "INSERT INTO t VALUES (NULL, 3), (500, 4), (NULL, 5)",
@@ -438,7 +439,7 @@ async fn ids_follow_those_that_statements_give() {
         "SELECT id % 10 FROM t WHERE v = 4",
     ])
     .await;
-    // Blocks that other workers hold lie behind an explicit id too.
+    // An explicit id also advances the id blocks that other workers hold.
     let (mut c, db) = database().await;
     let table = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT) SHARD BY HASH (id)";
     run(&mut c, &[table, "INSERT INTO t (v) VALUES (1)"]).await;
@@ -460,7 +461,7 @@ async fn ids_follow_those_that_statements_give() {
 }
 
 #[tokio::test]
-async fn copies_of_a_reference_table_do_not_get_a_servers_own_values() {
+async fn per_server_values_cannot_be_written_to_reference_tables() {
     let (mut c, _) = database().await;
     run(
         &mut c,
@@ -500,5 +501,5 @@ async fn copies_of_a_reference_table_do_not_get_a_servers_own_values() {
         false,
     )
     .await;
-    assert!(matches!(seen, Seen::Answer { .. }));
+    assert!(matches!(seen, Seen::Success { .. }));
 }

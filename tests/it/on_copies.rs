@@ -1,14 +1,15 @@
-//! Writes on copies that read views, have subqueries in ON DUPLICATE KEY UPDATE, or run triggers; and DO.
+//! Staged writes that read views, have subqueries in ON DUPLICATE KEY UPDATE, or fire triggers; and the DO
+//! statement.
 
 use crate::cluster::{connect, database, error_of, plain, shared};
 use crate::compare::{Seen, see};
-use crate::shardctl::{dba, fine};
+use crate::shardctl::{ctl_cluster, ctl_ok};
 use crate::users::{add, databases, log_in};
 use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Params};
 
-/// Each with a statement that takes two numbers, and the table that shows what it did.
+/// Each entry: a name, a corpus, and a statement with two numeric parameters whose effect shows in table `t`.
 const CORPORA: [(&str, &str, &str); 8] = [
     (
         "reading_views",
@@ -59,8 +60,9 @@ async fn run(c: &mut Conn, list: &[&str]) {
     }
 }
 
-/// Runs the corpora as texts, then prepared. Only lines behind `refused: ` may be refused, and must be; those
-/// behind `MariaDB: ` are errors on MySQL, and those behind `same code: ` errors with other texts.
+/// Runs the corpora over the text protocol and then as prepared statements. Lines prefixed `refused: ` must
+/// be refused, and no others may be. Lines prefixed `MariaDB: ` are errors on MySQL. Lines prefixed `same
+/// code: ` are errors whose messages may differ.
 pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
     let mut different = Vec::new();
     for (prepared, (name, corpus, with_values)) in [false, true]
@@ -84,19 +86,20 @@ pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
             };
             let (prepared, params) = match line == with_values {
                 true => (true, Params::from((3, 4))),
-                false => (prepared && is_about_rows(sql), Params::Empty),
+                false => (prepared && is_query_or_dml(sql), Params::Empty),
             };
             let got = see(ours, sql, prepared, params.clone(), false).await;
             let wanted = match (&got, is_refused) {
-                // A shard that prepares it may give the error of one server first.
+                // A shard that prepares the statement may return a single server's error before the proxy
+                // refuses it.
                 (Seen::Error(1235 | 1443 | 1093, ..), true) => continue,
                 (_, true) => None,
                 (_, false) => Some(see(theirs, sql, prepared, params, false).await),
             };
             let is_same = |wanted: &Seen| match sql.starts_with("SELECT")
-                || !mariadb && !is_about_rows(sql)
+                || !mariadb && !is_query_or_dml(sql)
             {
-                true => got.without_chance_on_mysql() == wanted.without_chance_on_mysql(),
+                true => got.normalized_for_mysql() == wanted.normalized_for_mysql(),
                 false => got == *wanted,
             };
             if !wanted.as_ref().is_some_and(is_same) {
@@ -110,7 +113,7 @@ pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
     assert!(different.is_empty(), "{}", different.join("\n"));
 }
 
-fn is_about_rows(sql: &str) -> bool {
+fn is_query_or_dml(sql: &str) -> bool {
     let verbs = ["SELECT", "INSERT", "UPDATE", "DELETE", "DO"];
     verbs.iter().any(|verb| sql.starts_with(verb))
 }
@@ -122,7 +125,7 @@ async fn views_subqueries_and_triggers_agree() {
 }
 
 #[tokio::test]
-async fn a_row_that_stays_as_it_was_is_not_taken_for_a_new_one() {
+async fn unchanged_upsert_row_is_not_treated_as_inserted() {
     let (mut c, db) = database().await;
     let tables = [
         "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, k INT UNIQUE, n INT) SHARD BY HASH (k)",
@@ -141,7 +144,7 @@ async fn a_row_that_stays_as_it_was_is_not_taken_for_a_new_one() {
 }
 
 #[tokio::test]
-async fn what_mariadb_alone_has_agrees() {
+async fn mariadb_only_features_agree() {
     let (mut ours, db) = database().await;
     let mut theirs = connect(plain().shard_port).await;
     run(
@@ -176,19 +179,19 @@ async fn what_mariadb_alone_has_agrees() {
 }
 
 #[tokio::test]
-async fn settings_that_a_server_refuses_end_a_read_under_table_locks() {
+async fn rejected_session_state_fails_a_read_under_lock_tables() {
     let (mut c, _) = database().await;
     run(
         &mut c,
         &["CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)"],
     )
     .await;
-    // No literal gives another connection this text.
+    // No literal can reproduce this invalid string on another connection.
     c.query_drop(&b"SET @broken = '\xff'"[..]).await.unwrap();
     run(&mut c, &["LOCK TABLES t READ"]).await;
     let read = c.query_drop("SELECT COUNT(*) FROM t");
     let ended = tokio::time::timeout(DEADLINE, read).await;
-    assert!(ended.expect("an answer").is_err());
+    assert!(ended.expect("a response").is_err());
 }
 
 #[tokio::test]
@@ -215,7 +218,7 @@ async fn a_view_that_its_server_cannot_read_blocks_nothing() {
 }
 
 #[tokio::test]
-async fn one_row_with_a_key_of_several_columns_is_locked_alone() {
+async fn write_by_composite_key_locks_only_its_row() {
     let (mut c, db) = database().await;
     let tables = [
         "CREATE TABLE t (k INT, id INT, v INT, PRIMARY KEY (k, id)) SHARD BY HASH (k)",
@@ -242,8 +245,9 @@ async fn one_row_with_a_key_of_several_columns_is_locked_alone() {
     assert_eq!(left.unwrap(), Some((399, 2, 1000)));
 }
 
-/// `c` and `other` have the same empty database.
-pub async fn rows_behind_views_are_the_newest_and_locked(c: &mut Conn, other: &mut Conn) {
+/// Checks that writes read the latest rows through views and lock them. `c` and `other` use the same empty
+/// database.
+pub async fn check_views_lock_latest_rows(c: &mut Conn, other: &mut Conn) {
     let tables = [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
         "CREATE TABLE o (id INT PRIMARY KEY, w INT) SHARD BY HASH (id)",
@@ -302,16 +306,16 @@ pub async fn rows_behind_views_are_the_newest_and_locked(c: &mut Conn, other: &m
 }
 
 #[tokio::test]
-async fn a_change_reads_and_locks_the_newest_rows_behind_a_view() {
+async fn dml_reads_and_locks_the_latest_rows_through_a_view() {
     let (mut c, db) = database().await;
     let mut other = connect(shared().port).await;
     run(&mut other, &[&format!("USE {db}")]).await;
-    rows_behind_views_are_the_newest_and_locked(&mut c, &mut other).await;
+    check_views_lock_latest_rows(&mut c, &mut other).await;
 }
 
 #[tokio::test]
-async fn a_change_reads_no_more_than_its_user_may() {
-    let ctl = dba();
+async fn dml_reads_only_what_its_user_may_read() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["oc_mine", "oc_shown", "oc_bank"]).await;
     let objects = [
         "CREATE TABLE oc_bank.pin (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
@@ -325,8 +329,8 @@ async fn a_change_reads_no_more_than_its_user_may() {
     ];
     run(&mut root, &objects).await;
     add(ctl, "copier", "p");
-    fine(ctl, &["user", "grant", "copier", "oc_mine", "read,write"]);
-    fine(ctl, &["user", "grant", "copier", "oc_shown", "read"]);
+    ctl_ok(ctl, &["user", "grant", "copier", "oc_mine", "read,write"]);
+    ctl_ok(ctl, &["user", "grant", "copier", "oc_shown", "read"]);
     let mut c = log_in("copier", "p", "oc_mine").await.unwrap();
     run(
         &mut c,
@@ -359,7 +363,7 @@ async fn a_change_reads_no_more_than_its_user_may() {
 }
 
 #[tokio::test]
-async fn a_view_that_computes_with_the_quotients_of_another_is_not_rounded() {
+async fn view_over_another_views_quotients_is_refused_not_rounded() {
     let (mut c, _) = database().await;
     let objects = [
         "CREATE TABLE o (id INT PRIMARY KEY, w INT) SHARD BY HASH (id)",
@@ -370,7 +374,7 @@ async fn a_view_that_computes_with_the_quotients_of_another_is_not_rounded() {
     run(&mut c, &objects).await;
     let shown = c.query::<String, _>("SELECT third FROM shown").await;
     assert_eq!(shown.unwrap(), ["0.3333"; 3]);
-    // Each of these is computed from copies of the former.
+    // Each of these views is computed from a temporary table that holds the first view's rows.
     for (name, query) in [
         ("tripled", "SELECT third * 30000 AS n FROM shown"),
         (
@@ -400,7 +404,7 @@ async fn a_column_may_be_named_like_a_view() {
         "CREATE VIEW v AS SELECT g, COUNT(*) n FROM t GROUP BY g",
     ];
     run(&mut c, &objects).await;
-    // Whatever copied the view's rows with locks would wait for these.
+    // A statement that copied the view's rows with locks would wait for these locks.
     let mut other = connect(shared().port).await;
     run(
         &mut other,

@@ -1,23 +1,23 @@
-//! What a DBA does, and what must not come of it.
+//! Safeguards that keep DBA operations from causing damage.
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
-use crate::shardctl::{fine, refused};
+use crate::shardctl::{ctl_ok, refused};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Row, Value};
 
-/// A server holds the rows of one shard: it cannot serve as another one.
+/// A server that holds the rows of one shard cannot serve as another shard.
 #[tokio::test]
-async fn a_server_is_one_shard() {
+async fn one_server_cannot_serve_as_two_shards() {
     let cluster = Cluster::start("place", 2, &[]);
     let first = cluster.shard_port.to_string();
     let add = ["shard", "add", "s2", "127.0.0.1", "--port", &first, "--yes"];
-    refused(&cluster, &add, "it has the rows of shard s1");
+    refused(&cluster, &add, "the server holds the data of shard s1");
     cluster.stop();
 }
 
-/// Nobody but the client could end the transaction of a session whose user has gone.
+/// Otherwise only the client could end the transaction of a session whose user was dropped.
 #[tokio::test]
-async fn who_is_dropped_holds_no_locks() {
+async fn dropped_user_holds_no_locks() {
     let (mut c, db) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
         .await
@@ -44,9 +44,9 @@ async fn who_is_dropped_holds_no_locks() {
     c.query_drop("UPDATE t SET v = 3").await.unwrap();
 }
 
-/// A dump has the sharding rules, in comments that servers skip.
+/// A dump contains the sharding rules, in comments that plain servers skip.
 #[tokio::test]
-async fn definitions_tell_where_rows_are() {
+async fn show_create_table_includes_the_sharding_rule() {
     let (mut c, _) = database().await;
     for (table, rule) in [
         ("h", "HASH (id)"),
@@ -80,16 +80,16 @@ async fn definitions_tell_where_rows_are() {
         let placed = |rows: &[Row]| {
             let of_table = |r: &&Row| r.get::<String, _>(1).as_deref() == Some(table);
             let row = rows.iter().rfind(of_table).unwrap();
-            // All but the number of its group.
+            // Compare everything except the table group id.
             [2, 3, 4, 6].map(|n| row.get::<Value, _>(n).unwrap())
         };
         assert_eq!(placed(&before), placed(&after), "{table}");
     }
 }
 
-/// What is shown by a view was decided when its tables began to move.
+/// The effect of resharding on views is decided when the job starts, so no view can be added later.
 #[tokio::test]
-async fn no_view_is_made_of_tables_that_move() {
+async fn create_view_is_refused_on_tables_being_resharded() {
     let cluster = Cluster::start("view-moves", 2, &[]);
     let mut c = connect(cluster.port).await;
     for sql in [
@@ -101,16 +101,16 @@ async fn no_view_is_made_of_tables_that_move() {
         c.query_drop(sql).await.unwrap();
     }
     let rule = ["reshard", "start", "--rule", "d.t", "HASH (id) ON (s1)"];
-    fine(&cluster, &[&rule[..], &["--auto", "--wait"]].concat());
+    ctl_ok(&cluster, &[&rule[..], &["--auto", "--wait"]].concat());
     let (code, why) = error_of(&mut c, "CREATE VIEW w AS SELECT * FROM t").await;
-    assert!(why.contains("redistribution"), "{code} {why}");
+    assert!(why.contains("resharding job"), "{code} {why}");
     cluster.stop();
 }
 
-/// A server keeps megabytes for a statement of thousands of parameters.
+/// A server holds megabytes for a prepared statement with thousands of parameters.
 #[tokio::test]
-async fn copies_leave_no_statements_behind() {
-    // The count is of whole servers: no other test may use them.
+async fn gather_leaks_no_prepared_statements() {
+    // The counter is server-wide, so no other test may use these servers.
     let cluster = Cluster::start("left-statements", 2, &[]);
     let mut c = connect(cluster.port).await;
     for sql in [
@@ -134,15 +134,16 @@ async fn copies_leave_no_statements_behind() {
         let (_, count): (String, u64) = c.query_first(prepared).await.unwrap().unwrap();
         seen.push(count);
     }
-    // One left by each query would be three more a round. Those of the last may not be closed yet.
+    // A leak of one statement per query would add three per round. Those of the last query may not be closed
+    // yet.
     assert!(seen.iter().any(|count| *count < 3), "{seen:?}");
     cluster.stop();
 }
 
-/// A statement that one shard knows already and another refuses to prepare is an error of the statement, not
-/// of the transaction.
+/// If one shard has already prepared a statement and another fails to prepare it, the statement fails but the
+/// transaction continues.
 #[tokio::test]
-async fn a_refused_part_leaves_the_transaction() {
+async fn prepare_failure_on_one_shard_keeps_the_transaction() {
     let (mut c, _) = database().await;
     for sql in [
         "CREATE TABLE t (d DATE, n INT, PRIMARY KEY (d, n)) SHARD BY HASH (d)",
@@ -156,7 +157,7 @@ async fn a_refused_part_leaves_the_transaction() {
     }
     c.query_drop("START TRANSACTION READ ONLY").await.unwrap();
     c.query_drop("SELECT * FROM t ORDER BY d").await.unwrap();
-    // No date as the proxy reads them: every shard is asked.
+    // The proxy does not parse this format as a date, so the statement goes to every shard.
     match c.exec_drop(select, ("20260106",)).await {
         Err(mysql_async::Error::Server(e)) => assert_eq!(e.code, 1792, "{e}"),
         other => panic!("{other:?}"),

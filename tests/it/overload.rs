@@ -1,7 +1,7 @@
-//! Clients that take too much: of connections, of memory, of time. Others go on.
+//! Clients that use too many connections, too much memory or too much time do not stop other clients.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of, plain, try_connect};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{ProxyProcess, servers_of, verifiers};
 use crate::protocol::Raw;
 use crate::wait::{eventually, processlist, until_executing};
 use mysql_async::prelude::Queryable;
@@ -14,7 +14,7 @@ use wire::reply::ErrPacket;
 
 const CAPABILITIES: u64 = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
 const PASSWORD: &str = "overload-pw";
-/// Rows of 30 MB in all.
+/// A query that returns 30 MB of rows.
 const LARGE: &str = "SELECT REPEAT('x', 1000) FROM overload.seq_1_to_30000";
 
 fn users() -> String {
@@ -23,8 +23,8 @@ fn users() -> String {
     ["app", "few", "other"].map(user).concat()
 }
 
-/// A proxy with little of everything.
-fn proxy() -> Configured {
+/// Starts a proxy with low resource limits.
+fn proxy() -> ProxyProcess {
     let settings = [
         ("SHARDWRIGHT_PROXY__WORKERS", "1"),
         ("SHARDWRIGHT_PROXY__CLIENT_BUFFERS_BYTES", "25165824"),
@@ -33,24 +33,25 @@ fn proxy() -> Configured {
         ("SHARDWRIGHT_POOL__SLOW_CLIENT_MS", "500"),
         ("SHARDWRIGHT_POOL__WAIT_MS", "6000"),
     ];
-    Configured::start_set("overload", &servers_of(plain(), 1), &users(), &settings)
+    ProxyProcess::start_with_env("overload", &servers_of(plain(), 1), &users(), &settings)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_takes_too_much_leaves_something_for_others() {
+async fn greedy_clients_do_not_exhaust_shared_resources() {
     let proxy = proxy();
     let mut c = connect_as(proxy.port, "app", PASSWORD).await;
     c.query_drop("CREATE DATABASE overload").await.unwrap();
-    a_user_has_so_many_connections(&proxy).await;
+    connections_per_user_are_limited(&proxy).await;
     clients_that_read_nothing_do_not_starve_others(&proxy).await;
-    statements_that_come_in_have_one_budget(&proxy).await;
-    what_compressed_bytes_come_to_counts(&proxy).await;
+    incoming_statements_share_one_memory_budget(&proxy).await;
+    decompressed_size_counts_against_the_budget(&proxy).await;
 }
 
-/// Prepares the length of a parameter, and sends so many pieces of 1 MiB for it and one of a byte.
+/// Prepares `SELECT LENGTH(?)` and sends the parameter as long data: `pieces` pieces of 1 MiB and one of a
+/// single byte. Returns the statement id.
 fn send_long_data(r: &mut Raw, pieces: usize) -> [u8; 4] {
     r.send(0, b"\x16SELECT LENGTH(?)");
-    let id: [u8; 4] = r.answer(Expect::Prepare, CAPABILITIES)[0].1[1..5]
+    let id: [u8; 4] = r.read_response(Expect::Prepare, CAPABILITIES)[0].1[1..5]
         .try_into()
         .unwrap();
     for bytes in std::iter::repeat_n(1 << 20, pieces).chain([1]) {
@@ -59,30 +60,30 @@ fn send_long_data(r: &mut Raw, pieces: usize) -> [u8; 4] {
     id
 }
 
-/// The length, or the error's number.
+/// Executes the statement and returns the parameter's length, or the error code.
 fn execute_long(r: &mut Raw, id: [u8; 4]) -> Result<usize, u16> {
     r.send(
         0,
         &[&[0x17][..], &id, &[0, 1, 0, 0, 0], &[0, 1, 252, 0]].concat(),
     );
-    match &r.answer(Expect::Result, CAPABILITIES)[..] {
+    match &r.read_response(Expect::Result, CAPABILITIES)[..] {
         [(_, err)] => Err(ErrPacket::decode(err).unwrap().code),
         [.., (_, row), _] => Ok(u32::from_le_bytes(row[2..6].try_into().unwrap()) as usize),
-        [] => panic!("no answer"),
+        [] => panic!("no response"),
     }
 }
 
 #[test]
-fn long_data_is_whole_or_its_execution_fails() {
+fn long_data_is_complete_or_its_execution_fails() {
     let settings = [
         ("SHARDWRIGHT_PROXY__CLIENT_BUFFERS_BYTES", "25165824"),
         ("SHARDWRIGHT_PROXY__MAX_ALLOWED_PACKET_BYTES", "4000000"),
     ];
-    let proxy = Configured::start_set("long", &servers_of(plain(), 1), &users(), &settings);
+    let proxy = ProxyProcess::start_with_env("long", &servers_of(plain(), 1), &users(), &settings);
     let mut r = log_in(proxy.port, CAPABILITIES);
     let too_long = send_long_data(&mut r, 4);
     assert_eq!(execute_long(&mut r, too_long), Err(1105));
-    // Twice: what was executed holds no room.
+    // Run twice to check that executed statements release their buffer space.
     for _ in 0..2 {
         let waiting: Vec<_> = (0..9).map(|_| send_long_data(&mut r, 3)).collect();
         let lengths: Vec<_> = waiting
@@ -102,14 +103,14 @@ fn long_data_is_whole_or_its_execution_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_holds_a_part_of_the_server_connections() {
+async fn user_is_limited_to_a_share_of_the_pool() {
     let settings = [
         ("SHARDWRIGHT_PROXY__WORKERS", "1"),
         ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "5"),
         ("SHARDWRIGHT_POOL__CONNECTIONS_PER_USER_PERCENT", "50"),
         ("SHARDWRIGHT_POOL__WAIT_MS", "1500"),
     ];
-    let proxy = Configured::start_set("share", &servers_of(plain(), 1), &users(), &settings);
+    let proxy = ProxyProcess::start_with_env("share", &servers_of(plain(), 1), &users(), &settings);
     let mut third = connect_as(proxy.port, "app", PASSWORD).await;
     let mut holders = Vec::new();
     for user in ["app", "app", "other", "other"] {
@@ -125,9 +126,10 @@ async fn a_user_holds_a_part_of_the_server_connections() {
     waits.await.unwrap().unwrap();
 }
 
-/// A shard whose connections are all held, and stay so, costs one wait, not one for each statement.
+/// When all connections to a shard stay in use, clients wait for the pool timeout once, not once per
+/// statement.
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_queues_where_others_have_waited_in_vain() {
+async fn exhausted_pool_fails_fast_after_a_wait_has_timed_out() {
     let settings = [
         ("SHARDWRIGHT_PROXY__WORKERS", "1"),
         ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "2"),
@@ -136,7 +138,7 @@ async fn nobody_queues_where_others_have_waited_in_vain() {
     ];
     let [native, _] = verifiers(PASSWORD);
     let user = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-    let proxy = Configured::start_set("stuck", &servers_of(plain(), 1), &user, &settings);
+    let proxy = ProxyProcess::start_with_env("stuck", &servers_of(plain(), 1), &user, &settings);
     let client = async || connect_as(proxy.port, "app", PASSWORD).await;
     let (mut one, mut two) = (client().await, client().await);
     let (mut first, mut second, mut third) = (client().await, client().await, client().await);
@@ -152,15 +154,15 @@ async fn nobody_queues_where_others_have_waited_in_vain() {
     assert_eq!(code, 1040, "{text}");
     // Had the third statement queued, the second would have timed out before it.
     assert!(!waits.is_finished(), "{text}");
-    // Who waits is served with the first that becomes free, and everybody after it.
+    // The waiter gets the first connection that becomes free, and later statements are served again.
     one.disconnect().await.unwrap();
     waits.await.unwrap().unwrap();
     third.query_drop("DO 1 + SLEEP(0)").await.unwrap();
 }
 
 fn log_in(port: u16, capabilities: u64) -> Raw {
-    let (r, answer) = Raw::log_in_as(port, capabilities, 45, ("app", PASSWORD));
-    assert_eq!(answer[0], 0, "{answer:?}");
+    let (r, response) = Raw::log_in_as(port, capabilities, 45, ("app", PASSWORD));
+    assert_eq!(response[0], 0, "{response:?}");
     r
 }
 
@@ -168,13 +170,13 @@ fn query(text: &str) -> Vec<u8> {
     [b"\x03", text.as_bytes()].concat()
 }
 
-fn resident_mib(proxy: &Configured) -> usize {
+fn resident_mib(proxy: &ProxyProcess) -> usize {
     let statm = std::fs::read_to_string(format!("/proc/{}/statm", proxy.pid())).unwrap();
     let pages: usize = statm.split(' ').nth(1).unwrap().parse().unwrap();
     (pages * 4096) >> 20
 }
 
-async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
+async fn clients_that_read_nothing_do_not_starve_others(proxy: &ProxyProcess) {
     let port = proxy.port;
     let mut c = connect_as(port, "app", PASSWORD).await;
     let earlier = processlist(&mut c).await;
@@ -190,7 +192,7 @@ async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
         now.iter().all(|s| s.1.is_some() || earlier.contains(s))
     })
     .await;
-    // One that reads slowly, but reads, has all its rows.
+    // A client that reads slowly but steadily receives all its rows.
     let slow = tokio::task::spawn_blocking(move || {
         let mut r = log_in(port, CAPABILITIES);
         r.send(0, &query(LARGE));
@@ -207,7 +209,7 @@ async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
         }
         rows
     });
-    // A starved statement would fail after pool.wait_ms.
+    // A starved statement would fail after `pool.wait_ms`.
     for _ in 0..5 {
         let n: Option<u32> = c.query_first("SELECT SLEEP(0) + 1").await.unwrap();
         assert_eq!(n, Some(1));
@@ -216,12 +218,12 @@ async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
     drop(silent);
 }
 
-async fn statements_that_come_in_have_one_budget(proxy: &Configured) {
+async fn incoming_statements_share_one_memory_budget(proxy: &ProxyProcess) {
     let port = proxy.port;
     let mut observer = connect_as(port, "app", PASSWORD).await;
     let earlier = processlist(&mut observer).await;
     let before = resident_mib(proxy);
-    // Unfinished statements of 48 MiB, of which 8 MiB come.
+    // Begin statements of 48 MiB, but send only 8 MiB of each.
     let begin = |port| {
         let mut r = log_in(port, CAPABILITIES);
         let head = Header {
@@ -239,18 +241,18 @@ async fn statements_that_come_in_have_one_budget(proxy: &Configured) {
     let unfinished = unfinished.await.unwrap();
     let grown = resident_mib(proxy).saturating_sub(before);
     assert!(grown < 100, "{grown} MiB for 20 x 8");
-    // Small statements run, and who is refused is told.
+    // Small statements still run, and a rejected client receives an error.
     let mut c = connect_as(port, "app", PASSWORD).await;
     let n: Option<u32> = c.query_first("SELECT 1").await.unwrap();
     assert_eq!(n, Some(1));
-    let told = tokio::task::spawn_blocking(move || {
+    let rejection = tokio::task::spawn_blocking(move || {
         let mut last = unfinished.into_iter().next_back().unwrap();
         last.read()
     });
-    if let Some(packet) = told.await.unwrap() {
+    if let Some(packet) = rejection.await.unwrap() {
         assert_eq!(ErrPacket::decode(&packet).unwrap().code, 1041);
     }
-    // When they are gone there is room again.
+    // The buffer space is released when those clients disconnect.
     eventually("the unfinished statements are gone", async || {
         let now = processlist(&mut observer).await;
         now.iter().all(|s| s.0 == c.id() || earlier.contains(s))
@@ -261,7 +263,7 @@ async fn statements_that_come_in_have_one_budget(proxy: &Configured) {
     assert_eq!(n, Some(4 << 20));
 }
 
-async fn what_compressed_bytes_come_to_counts(proxy: &Configured) {
+async fn decompressed_size_counts_against_the_budget(proxy: &ProxyProcess) {
     let port = proxy.port;
     let before = resident_mib(proxy);
     let mut packed = Vec::new();
@@ -289,7 +291,7 @@ async fn what_compressed_bytes_come_to_counts(proxy: &Configured) {
     drop(sent);
 }
 
-async fn a_user_has_so_many_connections(proxy: &Configured) {
+async fn connections_per_user_are_limited(proxy: &ProxyProcess) {
     let port = proxy.port;
     let mut all = Vec::new();
     for _ in 0..40 {

@@ -1,21 +1,21 @@
-//! The proxies' own database, `shardwright`, as the current one of a session.
+//! The proxy's system database, `shardwright`, as a session's current database.
 
 use crate::cluster::{connect, error_of, plain, shared};
 use crate::compare::Pair;
 use crate::objects::run;
 use crate::seeing::table;
-use crate::shardctl::fine;
+use crate::shardctl::ctl_ok;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
-/// First columns of what a SHOW lists.
+/// Returns the first column of each result row.
 async fn listed(c: &mut Conn, sql: &str) -> Vec<String> {
     let rows: Vec<Row> = c.query(sql).await.unwrap();
     rows.iter().map(|r| r.get(0).unwrap()).collect()
 }
 
 #[tokio::test]
-async fn their_database_can_be_current() {
+async fn system_database_can_be_the_current_database() {
     let mut c = table(shared(), "beside").await;
     c.query_drop("USE shardwright").await.unwrap();
     let current: Option<(String, String)> =
@@ -34,7 +34,7 @@ async fn their_database_can_be_current() {
             "{found:?}"
         );
     }
-    // Each table has the columns that are described.
+    // Each table has the columns that DESCRIBE lists.
     for table in &tables {
         let described = listed(&mut c, &format!("DESCRIBE {table}")).await;
         let mut all = c
@@ -54,7 +54,7 @@ async fn their_database_can_be_current() {
         listed(&mut c, "SHOW FULL COLUMNS FROM shards LIKE 'h%'").await,
         ["host"]
     );
-    // With tables of clients, and prepared.
+    // A prepared statement can join system tables with user tables.
     let sql = "SELECT shard FROM shards, beside.t WHERE t.id = ? AND shard = ? AND DATABASE() = ?";
     c.query_drop("INSERT IGNORE INTO beside.t VALUES (1, 1)")
         .await
@@ -64,7 +64,7 @@ async fn their_database_can_be_current() {
 }
 
 #[tokio::test]
-async fn no_shard_has_it() {
+async fn system_database_exists_on_no_shard() {
     let mut c = table(shared(), "afar").await;
     c.query_drop("USE shardwright").await.unwrap();
     for (sql, code) in [
@@ -85,7 +85,7 @@ async fn no_shard_has_it() {
         let (found, text) = error_of(&mut c, sql).await;
         assert_eq!(found, code, "{sql}: {text}");
     }
-    // A WITH comes first.
+    // A CTE takes precedence over a table of the same name.
     for sql in [
         "WITH tables AS (SELECT 1) SELECT * FROM tables",
         "WITH jobs AS (SELECT 1) SELECT * FROM jobs",
@@ -97,14 +97,14 @@ async fn no_shard_has_it() {
 }
 
 #[tokio::test]
-async fn a_connection_that_stays_with_its_session_cannot_leave_its_database() {
+async fn pinned_connection_cannot_switch_to_the_system_database() {
     let mut c = table(shared(), "beyond").await;
     for sql in ["BEGIN", "SELECT * FROM t WHERE id = 1"] {
         c.query_drop(sql).await.unwrap();
     }
     assert_eq!(error_of(&mut c, "USE shardwright").await.0, 1235);
     c.query_drop("COMMIT").await.unwrap();
-    // A statement prepared elsewhere brings it into that database.
+    // A statement prepared in another database switches the pinned connection to that database.
     let prepared = c.prep("SELECT id FROM t WHERE id = 1").await.unwrap();
     for sql in ["USE shardwright", "BEGIN"] {
         c.query_drop(sql).await.unwrap();
@@ -125,11 +125,11 @@ async fn a_connection_that_stays_with_its_session_cannot_leave_its_database() {
 }
 
 #[tokio::test]
-async fn any_user_can_be_in_their_database() {
-    let cluster = crate::shardctl::dba();
+async fn any_user_can_use_the_system_database() {
+    let cluster = crate::shardctl::ctl_cluster();
     crate::users::databases(&["beheld"]).await;
     crate::users::add(cluster, "passer", "p");
-    fine(cluster, &["user", "grant", "passer", "beheld", "read"]);
+    ctl_ok(cluster, &["user", "grant", "passer", "beheld", "read"]);
     let mut c = crate::users::log_in("passer", "p", "shardwright")
         .await
         .unwrap();
@@ -151,9 +151,10 @@ async fn any_user_can_be_in_their_database() {
     }
 }
 
-/// In the catalog they could be granted and dropped, and the accounts of clients would get rights in them.
+/// If these databases were in the catalog they could be granted and dropped, and client accounts would get
+/// privileges on them.
 #[tokio::test]
-async fn databases_of_the_shards_do_not_become_those_of_clients() {
+async fn internal_shard_databases_cannot_become_user_databases() {
     let mut c = connect(shared().port).await;
     run(&mut c, &["CREATE USER outsider IDENTIFIED BY 'p'"]).await;
     for name in ["shardwright_move", "shardwright_sys", "mysql", "sys"] {
@@ -168,7 +169,7 @@ async fn databases_of_the_shards_do_not_become_those_of_clients() {
 }
 
 #[tokio::test]
-async fn databases_are_listed_by_a_pattern_as_on_one_server() {
+async fn show_databases_like_matches_a_single_server() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "by_pattern").await;
     pair.read("SHOW DATABASES LIKE 'by_patt%'").await;

@@ -1,20 +1,21 @@
-//! The dashboard in a real browser, with real statements behind it. `tests/clients/pages.js` is who looks.
+//! The dashboard in a real browser, with real statements behind it. `tests/clients/pages.js` drives the
+//! browser.
 
 use crate::cluster::Cluster;
 use std::process::Command;
 
-/// Where systems have the browser.
+/// The names under which systems install the browser.
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
 fn browser() -> Option<&'static str> {
-    let there = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
-    BROWSERS.iter().find(there).copied()
+    let is_installed = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
+    BROWSERS.iter().find(is_installed).copied()
 }
 
 #[test]
-fn a_person_finds_a_slow_statement_and_holds_it_back() {
+fn operator_finds_a_slow_query_and_throttles_it() {
     let Some(browser) = browser() else {
-        eprintln!("NOT TESTED: the dashboard in a browser (chromium is not there)");
+        eprintln!("NOT TESTED: the dashboard in a browser (chromium is not installed)");
         return;
     };
     let path = Command::new("sh")
@@ -33,7 +34,7 @@ fn a_person_finds_a_slow_statement_and_holds_it_back() {
     let text = String::from_utf8_lossy(&out.stdout).into_owned();
     let errors = String::from_utf8_lossy(&out.stderr).into_owned();
     cluster.stop();
-    let fine = out.status.success() && text.contains("all fine");
-    assert!(fine, "{text}\n{errors}");
+    let passed = out.status.success() && text.contains("all fine");
+    assert!(passed, "{text}\n{errors}");
     println!("{text}");
 }

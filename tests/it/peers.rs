@@ -1,11 +1,11 @@
-//! Several proxies of one metadata service answer for each other: who is connected, and KILL.
+//! Proxies that share a metadata service can list and KILL each other's sessions.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
-use crate::configured::{Configured, servers_of, verifiers};
-use crate::folder::Folder;
+use crate::configured::{ProxyProcess, servers_of, verifiers};
+use crate::folder::TestDir;
 use crate::gather::wait_for_statements;
 use crate::protocol::Raw;
-use crate::shardctl::{fine, json};
+use crate::shardctl::{ctl_ok, json};
 use crate::wait::{
     DEADLINE, eventually, processlist, until_disconnected, until_executing, within_deadline,
 };
@@ -13,48 +13,48 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
 
-/// The command byte.
+/// The command byte of `COM_PROCESS_KILL`.
 const COM_PROCESS_KILL: u8 = 0x0c;
 
-/// A quickstart and more proxies of its metadata node.
-pub struct Many {
+/// A quickstart cluster whose metadata node additional proxies can join.
+pub struct MultiProxy {
     pub first: Cluster,
     shards: u16,
-    dir: Folder,
+    dir: TestDir,
 }
 
-impl Many {
+impl MultiProxy {
     pub fn start(name: &str) -> Self {
-        Self::start_over(name, 1)
+        Self::with_shards(name, 1)
     }
 
-    /// The same over so many shards.
-    pub fn start_over(name: &str, shards: u16) -> Self {
+    /// Starts a cluster with `shards` shards.
+    pub fn with_shards(name: &str, shards: u16) -> Self {
         Self {
             first: Cluster::start(name, shards, &["--meta", "1"]),
             shards,
-            dir: Folder::new(&format!("{name}-more")),
+            dir: TestDir::new(&format!("{name}-more")),
         }
     }
 
-    /// Another proxy; `settings` are more lines of its configuration.
-    pub fn add(&self, name: &str, settings: &str) -> Configured {
+    /// Starts another proxy. `settings` is appended to its configuration.
+    pub fn add(&self, name: &str, settings: &str) -> ProxyProcess {
         self.add_with(name, settings, false)
     }
 
-    /// The same; if it `manages`, it has accounts of its own on the shards.
-    pub fn add_with(&self, name: &str, settings: &str, manages: bool) -> Configured {
-        self.add_by(name, settings, (self.node_port(), manages))
+    /// Like `add`. If `manages` is true, the proxy manages its own accounts on the shards.
+    pub fn add_with(&self, name: &str, settings: &str, manages: bool) -> ProxyProcess {
+        self.add_via_port(name, settings, (self.node_port(), manages))
     }
 
-    /// That of the metadata node.
+    /// Returns the port of the metadata node.
     pub fn node_port(&self) -> u16 {
         let port = std::fs::read_to_string(self.first.dir.join("meta/n1/port")).unwrap();
         port.trim().parse().unwrap()
     }
 
-    /// The same, which reaches the node by this port.
-    pub fn add_by(&self, name: &str, settings: &str, (node, manages): (u16, bool)) -> Configured {
+    /// Like `add_with`, but the proxy reaches the metadata node through port `node`.
+    pub fn add_via_port(&self, name: &str, settings: &str, (node, manages): (u16, bool)) -> ProxyProcess {
         let dir = self.dir.join(name);
         std::fs::create_dir_all(&dir).unwrap();
         let meta = format!(
@@ -66,7 +66,7 @@ impl Many {
         let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
         let mut servers = servers_of(&self.first, self.shards);
         servers.iter_mut().for_each(|s| s.manages = manages);
-        Configured::start_with(name, &servers, &format!("{users}{settings}"), &meta)
+        ProxyProcess::start_with_meta(name, &servers, &format!("{users}{settings}"), &meta)
     }
 }
 
@@ -76,7 +76,7 @@ pub fn signal(name: &str, pid: i32) {
     assert!(done.unwrap().success());
 }
 
-/// A column of an answer, NULL as the empty string.
+/// Returns one column of a result, with NULL as the empty string.
 async fn column(c: &mut Conn, sql: &str, name: &str) -> Vec<String> {
     let get = |r: Row| r.get::<Option<String>, _>(name).unwrap();
     let all: Vec<Option<String>> = c.query_map(sql, get).await.unwrap();
@@ -88,10 +88,10 @@ async fn warnings(c: &mut Conn) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_of_every_proxy_are_seen_and_ended_from_any() {
-    let many = Many::start("peers");
-    let second = many.add("second", "");
-    let mut c = connect(many.first.port).await;
+async fn any_proxy_lists_and_kills_the_sessions_of_all_proxies() {
+    let cluster = MultiProxy::start("peers");
+    let second = cluster.add("second", "");
+    let mut c = connect(cluster.first.port).await;
     let mut d = connect_as(second.port, "app", "pw").await;
     assert_ne!(c.id() >> 22, d.id() >> 22, "{} and {}", c.id(), d.id());
     for asking in [&mut c, &mut d] {
@@ -105,34 +105,34 @@ async fn sessions_of_every_proxy_are_seen_and_ended_from_any() {
     let asked: Option<u32> = d.query_first("SELECT CONNECTION_ID()").await.unwrap();
     assert_eq!(asked, Some(d.id()));
 
-    let listed = json(&many.first, &["session", "list"]);
+    let listed = json(&cluster.first, &["session", "list"]);
     let ids: Vec<u64> = (0..2)
         .map(|n| listed["sessions"][n]["id"].as_u64().unwrap())
         .collect();
     assert!(ids.contains(&u64::from(d.id())) && listed["sessions"].as_array().unwrap().len() == 2);
-    let counters = json(&many.first, &["proxy", "counters"]);
+    let counters = json(&cluster.first, &["proxy", "counters"]);
     assert_eq!(counters["proxies"][1]["proxy"], "second");
     assert!(counters["proxies"][1]["counts"]["commands"].as_u64() > Some(2));
-    assert!(fine(&many.first, &["session", "list"]).contains("second"));
+    assert!(ctl_ok(&cluster.first, &["session", "list"]).contains("second"));
 
-    // A statement there, from here; the session goes on.
+    // Kill a statement on the second proxy from the first. The session survives.
     let id = d.id();
-    let mut shard = connect(many.first.shard_port).await;
+    let mut shard = connect(cluster.first.shard_port).await;
     let slow = within_deadline("the killed query", d.query::<u32, _>("SELECT SLEEP(600)"));
     let (slow, ()) = tokio::join!(slow, async {
         wait_for_statements(&mut shard, "SLEEP(600)", 1).await;
         c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
     });
     if let Ok(rows) = slow {
-        assert_eq!(rows, [1], "SLEEP answers 1 when it is interrupted");
+        assert_eq!(rows, [1], "SLEEP returns 1 when it is interrupted");
     }
-    // What comes while nothing runs ends nothing later.
+    // KILL QUERY on an idle session does not affect later statements.
     c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
     let seven: Option<u32> = d.query_first("SELECT 7").await.unwrap();
     assert_eq!(seven, Some(7));
 
-    // A session here, from there; and one with a statement.
-    let mut e = connect(many.first.port).await;
+    // Kill a session on the first proxy from the second, while it runs a statement.
+    let mut e = connect(cluster.first.port).await;
     let id = e.id();
     let slow = within_deadline("the killed session", e.query_drop("SELECT SLEEP(601)"));
     let (slow, ()) = tokio::join!(slow, async {
@@ -142,27 +142,27 @@ async fn sessions_of_every_proxy_are_seen_and_ended_from_any() {
     assert!(slow.is_err());
     assert_eq!(error_of(&mut d, &format!("KILL {id}")).await.0, 1094);
 
-    // The same by COM_PROCESS_KILL.
+    // Kill a session with `COM_PROCESS_KILL`.
     let mut e = connect_as(second.port, "app", "pw").await;
-    let mut raw = Raw::log_in_at(many.first.port);
+    let mut raw = Raw::log_in_at(cluster.first.port);
     let kill = [&[COM_PROCESS_KILL][..], &e.id().to_le_bytes()].concat();
     raw.send(0, &kill);
     assert_eq!(raw.read().unwrap()[0], 0);
     assert!(e.query_drop("SELECT 1").await.is_err());
     raw.send(0, &kill);
     assert_eq!(raw.error(), 1094);
-    let nobodys = 900u32 << 22 | 1;
-    assert_eq!(error_of(&mut d, &format!("KILL {nobodys}")).await.0, 1094);
+    let unknown_id = 900u32 << 22 | 1;
+    assert_eq!(error_of(&mut d, &format!("KILL {unknown_id}")).await.0, 1094);
     drop((c, d, e, second));
-    many.first.stop();
+    cluster.first.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_frozen_proxy_is_named_and_holds_nobody_up() {
-    let many = Many::start("peers-frozen");
-    let second = many.add("second", "[peers]\ncall_timeout_ms = 600000\n");
-    let third = many.add("third", "");
-    let mut c = connect(many.first.port).await;
+async fn frozen_proxy_is_reported_and_blocks_no_session() {
+    let cluster = MultiProxy::start("peers-frozen");
+    let second = cluster.add("second", "[peers]\ncall_timeout_ms = 600000\n");
+    let third = cluster.add("third", "");
+    let mut c = connect(cluster.first.port).await;
     let mut patient = connect_as(second.port, "app", "pw").await;
     let theirs = connect_as(third.port, "app", "pw").await;
     assert_eq!(column(&mut c, "SHOW PROCESSLIST", "Id").await.len(), 3);
@@ -170,25 +170,25 @@ async fn a_frozen_proxy_is_named_and_holds_nobody_up() {
 
     let rows = column(&mut c, "SHOW PROXY SESSIONS", "Command");
     let rows = within_deadline("SHOW PROXY SESSIONS", rows).await;
-    let silent = rows.iter().filter(|r| r.contains("no answer"));
+    let silent = rows.iter().filter(|r| r.contains("no response"));
     assert_eq!(silent.count(), 1, "{rows:?}");
-    let told = warnings(&mut c).await;
+    let messages = warnings(&mut c).await;
     assert!(
-        told.len() == 1 && told[0].contains("proxy third"),
-        "{told:?}"
+        messages.len() == 1 && messages[0].contains("proxy third"),
+        "{messages:?}"
     );
     let states = column(&mut c, "SHOW FULL PROCESSLIST", "Info").await;
     assert!(
         states.iter().any(|s| s.contains("proxy third")),
         "{states:?}"
     );
-    let listed = json(&many.first, &["session", "list"]);
-    assert_eq!(listed["silent"][0]["proxy"], "third");
+    let listed = json(&cluster.first, &["session", "list"]);
+    assert_eq!(listed["unreachable"][0]["proxy"], "third");
     let kill = format!("KILL QUERY {}", theirs.id());
     let (code, text) = error_of(&mut c, &kill).await;
     assert!(code == 1105 && text.contains("third"), "{code}: {text}");
 
-    // A session that waits for it can be ended, and ends with its client.
+    // A session that waits for the frozen proxy can be killed, and ends when its client disconnects.
     let id = patient.id();
     let waiting = within_deadline("the killed session", patient.query_drop("SHOW PROCESSLIST"));
     let (ended, ()) = tokio::join!(waiting, async {
@@ -209,23 +209,23 @@ async fn a_frozen_proxy_is_named_and_holds_nobody_up() {
     })
     .await;
     drop((c, theirs, patient, second, third));
-    many.first.stop();
+    cluster.first.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_see_and_end_their_own_sessions_at_every_proxy() {
-    let many = Many::start("peers-users");
-    let second = many.add("second", "");
-    let password = many.dir.join("password");
+async fn users_list_and_kill_only_their_own_sessions_on_every_proxy() {
+    let cluster = MultiProxy::start("peers-users");
+    let second = cluster.add("second", "");
+    let password = cluster.dir.join("password");
     std::fs::write(&password, "pw\n").unwrap();
     let password = password.to_str().unwrap();
     for name in ["clerk", "other", "app"] {
-        fine(
-            &many.first,
+        ctl_ok(
+            &cluster.first,
             &["user", "add", name, "--password-file", password],
         );
     }
-    let mut here = connect_as(many.first.port, "clerk", "pw").await;
+    let mut here = connect_as(cluster.first.port, "clerk", "pw").await;
     let mut there = connect_as(second.port, "clerk", "pw").await;
     let other = connect_as(second.port, "other", "pw").await;
     let users = column(&mut here, "SHOW PROCESSLIST", "User").await;
@@ -234,35 +234,35 @@ async fn users_see_and_end_their_own_sessions_at_every_proxy() {
     assert_eq!(error_of(&mut here, &kill(&other)).await.0, 1095);
     here.query_drop(kill(&there)).await.unwrap();
     assert!(there.query_drop("SELECT 1").await.is_err());
-    // The second proxy has a user of this name in its file: somebody else than the cluster's.
+    // The second proxy defines a user of this name in its configuration file, who is not the cluster's user.
     let of_file = connect_as(second.port, "app", "pw").await;
-    let mut of_cluster = connect_as(many.first.port, "app", "pw").await;
+    let mut of_cluster = connect_as(cluster.first.port, "app", "pw").await;
     let seen = column(&mut of_cluster, "SHOW PROCESSLIST", "Id").await;
     assert_eq!(seen, [of_cluster.id().to_string()]);
     assert_eq!(error_of(&mut of_cluster, &kill(&of_file)).await.0, 1095);
     drop((here, there, other, of_file, of_cluster, second));
-    many.first.stop();
+    cluster.first.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fenced_proxy_keeps_its_ids_and_one_that_stops_is_gone_at_once() {
-    let many = Many::start("peers-fenced");
-    let (second, third) = (many.add("second", ""), many.add("third", ""));
-    let mut c = connect(many.first.port).await;
+async fn fenced_proxy_keeps_its_ids_and_stopped_proxy_deregisters() {
+    let cluster = MultiProxy::start("peers-fenced");
+    let (second, third) = (cluster.add("second", ""), cluster.add("third", ""));
+    let mut c = connect(cluster.first.port).await;
     let mut d = connect_as(second.port, "app", "pw").await;
-    let proxies = || json(&many.first, &["proxy", "list"]);
+    let proxies = || json(&cluster.first, &["proxy", "list"]);
     let of = |list: &serde_json::Value, name: &str| {
         let list = list.as_array().unwrap();
         list.iter().find(|p| p["name"] == name).cloned()
     };
     let before = of(&proxies(), "second").unwrap();
     let fenced = before["incarnation"].to_string();
-    fine(&many.first, &["proxy", "fence", &fenced, "--yes"]);
+    ctl_ok(&cluster.first, &["proxy", "fence", &fenced, "--yes"]);
     let until = Instant::now() + DEADLINE;
     let after = loop {
         match of(&proxies(), "second") {
             Some(p) if p["incarnation"] != before["incarnation"] => break p,
-            _ => assert!(Instant::now() < until, "second does not register anew"),
+            _ => assert!(Instant::now() < until, "second did not register again"),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
@@ -271,18 +271,18 @@ async fn a_fenced_proxy_keeps_its_ids_and_one_that_stops_is_gone_at_once() {
     c.query_drop(format!("KILL {}", d.id())).await.unwrap();
     assert!(d.query_drop("SELECT 1").await.is_err());
 
-    // Stopped in good order: nobody asks it or waits for it.
+    // A proxy that shuts down gracefully is no longer called or waited for.
     signal("-TERM", third.pid());
     let until = Instant::now() + DEADLINE;
     while of(&proxies(), "third").is_some() {
-        assert!(Instant::now() < until, "third does not leave");
+        assert!(Instant::now() < until, "third did not deregister");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(column(&mut c, "SHOW PROXY SESSIONS", "Id").await.len(), 1);
     assert_eq!(warnings(&mut c).await, [] as [String; 0]);
-    let again = many.add("fourth", "");
+    let again = cluster.add("fourth", "");
     let e = connect_as(again.port, "app", "pw").await;
-    assert_eq!(e.id() >> 22, 3, "the number of the one that stopped");
+    assert_eq!(e.id() >> 22, 3, "the number of the stopped proxy is reused");
     drop((c, d, e, second, third, again));
-    many.first.stop();
+    cluster.first.stop();
 }

@@ -1,4 +1,4 @@
-//! Which statements are pipelined, whatever else happens on the pool: counted, not timed.
+//! Which statements are pipelined, whatever else happens in the pool. The tests use counters, not timings.
 
 use crate::cluster::{Cluster, connect};
 use crate::wait::{DEADLINE, IN_TABLE_LOCK_WAIT, eventually, until_statements};
@@ -8,16 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Clients that start at once; the pool has fewer connections.
+/// The number of clients that start at once, which exceeds the pool size.
 const CLIENTS: u32 = 200;
 
-/// A counter of /metrics.
+/// Reads a counter from `/metrics`.
 pub async fn counter(admin: u16, name: &str) -> u64 {
     let mut http = tokio::net::TcpStream::connect(("127.0.0.1", admin))
         .await
         .unwrap();
-    let ask = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    http.write_all(ask).await.unwrap();
+    let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    http.write_all(request).await.unwrap();
     let mut text = String::new();
     http.read_to_string(&mut text).await.unwrap();
     let line = text.lines().find(|l| l.starts_with(&format!("{name} ")));
@@ -33,7 +33,7 @@ async fn statements(admin: u16, path: &str) -> u64 {
     counter(admin, &name).await
 }
 
-/// Pipelined and other statements so far.
+/// Returns the numbers of pipelined and of non-pipelined statements so far.
 async fn counts(cluster: &Cluster) -> (u64, u64) {
     (
         statements(cluster.admin, "pipelined").await,
@@ -41,21 +41,21 @@ async fn counts(cluster: &Cluster) -> (u64, u64) {
     )
 }
 
-/// Clients that read until they are told to stop.
+/// Clients that read in a loop until they are stopped.
 struct Readers {
     stop: Arc<AtomicBool>,
-    answers: Arc<AtomicU64>,
+    responses: Arc<AtomicU64>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
 impl Readers {
-    /// All of them connect, and only then read: `sql` with a key behind it.
+    /// Connects all clients before any starts reading. Each query is `sql` followed by a key.
     async fn start(port: u16, sql: &'static str) -> Readers {
         let stop = Arc::new(AtomicBool::new(false));
-        let answers = Arc::new(AtomicU64::new(0));
+        let responses = Arc::new(AtomicU64::new(0));
         let all_here = Arc::new(tokio::sync::Barrier::new(CLIENTS as usize));
         let tasks = (0..CLIENTS).map(|n| {
-            let (stop, answers, all_here) = (stop.clone(), answers.clone(), all_here.clone());
+            let (stop, responses, all_here) = (stop.clone(), responses.clone(), all_here.clone());
             tokio::spawn(async move {
                 let mut c = connect(port).await;
                 c.query_drop("USE p").await.unwrap();
@@ -65,14 +65,14 @@ impl Readers {
                     key = key % 100 + 1;
                     let found: Vec<u32> = c.query(format!("{sql}{key}")).await.unwrap();
                     assert_eq!(found, [key]);
-                    answers.fetch_add(1, Ordering::Relaxed);
+                    responses.fetch_add(1, Ordering::Relaxed);
                 }
             })
         });
         let tasks = tasks.collect();
         Readers {
             stop,
-            answers,
+            responses,
             tasks,
         }
     }
@@ -85,19 +85,20 @@ impl Readers {
     }
 }
 
-/// Clients rush in; one second later, what part of the statements is pipelined.
+/// Starts many clients at once and returns the fraction of statements that are pipelined from one second
+/// later.
 async fn pipelined_after_a_second(cluster: &Cluster, sql: &'static str) -> f64 {
     let readers = Readers::start(cluster.port, sql).await;
     eventually("the first read returns", async || {
-        readers.answers.load(Ordering::Relaxed) > 0
+        readers.responses.load(Ordering::Relaxed) > 0
     })
     .await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = counts(cluster).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let answered = readers.answers.load(Ordering::Relaxed);
+    let completed = readers.responses.load(Ordering::Relaxed);
     eventually("the sample is large enough", async || {
-        readers.answers.load(Ordering::Relaxed) > answered + u64::from(CLIENTS) + 100
+        readers.responses.load(Ordering::Relaxed) > completed + u64::from(CLIENTS) + 100
     })
     .await;
     let after = counts(cluster).await;
@@ -126,26 +127,26 @@ async fn fast_reads_are_pipelined() {
         c.query_drop(sql).await.unwrap();
     }
     drop(c);
-    a_rush_of_clients(&cluster).await;
-    sessions_of_many_databases(&cluster).await;
-    settings_that_matter(&cluster).await;
-    a_locked_table(&cluster).await;
+    check_connection_burst(&cluster).await;
+    check_profile_eviction(&cluster).await;
+    check_settings_isolation(&cluster).await;
+    check_locked_table(&cluster).await;
     cluster.stop();
 }
 
-/// Clients that all start at once leave no pipeline without a connection.
-async fn a_rush_of_clients(cluster: &Cluster) {
+/// When all clients start at once, every pipeline still gets a connection.
+async fn check_connection_burst(cluster: &Cluster) {
     for sql in [
         "SELECT id FROM h WHERE id = ",
         "SELECT id FROM s WHERE id = ",
     ] {
-        let part = pipelined_after_a_second(cluster, sql).await;
-        assert!(part >= 0.95, "{sql}: {part:.3} pipelined");
+        let fraction = pipelined_after_a_second(cluster, sql).await;
+        assert!(fraction >= 0.95, "{sql}: {fraction:.3} pipelined");
     }
 }
 
-/// More session profiles than a pool has room for: the one that was not used for longest gives way.
-async fn sessions_of_many_databases(cluster: &Cluster) {
+/// With more session profiles than the pool has room for, the least recently used pipeline is evicted.
+async fn check_profile_eviction(cluster: &Cluster) {
     let mut c = connect(cluster.port).await;
     for n in 0..40 {
         c.query_drop(format!("CREATE DATABASE m{n}")).await.unwrap();
@@ -166,7 +167,7 @@ async fn sessions_of_many_databases(cluster: &Cluster) {
 }
 
 /// A session with its own settings may share a pipeline, but never sees another's settings.
-async fn settings_that_matter(cluster: &Cluster) {
+async fn check_settings_isolation(cluster: &Cluster) {
     for (name, value) in [
         ("foreign_key_checks", "0"),
         ("sql_mode", "ANSI_QUOTES"),
@@ -201,14 +202,14 @@ async fn settings_that_matter(cluster: &Cluster) {
     }
 }
 
-/// A read that waits for a locked table does not hold up those behind it for long.
-async fn a_locked_table(cluster: &Cluster) {
+/// A read that waits for a table lock does not block the reads behind it for long.
+async fn check_locked_table(cluster: &Cluster) {
     let mut c = connect(cluster.port).await;
     c.query_drop("USE p").await.unwrap();
     c.query_drop("CREATE TABLE locked (id INT PRIMARY KEY)")
         .await
         .unwrap();
-    // One worker after the other: which of them serves a client is chance.
+    // Use several clients to reach every worker: which worker serves a client is not predictable.
     let mut readers = Vec::new();
     for _ in 0..8 {
         let mut r = connect(cluster.port).await;
@@ -236,7 +237,7 @@ async fn a_locked_table(cluster: &Cluster) {
         for _ in 0..50 {
             let read = r.query_first::<u32, _>("SELECT id FROM s WHERE id = 1");
             let read = tokio::time::timeout(DEADLINE, read).await;
-            assert_eq!(read.expect("held up by a locked table").unwrap(), Some(1));
+            assert_eq!(read.expect("blocked by a locked table").unwrap(), Some(1));
         }
     }
     assert!(stuck.iter().all(|t| !t.is_finished()));
@@ -246,7 +247,7 @@ async fn a_locked_table(cluster: &Cluster) {
     }
 }
 
-/// By the kernel's hash alone, workers would have between about 10 and 20 of these.
+/// With only the kernel's hashing, each worker would get between about 10 and 20 of these clients.
 #[tokio::test]
 async fn clients_are_spread_evenly_over_the_workers() {
     let cluster = Cluster::start("spread", 1, &["--workers", "8"]);

@@ -1,10 +1,11 @@
-//! What would quietly mean something else on several servers than on one: it means the same, or is refused.
+//! Features that could silently behave differently on several shards than on one server: each behaves the
+//! same or is refused.
 
 use crate::cluster::{connect, database, error_of, shared};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn a_row_limit_of_the_session_is_not_one_of_each_shard() {
+async fn sql_select_limit_applies_to_the_result_not_to_each_shard() {
     let (mut c, _db) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)")
         .await
@@ -28,7 +29,7 @@ async fn a_row_limit_of_the_session_is_not_one_of_each_shard() {
 }
 
 #[tokio::test]
-async fn a_clock_that_the_session_has_set_holds_on_every_shard() {
+async fn session_timestamp_applies_on_every_shard() {
     let (mut c, _db) = database().await;
     let sql = "CREATE TABLE r (id INT PRIMARY KEY, t DATETIME) SHARD BY REFERENCE";
     c.query_drop(sql).await.unwrap();
@@ -92,7 +93,7 @@ async fn a_named_lock_excludes_sessions_of_every_database() {
 }
 
 #[tokio::test]
-async fn no_definition_makes_shards_differ() {
+async fn definitions_that_would_make_shards_diverge_are_refused() {
     let (mut c, _db) = database().await;
     for sql in [
         "CREATE TABLE t (id INT PRIMARY KEY, u CHAR(36) DEFAULT (UUID())) SHARD BY REFERENCE",
@@ -126,7 +127,7 @@ async fn no_definition_makes_shards_differ() {
 }
 
 #[tokio::test]
-async fn set_takes_the_values_of_the_session() {
+async fn set_evaluates_session_functions_for_the_client_session() {
     let (mut c, _db) = database().await;
     c.query_drop("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
@@ -170,7 +171,7 @@ async fn last_insert_id_of_an_expression_is_one_value() {
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }
-    // Asking for it must not cost what else is known of the statement.
+    // Reading the new `LAST_INSERT_ID()` back must not lose the statement's other state.
     let sql =
         "SELECT SQL_CALC_FOUND_ROWS LAST_INSERT_ID(id) FROM (SELECT 5 id UNION SELECT 6) q LIMIT 1";
     c.query_drop(sql).await.unwrap();
@@ -224,7 +225,7 @@ async fn locked_tables_stay_locked() {
 }
 
 #[tokio::test]
-async fn a_function_in_quotes_is_the_function() {
+async fn quoted_function_name_is_the_builtin_function() {
     let (mut c, db) = database().await;
     let get = format!("SELECT `get_lock`('{db}', 0)");
     assert_eq!(c.query_first(&get).await.unwrap(), Some(1));
@@ -247,7 +248,7 @@ async fn a_function_in_quotes_is_the_function() {
 }
 
 #[tokio::test]
-async fn what_only_looks_like_a_key_set_to_itself_is_a_change_of_it() {
+async fn apparent_self_assignment_of_the_key_is_a_key_update() {
     let (mut c, _db) = database().await;
     let setup = "CREATE TABLE k (id INT, n INT) SHARD BY HASH (id); \
                  CREATE TABLE k2 (id INT) SHARD BY HASH (id); \
@@ -255,7 +256,7 @@ async fn what_only_looks_like_a_key_set_to_itself_is_a_change_of_it() {
                  CREATE TABLE r (`current_role` INT) SHARD BY HASH (`current_role`); \
                  INSERT INTO r VALUES (1), (2), (3), (4)";
     c.query_drop(setup).await.unwrap();
-    // Rows without a primary key cannot move.
+    // Rows without a primary key cannot move to another shard.
     for sql in [
         "UPDATE k LEFT JOIN k2 USING (id) SET id = k2.id",
         "UPDATE r SET `current_role` = current_role",

@@ -1,6 +1,7 @@
-//! Ports on loopback that stay free until a test's server binds them, and while it is down.
+//! Loopback ports that stay free until a test's server binds them, and while that server is down.
 //!
-//! A port that the kernel chose (`bind` to 0) does not: any outgoing connection may get it next.
+//! A port chosen by the kernel (`bind` to port 0) has no such guarantee: any outgoing connection may get it
+//! next.
 
 use std::net::TcpListener;
 use std::ops::Range;
@@ -8,14 +9,14 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::sync::Mutex;
 
-/// Below what Linux gives to outgoing connections (from 32768), and below those of the benchmarks.
+/// Below Linux's ephemeral port range (from 32768), and below the ports of the benchmarks.
 const PORTS: Range<u16> = 10_240..23_040;
-/// More than the largest cluster of a test has servers and nodes.
+/// More ports than the largest test cluster has servers and metadata nodes.
 const BLOCK: u16 = 16;
 
-/// The first of `BLOCK` ports that no other test has, in this process or another.
+/// Returns the first of `BLOCK` consecutive ports that no other test uses, in this or another process.
 pub fn free_block() -> u16 {
-    // Names without files: the kernel frees them when the process ends, however it does.
+    // Abstract socket names have no files: the kernel releases them however the process exits.
     static CLAIMS: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
     for first in PORTS.step_by(BLOCK.into()) {
         let name = SocketAddr::from_abstract_name(format!("shardwright-test-ports-{first}"));
@@ -30,7 +31,7 @@ pub fn free_block() -> u16 {
     panic!("all ports of {PORTS:?} are taken");
 }
 
-/// A port that is given to no other test.
+/// Returns a port that no other test gets.
 pub fn free_port() -> u16 {
     static LEFT: Mutex<Range<u16>> = Mutex::new(0..0);
     let mut left = LEFT.lock().unwrap();

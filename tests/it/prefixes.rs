@@ -1,5 +1,5 @@
-//! What goes ahead of a statement on its connection (BEGIN, settings, the database, savepoints) travels with
-//! it: where that fails, the statement has not run, and a KILL hits the statement alone.
+//! A statement's prefix (BEGIN, settings, current database, savepoints) is sent in the same write as the
+//! statement. If the prefix fails, the statement does not run, and KILL QUERY interrupts only the statement.
 
 use crate::cluster::{Cluster, connect, database, error_of, shared};
 use mysql_async::prelude::Queryable;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(50)) SHARD BY HASH (id)";
 
-/// A key of table `t` on a shard.
+/// Returns a key of table `t` that belongs to `shard`.
 async fn key_on(c: &mut Conn, shard: &str) -> u32 {
     for id in 1..100 {
         let sql = format!("EXPLAIN SHARD SELECT * FROM t WHERE id = {id}");
@@ -20,8 +20,8 @@ async fn key_on(c: &mut Conn, shard: &str) -> u32 {
     panic!("no key on {shard}");
 }
 
-/// Past the proxy, to a shard of the shared cluster.
-async fn behind(cluster: &Cluster, shard: &str) -> Conn {
+/// Connects directly to a shard of `cluster`, bypassing the proxy.
+async fn connect_to_shard(cluster: &Cluster, shard: &str) -> Conn {
     let text = std::fs::read_to_string(cluster.dir.join(format!("shards/{shard}/port"))).unwrap();
     connect(text.trim().parse().unwrap()).await
 }
@@ -30,9 +30,9 @@ async fn rows(c: &mut Conn) -> Vec<u32> {
     c.query("SELECT id FROM t").await.unwrap()
 }
 
-/// Runs `failing` as the first statement on the second shard, of a transaction that has written the first
-/// one already, and by itself: as text and prepared. Nothing of any of it may be there afterwards.
-async fn nothing_stays(c: &mut Conn, [one, two]: [u32; 2], code: u16) {
+/// Runs an INSERT on the second shard that must fail with `code`: alone and in a transaction that has already
+/// written to the first shard, as text and prepared. Callers check that no row remains.
+async fn check_insert_fails(c: &mut Conn, [one, two]: [u32; 2], code: u16) {
     for prepared in [false, true] {
         for in_transaction in [false, true] {
             if in_transaction {
@@ -57,12 +57,12 @@ async fn nothing_stays(c: &mut Conn, [one, two]: [u32; 2], code: u16) {
 }
 
 #[tokio::test]
-async fn a_setting_that_one_shard_refuses_stops_the_statement() {
+async fn setting_rejected_by_one_shard_fails_the_statement() {
     let (mut c, db) = database().await;
     c.query_drop(TABLE).await.unwrap();
     let keys = [key_on(&mut c, "s1").await, key_on(&mut c, "s2").await];
-    // A time zone that the first shard alone knows, which judges a SET.
-    let mut first = behind(shared(), "s1").await;
+    // Only the first shard, which validates SET statements, knows this time zone.
+    let mut first = connect_to_shard(shared(), "s1").await;
     for sql in [
         "INSERT INTO mysql.time_zone (Time_zone_id, Use_leap_seconds) VALUES (90000, 'N')",
         "INSERT INTO mysql.time_zone_name (Name, Time_zone_id) VALUES ('Test/Only_here', 90000)",
@@ -73,7 +73,7 @@ async fn a_setting_that_one_shard_refuses_stops_the_statement() {
     c.query_drop("SET time_zone = 'Test/Only_here'")
         .await
         .unwrap();
-    nothing_stays(&mut c, keys, 1298).await;
+    check_insert_fails(&mut c, keys, 1298).await;
     c.query_drop("SET time_zone = DEFAULT").await.unwrap();
     assert!(rows(&mut c).await.is_empty(), "{db}");
     for table in ["time_zone", "time_zone_name", "time_zone_transition_type"] {
@@ -83,17 +83,17 @@ async fn a_setting_that_one_shard_refuses_stops_the_statement() {
 }
 
 #[tokio::test]
-async fn a_database_that_one_shard_lost_stops_the_statement() {
+async fn database_missing_on_one_shard_fails_the_statement() {
     let (mut c, db) = database().await;
     c.query_drop(TABLE).await.unwrap();
     let keys = [key_on(&mut c, "s1").await, key_on(&mut c, "s2").await];
-    let mut second = behind(shared(), "s2").await;
+    let mut second = connect_to_shard(shared(), "s2").await;
     second
         .query_drop(format!("DROP DATABASE {db}"))
         .await
         .unwrap();
-    nothing_stays(&mut c, keys, 1049).await;
-    let mut first = behind(shared(), "s1").await;
+    check_insert_fails(&mut c, keys, 1049).await;
+    let mut first = connect_to_shard(shared(), "s1").await;
     let left: Option<u32> = first
         .query_first(format!("SELECT COUNT(*) FROM {db}.t"))
         .await
@@ -112,7 +112,7 @@ async fn a_database_that_one_shard_lost_stops_the_statement() {
 }
 
 #[tokio::test]
-async fn texts_with_semicolons_are_one_statement() {
+async fn semicolons_in_strings_do_not_split_a_statement() {
     let (mut c, _db) = database().await;
     c.query_drop(TABLE).await.unwrap();
     let key = key_on(&mut c, "s2").await;
@@ -133,7 +133,7 @@ async fn texts_with_semicolons_are_one_statement() {
         c.query_drop("ROLLBACK").await.unwrap();
     }
     assert!(rows(&mut c).await.is_empty());
-    // Several statements are still several answers, each with what goes ahead of it.
+    // A multi-statement query still returns one result per statement, and each statement gets its own prefix.
     let sql = format!("BEGIN; INSERT INTO t VALUES ({key}, 'x;y'); SELECT v FROM t; ROLLBACK");
     let mut results = c.query_iter(sql).await.unwrap();
     let mut seen = Vec::new();
@@ -146,12 +146,12 @@ async fn texts_with_semicolons_are_one_statement() {
 }
 
 #[tokio::test]
-async fn a_file_is_loaded_behind_a_beginning() {
+async fn load_data_local_works_after_a_prefix() {
     let (mut c, db) = database().await;
     c.query_drop("CREATE TABLE s (id INT PRIMARY KEY)")
         .await
         .unwrap();
-    let dir = crate::folder::Folder::new("prefix-file");
+    let dir = crate::folder::TestDir::new("prefix-file");
     let file = dir.join("rows");
     std::fs::write(&file, "1\n2\n3\n").unwrap();
     let opts = OptsBuilder::default()
@@ -173,7 +173,7 @@ async fn a_file_is_loaded_behind_a_beginning() {
 }
 
 #[tokio::test]
-async fn a_kill_hits_the_statement_and_not_what_goes_ahead() {
+async fn kill_query_interrupts_the_statement_not_its_prefix() {
     let (mut c, db) = database().await;
     c.query_drop(TABLE).await.unwrap();
     let [one, two] = [key_on(&mut c, "s1").await, key_on(&mut c, "s2").await];
@@ -188,7 +188,7 @@ async fn a_kill_hits_the_statement_and_not_what_goes_ahead() {
         .unwrap()
         .unwrap();
     for round in 0..40u64 {
-        // Each transaction begins anew on both shards, with a savepoint and a setting to take along.
+        // Each transaction starts anew on both shards, with a savepoint and a setting in the prefix.
         victim
             .query_drop(format!("SET time_zone = '+00:{:02}'", round % 50))
             .await
@@ -205,7 +205,7 @@ async fn a_kill_hits_the_statement_and_not_what_goes_ahead() {
             (victim, done)
         });
         tokio::time::sleep(Duration::from_micros(round * 100)).await;
-        // One that comes before the statement is forgotten with the one before it.
+        // A KILL QUERY that arrives before the statement starts is discarded, so retry.
         while !task.is_finished() {
             c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -222,14 +222,14 @@ async fn a_kill_hits_the_statement_and_not_what_goes_ahead() {
             .query_first(format!("SELECT v FROM t WHERE id = {one}"))
             .await
             .unwrap();
-        assert_eq!(v, Some(round.to_string()), "the transaction is there");
+        assert_eq!(v, Some(round.to_string()), "the transaction survived");
     }
 }
 
-/// Three shards: a statement that fails on two of them leaves the third as it was, though an earlier
+/// With three shards, a statement that fails on two of them leaves the third unchanged, although an earlier
 /// statement has set its savepoint there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_statement_is_undone_on_its_own_shards_alone() {
+async fn failed_statement_is_rolled_back_only_on_its_own_shards() {
     let cluster = Cluster::start("undone", 3, &[]);
     let mut c = connect(cluster.port).await;
     for sql in ["CREATE DATABASE u", "USE u", TABLE] {

@@ -1,5 +1,5 @@
-//! Prepared statements mean what they meant when they were prepared, whatever their session and others have
-//! set or made since.
+//! A prepared statement keeps the meaning it had when it was prepared, whatever its own or other sessions
+//! have set or created since.
 
 use crate::cluster::{connect, database, shared};
 use mysql_async::prelude::Queryable;
@@ -13,7 +13,7 @@ async fn run(c: &mut Conn, statements: &[&str]) {
 }
 
 #[tokio::test]
-async fn texts_are_read_as_they_were_prepared() {
+async fn statements_are_parsed_with_the_sql_mode_at_prepare_time() {
     let (mut c, _) = database().await;
     let table = [
         "CREATE TABLE d (id INT PRIMARY KEY, s VARCHAR(9)) SHARD BY HASH (id)",
@@ -31,16 +31,16 @@ async fn texts_are_read_as_they_were_prepared() {
     .await;
     c.exec_drop(&delete, ()).await.unwrap();
     assert_eq!(c.affected_rows(), 1, "the string, not the column");
-    // One string, so that nothing is read from the table.
+    // The rest of the statement was parsed as one string, so nothing is read from the table.
     let row: Row = c.exec_first(&count, ()).await.unwrap().unwrap();
     assert_eq!(row.len(), 2);
     let now: Option<String> = c.exec_first(&mode, ()).await.unwrap();
     assert_eq!(now.as_deref(), Some("ANSI_QUOTES,NO_BACKSLASH_ESCAPES"));
     let after: Option<String> = c.query_first("SELECT @@sql_mode").await.unwrap();
     assert_eq!(after, now);
-    // What an execution does is up to the modes of now.
+    // Execution follows the current `sql_mode`.
     let insert = c.prep("INSERT INTO d VALUES (?, \"0123456789\")").await;
-    assert!(insert.is_err(), "a column by now");
+    assert!(insert.is_err(), "the quoted text is a column name now");
     run(&mut c, &["SET sql_mode = ''"]).await;
     let insert = "INSERT INTO d VALUES (?, \"0123456789\")";
     let insert = c.prep(insert).await.unwrap();
@@ -52,7 +52,7 @@ async fn texts_are_read_as_they_were_prepared() {
 }
 
 #[tokio::test]
-async fn a_name_is_free_when_its_new_text_is_refused() {
+async fn failed_prepare_deallocates_the_previous_statement() {
     let (mut c, _) = database().await;
     run(&mut c, &["PREPARE p FROM 'SELECT 1'", "EXECUTE p"]).await;
     for refused in ["PREPARE p FROM 'SELEC'", "EXECUTE p"] {
@@ -61,7 +61,7 @@ async fn a_name_is_free_when_its_new_text_is_refused() {
 }
 
 #[tokio::test]
-async fn history_is_read_as_each_session_has_set() {
+async fn system_versioning_asof_applies_per_session() {
     let (mut c, db) = database().await;
     let table = [
         "CREATE TABLE v (id INT PRIMARY KEY, v INT) WITH SYSTEM VERSIONING",
@@ -90,11 +90,11 @@ async fn history_is_read_as_each_session_has_set() {
 }
 
 #[tokio::test]
-async fn nobody_learns_the_columns_of_anothers_temporary_table() {
+async fn temporary_table_columns_do_not_leak_to_other_sessions() {
     let (mut c, db) = database().await;
     run(&mut c, &["CREATE TEMPORARY TABLE tt (a INT)"]).await;
     assert_eq!(c.prep("SELECT * FROM tt").await.unwrap().num_columns(), 1);
-    // Several, so that one is on the same worker.
+    // Use several sessions so that one lands on the same worker.
     for _ in 0..6 {
         let mut other = connect(shared().port).await;
         other.query_drop(format!("USE {db}")).await.unwrap();
@@ -108,7 +108,7 @@ async fn nobody_learns_the_columns_of_anothers_temporary_table() {
 }
 
 #[tokio::test]
-async fn statements_on_single_tables_of_different_shards_are_prepared() {
+async fn statements_on_unsharded_tables_of_different_shards_can_be_prepared() {
     let (mut c, _) = database().await;
     let made = [
         "CREATE TABLE a (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s1",

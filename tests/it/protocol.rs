@@ -1,4 +1,4 @@
-//! Bytes that no good client sends: each gets an error or is cut off, and nobody else notices.
+//! Malformed packets: each gets an error or a disconnect, and other sessions are unaffected.
 
 use crate::cluster::{connect, shared};
 use crate::wait::DEADLINE;
@@ -11,10 +11,10 @@ use wire::handshake::{Greeting, HandshakeResponse, NATIVE};
 use wire::packet::{put_packet, split_packet};
 use wire::reply::ErrPacket;
 
-/// A client that sends what it is told.
+/// A raw protocol client that sends arbitrary bytes.
 pub struct Raw(TcpStream);
 
-/// A recorded trace that a connection can be a part of.
+/// The `traceparent` connection attribute of a sampled trace.
 pub const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
 impl Raw {
@@ -22,19 +22,19 @@ impl Raw {
         Raw::connect(shared().port)
     }
 
-    /// Connects and reads nothing yet.
+    /// Connects without reading the server greeting.
     pub fn connect(port: u16) -> Raw {
         let s = TcpStream::connect(("127.0.0.1", port)).unwrap();
         s.set_read_timeout(Some(DEADLINE)).unwrap();
         Raw(s)
     }
 
-    /// The next packet; `None` at the end.
+    /// Reads the next packet's payload. Returns `None` when the connection is closed.
     pub fn read(&mut self) -> Option<Vec<u8>> {
         self.read_numbered().map(|(_, payload)| payload)
     }
 
-    /// The same with its number.
+    /// Like `read`, but also returns the sequence number.
     pub fn read_numbered(&mut self) -> Option<(u8, Vec<u8>)> {
         let mut head = [0; 4];
         if let Err(e) = self.0.read_exact(&mut head) {
@@ -48,13 +48,14 @@ impl Raw {
         Some((head[3], body))
     }
 
-    /// The packets of an answer to a client with these capabilities, each with its number.
-    pub fn answer(&mut self, expect: Expect, capabilities: u64) -> Vec<(u8, Vec<u8>)> {
+    /// Reads a whole response for a client with these `capabilities`. Returns each packet with its sequence
+    /// number.
+    pub fn read_response(&mut self, expect: Expect, capabilities: u64) -> Vec<(u8, Vec<u8>)> {
         let mut framer = Framer::new(expect, capabilities & CLIENT_DEPRECATE_EOF != 0);
         let mut out = Vec::new();
         while !framer.is_done() && !framer.wants_file() {
             let mut packet = vec![0; 4];
-            self.0.read_exact(&mut packet).expect("an answer");
+            self.0.read_exact(&mut packet).expect("a response");
             let len = u32::from_le_bytes([packet[0], packet[1], packet[2], 0]) as usize;
             packet.resize(4 + len, 0);
             self.0.read_exact(&mut packet[4..]).unwrap();
@@ -70,7 +71,7 @@ impl Raw {
         out
     }
 
-    /// Sends bytes as they are.
+    /// Sends bytes without packet framing.
     pub fn send_bytes(&mut self, bytes: &[u8]) {
         let _ = self.0.write_all(bytes);
     }
@@ -92,19 +93,19 @@ impl Raw {
         Raw::log_in_with(port, capabilities, 45)
     }
 
-    /// The same with these capabilities and this collation.
+    /// Logs in as root with the given capabilities and collation.
     pub fn log_in_with(port: u16, capabilities: u64, collation: u16) -> Raw {
-        let (r, answer) = Raw::try_log_in(port, capabilities, collation);
-        assert_eq!(answer[0], 0, "{answer:?}");
+        let (r, reply) = Raw::try_log_in(port, capabilities, collation);
+        assert_eq!(reply[0], 0, "{reply:?}");
         r
     }
 
-    /// The same with the answer, which may be an error.
+    /// Like `log_in_with`, but also returns the server's response, which may be an error.
     pub fn try_log_in(port: u16, capabilities: u64, collation: u16) -> (Raw, Vec<u8>) {
         Raw::log_in_as(port, capabilities, collation, ("root", ""))
     }
 
-    /// The same as a user with a password.
+    /// Like `try_log_in`, but with the given user and password.
     pub fn log_in_as(
         port: u16,
         capabilities: u64,
@@ -124,18 +125,18 @@ impl Raw {
             user: user.into(),
             auth,
             plugin: Some(NATIVE.into()),
-            // Sent if the capabilities say so.
+            // The attributes are sent only if the capabilities include them.
             attributes: vec![("traceparent".into(), TRACEPARENT.into())],
             ..Default::default()
         };
         let mut out = Vec::new();
         response.encode(&mut out);
         r.send(1, &out);
-        let answer = r.read().unwrap();
-        (r, answer)
+        let reply = r.read().unwrap();
+        (r, reply)
     }
 
-    /// Code of the error packet that must come next.
+    /// Reads the next packet, which must be an ERR packet, and returns its code.
     pub fn error(&mut self) -> u16 {
         ErrPacket::decode(&self.read().unwrap()).unwrap().code
     }
@@ -147,8 +148,8 @@ fn malformed_logins_are_refused() {
         let mut r = Raw::open();
         r.read().unwrap();
         r.send(1, bytes);
-        let answer = r.read();
-        assert!(answer.is_none_or(|a| a[0] == 0xff), "{}", bytes.len());
+        let reply = r.read();
+        assert!(reply.is_none_or(|a| a[0] == 0xff), "{}", bytes.len());
     }
     let mut r = Raw::open();
     r.read().unwrap();
@@ -193,10 +194,10 @@ fn broken_commands_get_errors() {
     r.send(0, b"\x02nowhere");
     assert_eq!(r.error(), 1049);
     r.send(0, &[0x0e]);
-    assert_eq!(r.read().unwrap()[0], 0, "the session goes on");
+    assert_eq!(r.read().unwrap()[0], 0, "the session survives");
     r.send(5, &[0x0e]);
     assert_eq!(r.error(), 1156);
-    assert!(r.read().is_none(), "wrong sequence numbers end it");
+    assert!(r.read().is_none(), "a wrong sequence number ends the session");
 }
 
 #[tokio::test]
@@ -207,7 +208,7 @@ async fn field_list_and_set_option() {
     let mut r = Raw::log_in();
     r.send(0, format!("\x02{db}").as_bytes());
     assert_eq!(r.read().unwrap()[0], 0);
-    // COM_FIELD_LIST: definitions with their defaults, then EOF.
+    // `COM_FIELD_LIST` returns column definitions with their defaults, then EOF.
     for (wild, columns) in [("", 2), ("na%", 1)] {
         r.send(0, format!("\x04f\0{wild}").as_bytes());
         let mut seen = 0;
@@ -226,7 +227,7 @@ async fn field_list_and_set_option() {
     }
     r.send(0, b"\x04nothing\0");
     assert_eq!(r.error(), 1146);
-    // COM_SET_OPTION turns several statements in one query on and off.
+    // `COM_SET_OPTION` turns multi-statement queries on and off.
     r.send(0, b"\x03SELECT 1; SELECT 2");
     assert_eq!(r.error(), 1064);
     r.send(0, &[0x1b, 0, 0]);
@@ -242,11 +243,11 @@ async fn field_list_and_set_option() {
 }
 
 #[tokio::test]
-async fn commands_leave_the_row_count_of_a_server() {
+async fn row_count_after_commands_matches_a_single_server() {
     let (mut c, db) = crate::cluster::database().await;
     c.query_drop("CREATE TABLE f (id INT)").await.unwrap();
     let (init, used) = (format!("\x02{db}"), format!("\x03USE {db}"));
-    // As MariaDB 10.11 does.
+    // The expected values are those of MariaDB 10.11.
     for (command, packets, expected) in [
         (init.as_bytes(), 1, "0"),
         (used.as_bytes(), 1, "0"),
@@ -292,7 +293,7 @@ fn a_statement_above_the_limit_is_refused() {
             break;
         }
     }
-    // 5 x 16 MiB is above max_allowed_packet_bytes; the answer may be lost with the connection.
+    // 5 x 16 MiB exceeds `max_allowed_packet_bytes`. The error packet may be lost when the connection closes.
     assert!(r.read().is_none_or(|a| a[0] == 0xff));
 }
 
@@ -305,7 +306,7 @@ fn statistics_and_pipelined_commands() {
             .unwrap()
             .contains("Uptime")
     );
-    // Two commands at once: both are answered, in order.
+    // Two commands in one write get their responses in order.
     let mut both = Vec::new();
     for sql in ["\x03SELECT 1", "\x03SELECT 2"] {
         put_packet(&mut both, &mut 0, sql.as_bytes());

@@ -1,8 +1,9 @@
-//! Statements that nobody wrote: seeded random SQL over tables of every placement, on the proxy and on one
-//! plain server. What is not refused must agree in everything that a client sees, and the tables after it.
-//! A statement that differs is reported with the smallest part of it that still does.
+//! Seeded random SQL over tables of every placement, run through the proxy and on one plain server. Unless
+//! the proxy refuses a statement, everything that a client sees must agree, and so must the table contents
+//! afterwards. A statement that differs is reported with the smallest part of it that still differs.
 //!
-//! More of them: SHARDWRIGHT_RANDOM_SEEDS=100..200, each SHARDWRIGHT_RANDOM_STATEMENTS=1000 long.
+//! For a longer run, set `SHARDWRIGHT_RANDOM_SEEDS=100..200` and `SHARDWRIGHT_RANDOM_STATEMENTS=1000` (per
+//! seed).
 
 mod expressions;
 mod grammar;
@@ -22,13 +23,13 @@ use mysql_async::{Conn, Params};
 use schema::TABLES;
 use std::ops::Range;
 
-/// Seeds of a soak run.
+/// The seeds of a soak run.
 const SEEDS: Range<u64> = 1..7;
-/// Statements of each.
+/// The number of statements per seed in a soak run.
 const STATEMENTS: usize = 250;
-/// Statements between two looks at all the rows.
-const LOOK_EVERY: usize = 50;
-/// How the sessions are set, by seed.
+/// The number of statements between two comparisons of all table contents.
+const COMPARE_TABLES_EVERY: usize = 50;
+/// Session settings; the seed selects one.
 const SETTINGS: [&str; 6] = [
     "SET sql_mode = DEFAULT",
     "SET sql_mode = ''",
@@ -38,11 +39,11 @@ const SETTINGS: [&str; 6] = [
     "SET NAMES latin1, sql_mode = 'PAD_CHAR_TO_FULL_LENGTH,HIGH_NOT_PRECEDENCE'",
 ];
 
-/// Numbers from a seed (splitmix64, Steele, Lea and Flood 2014).
+/// A seeded pseudo-random number generator (splitmix64, Steele, Lea and Flood 2014).
 pub struct Rng(u64);
 
 impl Rng {
-    /// From a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Rng {
         Rng(seed)
     }
@@ -55,61 +56,62 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// Less than `n`.
+    /// Returns a number in `0..n`.
     pub fn below(&mut self, n: usize) -> usize {
         (self.next() % n as u64) as usize
     }
 
-    /// True `percent` times of a hundred.
+    /// Returns true with a probability of `percent` percent.
     pub fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }
 
-    /// One of a list.
+    /// Returns a random element of `list`.
     pub fn pick<'a, T>(&mut self, list: &'a [T]) -> &'a T {
         &list[self.below(list.len())]
     }
 }
 
-/// Statements of each seed in this run.
+/// Returns the number of statements per seed in this run.
 pub fn statements() -> usize {
     crate::tier::count("SHARDWRIGHT_RANDOM_STATEMENTS", 60, STATEMENTS)
 }
 
-/// The two sides and what they said.
-struct Duel {
+/// A differential test of one seed: a proxy session, a plain server session, and their history.
+struct DiffTest {
     seed: u64,
     ours: Conn,
     theirs: Conn,
     compared: usize,
     refused: usize,
-    /// What may bear on the state of the sessions, for the report of a difference.
-    told: Vec<String>,
-    /// Writes since the last look at all rows.
+    /// Statements that may have affected session state, for the report of a difference.
+    session_log: Vec<String>,
+    /// The writes since the last comparison of all table contents.
     writes: Vec<String>,
     database: String,
-    /// All but reads that both sides have run, and whether prepared: what leads to the present rows.
+    /// Every statement except reads that both sides have run, and whether it was prepared. Replaying them
+    /// reproduces the current rows.
     history: Vec<(Sql, bool)>,
 }
 
-/// What one side said to a statement.
-struct Said {
+/// One side's response to a statement.
+struct Response {
     seen: Seen,
     warnings: Vec<String>,
 }
 
-impl Said {
-    async fn by(conn: &mut Conn, sql: &Sql, prepared: bool) -> Said {
+impl Response {
+    async fn of(conn: &mut Conn, sql: &Sql, prepared: bool) -> Response {
         let (text, params) = match prepared {
             true => sql.prepared(),
             false => (sql.text(), Params::Empty),
         };
         let seen = see(conn, &text, prepared, params, !sql.is_ordered).await;
-        let warnings = warnings::of_change(conn, sql, &seen).await;
-        Said { seen, warnings }
+        let warnings = warnings::of_dml(conn, sql, &seen).await;
+        Response { seen, warnings }
     }
 
-    /// 1526: there is no partition for a row, where the plain server has none at all.
+    /// Error 1526 (no partition for a row) counts as a refusal, because the plain server has no partitions.
     fn is_refusal(&self) -> bool {
         matches!(self.seen, Seen::Error(1235 | 1526, ..))
     }
@@ -117,11 +119,11 @@ impl Said {
     fn error(&self) -> Option<u16> {
         match self.seen {
             Seen::Error(code, ..) => Some(code),
-            Seen::Answer { .. } => None,
+            Seen::Success { .. } => None,
         }
     }
 
-    fn agrees_with(&self, theirs: &Said, sql: &Sql) -> bool {
+    fn agrees_with(&self, theirs: &Response, sql: &Sql) -> bool {
         agree(sql, &self.seen, &theirs.seen) && self.warnings == theirs.warnings
     }
 
@@ -130,24 +132,24 @@ impl Said {
     }
 }
 
-impl Duel {
-    async fn start(name: &str, seed: u64, ours: Conn, theirs: Conn) -> Duel {
-        let mut duel = Duel {
+impl DiffTest {
+    async fn start(name: &str, seed: u64, ours: Conn, theirs: Conn) -> DiffTest {
+        let mut test = DiffTest {
             seed,
             ours,
             theirs,
             compared: 0,
             refused: 0,
-            told: Vec::new(),
+            session_log: Vec::new(),
             writes: Vec::new(),
             database: format!("{name}{seed}"),
             history: Vec::new(),
         };
-        duel.make_tables().await;
-        duel
+        test.create_tables().await;
+        test
     }
 
-    async fn make_tables(&mut self) {
+    async fn create_tables(&mut self) {
         for verb in ["CREATE DATABASE", "USE"] {
             self.both(&format!("{verb} {}", self.database)).await;
         }
@@ -170,25 +172,26 @@ impl Duel {
             .unwrap_or_else(|e| panic!("theirs: {sql}: {e}"));
     }
 
-    /// One statement on both, unless the proxy refuses it. Gives what the proxy said, or a report.
-    async fn try_run(&mut self, sql: &Sql, prepared: bool) -> Result<Said, String> {
-        let ours = Said::by(&mut self.ours, sql, prepared).await;
+    /// Runs a statement on both sides, unless the proxy refuses it. Returns the proxy's response, or a report
+    /// of the difference.
+    async fn try_run(&mut self, sql: &Sql, prepared: bool) -> Result<Response, String> {
+        let ours = Response::of(&mut self.ours, sql, prepared).await;
         if ours.is_refusal() {
             self.refused += 1;
             return Ok(ours);
         }
         let text = shown(sql, prepared);
         if sql.kind == Kind::Session || ours.error().is_some() {
-            self.told.push(format!("{text}: {}", ours.shown()));
+            self.session_log.push(format!("{text}: {}", ours.shown()));
         }
-        let theirs = Said::by(&mut self.theirs, sql, prepared).await;
+        let theirs = Response::of(&mut self.theirs, sql, prepared).await;
         self.compared += 1;
         if !ours.agrees_with(&theirs, sql) {
             let smallest = self.smallest(sql, prepared, theirs.error()).await;
             return Err(format!(
                 "seed {}, smallest: {smallest}\nfrom {text} after\n  {}\n  ours:   {}\n  theirs: {}",
                 self.seed,
-                self.told[self.told.len().saturating_sub(12)..].join("\n  "),
+                self.session_log[self.session_log.len().saturating_sub(12)..].join("\n  "),
                 ours.shown(),
                 theirs.shown()
             ));
@@ -201,37 +204,38 @@ impl Duel {
         Ok(ours)
     }
 
-    async fn run(&mut self, sql: &Sql, prepared: bool) -> Said {
-        let said = self.try_run(sql, prepared).await;
-        said.unwrap_or_else(|report| panic!("{report}"))
+    async fn run(&mut self, sql: &Sql, prepared: bool) -> Response {
+        let response = self.try_run(sql, prepared).await;
+        response.unwrap_or_else(|report| panic!("{report}"))
     }
 
-    /// The rows as they were before a write that differed, in a new database.
+    /// Recreates, in a new database, the rows as they were before a write that differed.
     async fn replay(&mut self) {
         for sql in ["ROLLBACK", "SET autocommit = 1, sql_mode = DEFAULT"] {
             self.both(sql).await;
         }
         self.database += "_again";
-        self.make_tables().await;
+        self.create_tables().await;
         for (sql, prepared) in &self.history {
             for conn in [&mut self.ours, &mut self.theirs] {
-                Said::by(conn, sql, *prepared).await;
+                Response::of(conn, sql, *prepared).await;
             }
         }
     }
 
-    /// Both answers if they differ and the plain server's ends as `error` says. Changes are taken back.
+    /// Returns a report of both responses if they differ and the plain server's error is `error`. Rolls back
+    /// any changes.
     async fn difference(
         &mut self,
         sql: &Sql,
         prepared: bool,
         error: Option<u16>,
     ) -> Option<String> {
-        let theirs = tried(&mut self.theirs, sql, prepared).await;
+        let theirs = run_and_roll_back(&mut self.theirs, sql, prepared).await;
         if theirs.error() != error {
             return None;
         }
-        let ours = tried(&mut self.ours, sql, prepared).await;
+        let ours = run_and_roll_back(&mut self.ours, sql, prepared).await;
         let (text, differs) = (
             shown(sql, prepared),
             !ours.is_refusal() && !ours.agrees_with(&theirs, sql),
@@ -245,7 +249,7 @@ impl Duel {
         })
     }
 
-    /// The smallest statement that differs like this one, with both answers.
+    /// Returns a report of the smallest statement that differs in the same way as `sql`.
     async fn smallest(&mut self, sql: &Sql, prepared: bool, error: Option<u16>) -> String {
         match sql.kind {
             Kind::Session => return sql.text(),
@@ -255,7 +259,8 @@ impl Duel {
             }
             Kind::Select => {}
         }
-        // Without it, a statement that loses its GROUP BY shows any row's values.
+        // Without `ONLY_FULL_GROUP_BY`, a statement that loses its GROUP BY returns the values of an
+        // arbitrary row.
         self.both("SET @mode = @@sql_mode, sql_mode = CONCAT(@@sql_mode, ',ONLY_FULL_GROUP_BY')")
             .await;
         if self.difference(sql, prepared, error).await.is_none() {
@@ -265,10 +270,10 @@ impl Duel {
         let smallest = shrink::smallest(sql, differs).await;
         let report = self.difference(&smallest, prepared, error).await;
         self.both("SET sql_mode = @mode").await;
-        report.unwrap_or("none, it does not differ a second time".to_string())
+        report.unwrap_or("none, the difference is not reproducible".to_string())
     }
 
-    async fn look(&mut self) {
+    async fn compare_tables(&mut self) {
         for t in &TABLES {
             let sql = format!("SELECT * FROM {}", t.name);
             let ours = see(&mut self.ours, &sql, false, Params::Empty, true).await;
@@ -300,65 +305,66 @@ fn shown(sql: &Sql, prepared: bool) -> String {
     }
 }
 
-/// Runs a statement and takes back what it changed; that needs autocommit to be off.
-async fn tried(conn: &mut Conn, sql: &Sql, prepared: bool) -> Said {
+/// Runs a statement and rolls back its changes. Requires autocommit to be off.
+async fn run_and_roll_back(conn: &mut Conn, sql: &Sql, prepared: bool) -> Response {
     if sql.kind == Kind::Select {
-        return Said::by(conn, sql, prepared).await;
+        return Response::of(conn, sql, prepared).await;
     }
     conn.query_drop("SAVEPOINT tried").await.unwrap();
-    let said = Said::by(conn, sql, prepared).await;
+    let response = Response::of(conn, sql, prepared).await;
     conn.query_drop("ROLLBACK TO tried").await.unwrap();
-    said
+    response
 }
 
-/// A condition compares a text that is no number with one.
-const NO_NUMBER: u16 = 1292;
+/// The error for a condition that compares a non-numeric string with a number.
+const NOT_A_NUMBER: u16 = 1292;
 
-/// What may differ is what depends on a server's own plan: how often a condition is evaluated, and warns, or
-/// fails where it belongs to a change.
+/// Compares two responses, ignoring what depends on a server's query plan: how often a condition is
+/// evaluated, and so how often it warns or, in DML, whether it fails.
 fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
     match (ours, theirs) {
-        (Seen::Answer { .. }, Seen::Answer { .. }) if sql.rounds_a_key() => true,
-        // Each shard finds the first fault of its own rows.
-        (Seen::Error(..), Seen::Error(..)) if sql.gives_several_rows() => true,
+        (Seen::Success { .. }, Seen::Success { .. }) if sql.rounds_a_key() => true,
+        // Each shard reports the first error among its own rows.
+        (Seen::Error(..), Seen::Error(..)) if sql.is_multi_row_insert() => true,
         (Seen::Error(a, ..), Seen::Error(b, ..)) => {
-            a == b || sql.has_condition() && [a, b].contains(&&NO_NUMBER)
+            a == b || sql.has_condition() && [a, b].contains(&&NOT_A_NUMBER)
         }
-        (Seen::Error(NO_NUMBER, ..), Seen::Answer { affected: 0, .. })
-        | (Seen::Answer { affected: 0, .. }, Seen::Error(NO_NUMBER, ..)) => sql.has_condition(),
-        (Seen::Answer { warnings: a, .. }, Seen::Answer { warnings: b, .. }) => {
-            let told_alike = a == b || !sql.writes_given_rows() || sql.has_condition();
-            told_alike && ours.without_chance() == theirs.without_chance()
+        (Seen::Error(NOT_A_NUMBER, ..), Seen::Success { affected: 0, .. })
+        | (Seen::Success { affected: 0, .. }, Seen::Error(NOT_A_NUMBER, ..)) => sql.has_condition(),
+        (Seen::Success { warnings: a, .. }, Seen::Success { warnings: b, .. }) => {
+            let warnings_agree = a == b || !sql.is_insert() || sql.has_condition();
+            warnings_agree && ours.normalized() == theirs.normalized()
         }
         _ => false,
     }
 }
 
-/// Random statements of one seed on a proxy and on a server: how many were compared, and how many refused.
+/// Runs the random statements of one seed on a proxy and on a server. Returns the numbers of compared and of
+/// refused statements.
 pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
-    let mut duel = Duel::start("random", seed, ours, theirs).await;
+    let mut test = DiffTest::start("random", seed, ours, theirs).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for n in 0..statements() {
         let sql = match n < 3 * TABLES.len() {
-            true => grammar.first_rows(&TABLES[n % TABLES.len()]),
+            true => grammar.initial_rows(&TABLES[n % TABLES.len()]),
             false => grammar.statement(),
         };
-        // MySQL prepares no transaction control.
+        // MySQL cannot prepare transaction control statements.
         let prepared = sql.kind != Kind::Session && grammar.rng.chance(40);
-        duel.run(&sql, prepared).await;
-        if n % LOOK_EVERY == LOOK_EVERY - 1 {
-            duel.look().await;
+        test.run(&sql, prepared).await;
+        if n % COMPARE_TABLES_EVERY == COMPARE_TABLES_EVERY - 1 {
+            test.compare_tables().await;
         }
     }
-    (duel.compared, duel.refused)
+    (test.compared, test.refused)
 }
 
-/// The seeds of this run.
+/// Returns the seeds of this run.
 pub fn seeds() -> Range<u64> {
     seeds_or(SEEDS)
 }
 
-/// The seeds of a test whose soak run has `usual`; `make test` takes the first few.
+/// Returns the seeds for a test whose soak run uses `usual`; `make test` takes the first few.
 fn seeds_or(usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("SHARDWRIGHT_RANDOM_SEEDS") else {
         let each_setting_once = usual.start..usual.end.min(usual.start + SETTINGS.len() as u64);
@@ -382,40 +388,40 @@ async fn random_statements_agree() {
     assert!(compared > refused, "{compared} compared, {refused} refused");
 }
 
-/// Tables with rows on the shared proxy and on the plain server.
-async fn filled(name: &str, seed: u64) -> (Duel, Grammar) {
+/// Creates and fills the tables on the shared proxy and on the plain server.
+async fn filled(name: &str, seed: u64) -> (DiffTest, Grammar) {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
-    let mut duel = Duel::start(name, seed, ours.await, theirs.await).await;
+    let mut test = DiffTest::start(name, seed, ours.await, theirs.await).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for table in TABLES.iter().cycle().take(3 * TABLES.len()) {
-        duel.run(&grammar.first_rows(table), false).await;
+        test.run(&grammar.initial_rows(table), false).await;
     }
-    (duel, grammar)
+    (test, grammar)
 }
 
 #[tokio::test]
 async fn nested_reads_agree() {
-    let (mut answered, mut with_rows, mut refused, mut all) = (0, 0, 0, 0);
+    let (mut succeeded, mut with_rows, mut refused, mut all) = (0, 0, 0, 0);
     let mut different = Vec::new();
     for seed in seeds_or(1..4) {
-        let (mut duel, _) = filled("nested", seed).await;
+        let (mut test, _) = filled("nested", seed).await;
         for t in &TABLES {
-            duel.both(&format!("UPDATE {} SET v = NULL WHERE v MOD 7 = 0", t.name))
+            test.both(&format!("UPDATE {} SET v = NULL WHERE v MOD 7 = 0", t.name))
                 .await;
         }
         let mut reads = reads::Reads::new(Rng(seed));
         for _ in 0..statements() {
             let (sql, prepared) = (reads.statement(), reads.rng.chance(40));
-            // Reads leave nothing behind that a report would have to mention.
-            duel.told.clear();
+            // Reads change no state that a report would have to mention.
+            test.session_log.clear();
             all += 1;
-            match duel.try_run(&sql, prepared).await.map(|said| said.seen) {
-                Ok(Seen::Answer { rows, .. }) => {
-                    answered += 1;
+            match test.try_run(&sql, prepared).await.map(|response| response.seen) {
+                Ok(Seen::Success { rows, .. }) => {
+                    succeeded += 1;
                     with_rows += usize::from(!rows.is_empty());
                 }
                 Ok(Seen::Error(1235, _, why)) => {
-                    if Said::by(&mut duel.theirs, &sql, prepared)
+                    if Response::of(&mut test.theirs, &sql, prepared)
                         .await
                         .error()
                         .is_none()
@@ -432,40 +438,40 @@ async fn nested_reads_agree() {
             }
         }
     }
-    println!("{all} reads: {answered} answered, {with_rows} with rows, {refused} refused");
+    println!("{all} reads: {succeeded} succeeded, {with_rows} with rows, {refused} refused");
     assert!(different.is_empty(), "differences with seeds {different:?}");
-    assert!(with_rows * 2 > all && refused * 100 < answered);
+    assert!(with_rows * 2 > all && refused * 100 < succeeded);
 }
 
 #[tokio::test]
-async fn updates_and_deletes_warn_alike() {
+async fn update_and_delete_warnings_agree() {
     let mut warnings = 0;
     for seed in seeds_or(1..3) {
-        let (mut duel, mut grammar) = filled("warned", seed).await;
+        let (mut test, mut grammar) = filled("warned", seed).await;
         for _ in 0..statements() / 5 {
-            let (sql, prepared) = (grammar.change_that_warns(), grammar.rng.chance(40));
-            warnings += duel.run(&sql, prepared).await.warnings.len();
+            let (sql, prepared) = (grammar.dml_with_warnings(), grammar.rng.chance(40));
+            warnings += test.run(&sql, prepared).await.warnings.len();
         }
-        duel.look().await;
+        test.compare_tables().await;
     }
     assert!(warnings > statements() / 5, "{warnings}");
 }
 
 #[tokio::test]
 async fn a_difference_is_reported_as_the_smallest_statement_that_shows_it() {
-    let (mut duel, _) = filled("shrunk", 0).await;
+    let (mut test, _) = filled("shrunk", 0).await;
     let sql = |kind, text: &str| Sql::new(kind, false, text.to_string(), Vec::new());
     let read = "SELECT h.id, ABS(q.p + 1) FROM h JOIN (SELECT v, @side AS p FROM o) q ON q.v > h.v";
     let write = "DELETE FROM h WHERE id < 100 AND (id = -1 OR @side = 1) AND b <> 'x'";
-    duel.ours.query_drop("SET @side = 1").await.unwrap();
-    duel.theirs.query_drop("SET @side = 2").await.unwrap();
-    let report = duel
+    test.ours.query_drop("SET @side = 1").await.unwrap();
+    test.theirs.query_drop("SET @side = 2").await.unwrap();
+    let report = test
         .try_run(&sql(Kind::Select, read), false)
         .await
         .err()
         .unwrap();
     assert!(report.contains("smallest: SELECT @side\n"), "{report}");
-    let report = duel
+    let report = test
         .try_run(&sql(Kind::Write, write), false)
         .await
         .err()

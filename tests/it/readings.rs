@@ -1,11 +1,11 @@
-//! Texts that a server reads in a way of its own: the proxy reads them so too, or refuses them. Taken for
-//! something else, each of these reached the rows of one shard only, or rows that the text does not name.
+//! Unusual syntax that the proxy must parse as the server does, or refuse. When it was misparsed, each of
+//! these statements reached the rows of only one shard, or rows that it does not name.
 
 use crate::cluster::{connect, database, error_of};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// A table with rows on both shards, in a new database.
+/// Creates a new database with a table that has rows on both shards.
 async fn table() -> (Conn, String) {
     let (mut c, db) = database().await;
     let rows: Vec<_> = (1..=20).map(|i| format!("({i}, {i})")).collect();
@@ -18,23 +18,23 @@ async fn table() -> (Conn, String) {
     (c, db)
 }
 
-/// The one number that a text of bytes gives.
+/// Runs `sql`, given as raw bytes, and returns the single number in its result.
 async fn number(c: &mut Conn, sql: &[u8]) -> i64 {
-    let answer = c.query_first::<i64, _>(sql).await;
-    answer.unwrap().unwrap()
+    let result = c.query_first::<i64, _>(sql).await;
+    result.unwrap().unwrap()
 }
 
 #[tokio::test]
-async fn white_space_and_names_of_other_character_sets() {
+async fn whitespace_and_names_in_other_character_sets() {
     let (mut c, db) = table().await;
     c.query_drop("SET NAMES latin1").await.unwrap();
-    // A no-break space parts words in latin1.
+    // In latin1, a no-break space separates words.
     assert_eq!(number(&mut c, b"SELECT COUNT(*) FROM\xa0t").await, 20);
     assert_eq!(
         number(&mut c, b"SELECT COUNT(*) FROM t WHERE\xa0id\xa0=\xa05").await,
         1
     );
-    // An alias on no table or a single one is the server's to read.
+    // A non-ASCII alias is left to the server if the statement uses no table or only unsharded tables.
     let alias = b"SELECT 7 AS gr\xf6\xdfe";
     assert_eq!(number(&mut c, alias).await, 7);
     let message = |e: mysql_async::Error| e.to_string();
@@ -45,7 +45,7 @@ async fn white_space_and_names_of_other_character_sets() {
         let refused = c.query_drop(sql).await.unwrap_err();
         assert!(message(refused).contains("SET NAMES utf8mb4"));
     }
-    // A table of such a name is not overlooked.
+    // A sharded table with a non-ASCII name is not overlooked.
     let mut other = connect(crate::cluster::shared().port).await;
     for sql in [
         format!("CREATE TABLE {db}.käse (id INT PRIMARY KEY) SHARD BY HASH (id)"),
@@ -64,7 +64,7 @@ async fn white_space_and_names_of_other_character_sets() {
 #[tokio::test]
 async fn comments_end_where_the_server_ends_them() {
     let (mut c, _db) = table().await;
-    // What a version comment that is not run holds is one level of comments deep.
+    // A version comment that is not executed may contain one level of nested comments.
     let sql = b"SELECT COUNT(*) FROM t WHERE id = 1 /*!99999 /* /* */ */ OR 1 = 1 -- */";
     assert_eq!(number(&mut c, sql).await, 20);
     let sql = b"SELECT COUNT(*) FROM t --\x7f WHERE id = 1";
@@ -74,7 +74,7 @@ async fn comments_end_where_the_server_ends_them() {
 }
 
 #[tokio::test]
-async fn strings_side_by_side_are_one_text_to_prepare() {
+async fn prepare_from_adjacent_string_literals_is_refused() {
     let (mut c, _db) = table().await;
     let sql = "PREPARE s FROM 'SELECT COUNT(*)' ' FROM t'";
     assert_eq!(error_of(&mut c, sql).await.0, 1235);

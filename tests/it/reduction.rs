@@ -1,4 +1,4 @@
-//! Statements on copies move and lock the rows that they need, not their tables.
+//! Pushdown: a gather copies and locks only the rows that the statement needs, not whole tables.
 
 pub mod folded;
 pub mod partial_results;
@@ -6,15 +6,15 @@ pub mod random;
 pub mod sent_ahead;
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{ProxyProcess, servers_of, verifiers};
 use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
-/// Customers, and orders: each customer has the one whose id is 1 less.
+/// The number of customers, and of orders. Customer `n` has order `n - 1`.
 const ROWS: u32 = 4_000;
 
-async fn shop(c: &mut Conn) {
+async fn create_shop(c: &mut Conn) {
     let rows = |row: fn(u32) -> String| (1..=ROWS).map(row).collect::<Vec<_>>().join(", ");
     for sql in [
         "CREATE TABLE customer (id INT PRIMARY KEY, mail VARCHAR(20), boss INT, is_active BOOL, KEY (mail)) \
@@ -38,7 +38,7 @@ async fn shop(c: &mut Conn) {
     }
 }
 
-/// Statements with the number of rows that they give or change.
+/// Statements with the number of rows that they return or change.
 const SMALL: [(&str, u64); 28] = [
     (
         "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE c.mail = 'm7'",
@@ -155,13 +155,13 @@ const SMALL: [(&str, u64); 28] = [
     ),
 ];
 
-/// Less than a table may be copied.
+/// Gather limits that are lower than the size of a table.
 pub const LIMITS: &str = "[pool]\ngather_rows_max = 3000\ngather_keys_max = 1200\n";
 
-/// At a proxy with [`LIMITS`].
+/// Checks that statements copy less than a whole table. `c` is a session on a proxy with [`LIMITS`].
 pub async fn copies_less_than_a_table(mut c: Conn) {
     c.query_drop("CREATE DATABASE few; USE few").await.unwrap();
-    shop(&mut c).await;
+    create_shop(&mut c).await;
     for (sql, expected) in SMALL {
         let rows: Vec<Row> = c.query(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
         assert_eq!(rows.len() as u64 + c.affected_rows(), expected, "{sql}");
@@ -172,17 +172,17 @@ pub async fn copies_less_than_a_table(mut c: Conn) {
         c.exec::<u32, _, _>(bosses, (2, 10, 3)).await.unwrap(),
         [3, 3, 4]
     );
-    // One value too many: some of them must not be taken for all.
+    // One key more than `gather_keys_max`: a truncated key list must not be treated as complete.
     let many = "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE c.id <= 1201";
     assert_eq!(error_of(&mut c, many).await.0, 3170);
 }
 
 #[tokio::test]
-async fn rows_without_partners_stay_where_they_are() {
+async fn rows_without_join_matches_are_not_copied() {
     let cluster = Cluster::start("reduction", 2, &[]);
     let [native, _] = verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n{LIMITS}");
-    let proxy = Configured::start("reduction-proxy", &servers_of(&cluster, 2), &users);
+    let proxy = ProxyProcess::start("reduction-proxy", &servers_of(&cluster, 2), &users);
     copies_less_than_a_table(connect_as(proxy.port, "app", "pw").await).await;
     drop(proxy);
     cluster.stop();
@@ -207,7 +207,7 @@ const JOIN: &str = "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHE
 #[tokio::test]
 async fn a_join_locks_its_rows_and_no_others() {
     let (mut c, db) = database().await;
-    shop(&mut c).await;
+    create_shop(&mut c).await;
     let mut other = session(&db).await;
     let subquery =
         "SELECT * FROM orders WHERE buyer IN (SELECT id FROM customer WHERE mail = 'm7')";
@@ -243,7 +243,7 @@ async fn a_join_locks_its_rows_and_no_others() {
 #[tokio::test]
 async fn joins_that_wait_for_each_other_end_as_a_deadlock() {
     let (mut c, db) = database().await;
-    shop(&mut c).await;
+    create_shop(&mut c).await;
     let mut other = session(&db).await;
     for second in ["m100", "m200", "m304", "m405"] {
         let lock = |mail: &str| format!("{JOIN} '{mail}' FOR UPDATE");
@@ -279,7 +279,7 @@ async fn a_row_of_a_reference_table_is_locked_for_all_sessions() {
     }
     let mut other = session(&db).await;
     for key in 0..8 {
-        // Whichever shard its transaction has begun on.
+        // The lock is visible whichever shard the other transaction started on.
         other
             .query_drop(format!("BEGIN; SELECT * FROM t WHERE id = {key}"))
             .await

@@ -1,4 +1,4 @@
-//! Reference tables: every statement that changes one changes it on all shards, or is refused.
+//! Reference tables: a write changes the table on all shards, or is refused.
 
 use crate::cluster::{Cluster, connect, database, error_of};
 use crate::objects::{run, shards};
@@ -6,7 +6,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
-/// The rows of a reference table are the same on every shard, whatever reaches it.
+/// A reference table has the same rows on every shard, however a write reaches it.
 #[tokio::test]
 async fn copies_of_a_reference_table_change_together() {
     let (mut c, db) = database().await;
@@ -36,7 +36,7 @@ async fn copies_of_a_reference_table_change_together() {
             1235,
         ),
         ("UPDATE w SET x = 9", 1235),
-        // The row that t refers to is on one shard.
+        // The child row in `t` exists on only one shard.
         ("DELETE IGNORE FROM r WHERE id = 1", 1105),
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, code, "{sql}");
@@ -56,7 +56,7 @@ async fn copies_of_a_reference_table_change_together() {
     }
 }
 
-/// Servers whose sessions begin with READ COMMITTED, and never say so to the proxy.
+/// The servers default to READ COMMITTED, and do not report that to the proxy.
 #[tokio::test]
 async fn copies_stay_the_same_under_read_committed() {
     let level = ["--shard-option", "transaction-isolation=READ-COMMITTED"];
@@ -81,7 +81,7 @@ async fn copies_stay_the_same_under_read_committed() {
             std::fs::read_to_string(cluster.dir.join(format!("shards/{name}/port"))).unwrap();
         servers.push(connect(port.trim().parse().unwrap()).await);
     }
-    beside_commits_that_are_under_way(&mut c, &mut servers).await;
+    update_during_concurrent_commits(&mut c, &mut servers).await;
     for sql in ["UPDATE loose SET x = 1", "DELETE FROM v WHERE x = 7"] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(
@@ -109,8 +109,9 @@ async fn copies_stay_the_same_under_read_committed() {
     cluster.stop();
 }
 
-/// Two rows are being committed, each on another shard first. An UPDATE finds one row on either shard.
-async fn beside_commits_that_are_under_way(c: &mut Conn, servers: &mut [Conn]) {
+/// Two rows are being committed, each on a different shard first, so an UPDATE finds a different row on each
+/// shard.
+async fn update_during_concurrent_commits(c: &mut Conn, servers: &mut [Conn]) {
     for (server, (first, later)) in servers.iter_mut().zip([(1, 2), (2, 1)]) {
         let [first, later] = [first, later].map(|id| format!("INSERT INTO d.r VALUES ({id}, 0)"));
         run(server, &[&first, "BEGIN", &later]).await;
@@ -123,7 +124,7 @@ async fn beside_commits_that_are_under_way(c: &mut Conn, servers: &mut [Conn]) {
     let commit = async {
         let waits = "SELECT 1 FROM information_schema.INNODB_LOCK_WAITS";
         'waiting: while !is_done.get() {
-            // The server renews that table only if it was not read for 0.1 s.
+            // The server refreshes `INNODB_LOCK_WAITS` only if it has not been read for 0.1 s.
             tokio::time::sleep(Duration::from_millis(200)).await;
             for server in servers.iter_mut() {
                 if server.query_first::<u8, _>(waits).await.unwrap().is_some() {

@@ -6,14 +6,14 @@ use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Killed when dropped.
+/// A replica server, killed when dropped.
 pub struct Replica {
     pub port: u16,
     pub conn: Conn,
     _server: BareServer,
 }
 
-/// The GTID position of a server's binlog.
+/// Returns the GTID position of a server's binlog.
 pub async fn position(server: &mut Conn) -> String {
     server
         .query_first("SELECT @@gtid_binlog_pos")

@@ -1,5 +1,5 @@
-//! Rows move to other shards while clients read and write them: none is lost, doubled or changed, and
-//! nobody is told of it.
+//! Resharding under concurrent reads and writes: no row is lost, duplicated or changed, and the move is
+//! transparent to clients.
 
 mod advice;
 mod checks;
@@ -30,8 +30,8 @@ pub mod unshown;
 
 use crate::cluster::{Cluster, connect, error_of, try_connect};
 use crate::configured::servers_of;
-use crate::peers::{Many, signal};
-use crate::shardctl::{fine, json, refused};
+use crate::peers::{MultiProxy, signal};
+use crate::shardctl::{ctl_ok, json, refused};
 use crate::wait::eventually;
 use load::Load;
 use mysql_async::Conn;
@@ -41,8 +41,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Until a redistribution is where it is to be.
-const PATIENCE: Duration = crate::wait::DEADLINE;
+/// Time limit for a resharding job to reach an expected state.
+const JOB_TIMEOUT: Duration = crate::wait::DEADLINE;
 
 async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
@@ -56,12 +56,12 @@ fn jobs(cluster: &Cluster) -> Vec<Value> {
     all.as_array().unwrap().clone()
 }
 
-/// Waits until the only redistribution is as wanted.
-fn wait(cluster: &Cluster, what: &str, is_there: impl Fn(&[Value]) -> bool) {
-    let until = Instant::now() + PATIENCE;
+/// Polls the list of resharding jobs until `condition` holds. Panics, naming `what`, on timeout.
+fn wait(cluster: &Cluster, what: &str, condition: impl Fn(&[Value]) -> bool) {
+    let until = Instant::now() + JOB_TIMEOUT;
     loop {
         let now = jobs(cluster);
-        if is_there(&now) {
+        if condition(&now) {
             return;
         }
         assert!(Instant::now() < until, "{what}: {now:#?}");
@@ -72,20 +72,20 @@ fn wait(cluster: &Cluster, what: &str, is_there: impl Fn(&[Value]) -> bool) {
 fn start(cluster: &Cluster, what: &[&str]) {
     let mut args = vec!["reshard", "start", "--auto", "--wait"];
     args.extend(what);
-    fine(cluster, &args);
+    ctl_ok(cluster, &args);
 }
 
-/// Ends everything that is under way.
+/// Finishes all resharding jobs and waits until they are removed.
 fn finish(cluster: &Cluster) {
     for job in jobs(cluster) {
         let job = job["job"].to_string();
-        // One that is ending already may be gone by now.
-        crate::shardctl::at(cluster.admin, &["reshard", "finish", &job, "--yes"]);
+        // The exit code is ignored: a job that was already finishing may be gone by now.
+        crate::shardctl::ctl_at(cluster.admin, &["reshard", "finish", &job, "--yes"]);
     }
-    wait(cluster, "the end", |jobs| jobs.is_empty());
+    wait(cluster, "all jobs are removed", |jobs| jobs.is_empty());
 }
 
-/// Rows of a table on each shard, asked behind the proxy.
+/// Returns the row count of `table` on each shard, queried directly rather than through the proxy.
 async fn counts(cluster: &Cluster, shards: u16, table: &str) -> Vec<u64> {
     let mut out = Vec::new();
     for server in servers_of(cluster, shards) {
@@ -97,7 +97,7 @@ async fn counts(cluster: &Cluster, shards: u16, table: &str) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_move_there_and_back_under_load() {
+async fn rows_move_and_roll_back_under_load() {
     let cluster = Cluster::start("reshard", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -134,17 +134,17 @@ async fn rows_move_there_and_back_under_load() {
         .unwrap();
     assert_eq!(all, spread.iter().sum::<u64>());
     for job in jobs(&cluster) {
-        println!("statements waited {} ms", job["pause_ms"]);
+        println!("statements were buffered for {} ms", job["pause_ms"]);
         let job = job["job"].to_string();
-        fine(&cluster, &["reshard", "rollback", &job]);
+        ctl_ok(&cluster, &["reshard", "rollback", &job]);
     }
-    // The way back ends the job.
-    wait(&cluster, "the way back", |jobs| jobs.is_empty());
+    // A rollback removes the job.
+    wait(&cluster, "rollback", |jobs| jobs.is_empty());
     load.check().await;
     let back = counts(&cluster, 3, "bank.account").await;
     assert_eq!(back[2], 0, "{back:?}");
     let last = &json(&cluster, &["reshard", "history"])[0];
-    let has_all = last["ended"][1] == "taken_back" && last["rows"].as_u64() > Some(1_000);
+    let has_all = last["ended"][1] == "rolled_back" && last["rows"].as_u64() > Some(1_000);
     assert!(has_all, "{last}");
 
     start(&cluster, &["--spread"]);
@@ -159,12 +159,12 @@ async fn rows_move_there_and_back_under_load() {
         .await
         .unwrap();
     assert_eq!(left, None);
-    load.end().await;
+    load.stop_and_verify().await;
     cluster.stop();
 }
 
-/// A column of most types, and rows that are hard to copy: zeros, empty texts, what other character sets
-/// have.
+/// A table with most column types, and rows that are hard to copy exactly: zeros, empty strings and
+/// characters in different character sets.
 const TYPES: [&str; 3] = [
     "CREATE TABLE types (k VARCHAR(20) CHARACTER SET latin1 NOT NULL, n MEDIUMINT NOT NULL, \
      b BINARY(4), f FLOAT, d DOUBLE, m DECIMAL(30,10), t TIME(2), s TIMESTAMP(6) NULL, y YEAR, \
@@ -192,7 +192,7 @@ async fn checksum(c: &mut Conn, table: &str) -> String {
 }
 
 #[tokio::test]
-async fn every_placement_becomes_every_other() {
+async fn tables_convert_between_all_placements() {
     let cluster = Cluster::start("reshard-kinds", 3, &[]);
     let mut c = connect(cluster.port).await;
     let numbers = (1..=300).map(|n| format!("({n})")).collect::<Vec<_>>();
@@ -263,13 +263,13 @@ async fn every_placement_becomes_every_other() {
             );
         }
     }
-    // The same as SQL.
+    // Resharding can also be started with SQL.
     let (code, text) = error_of(&mut c, "ALTER TABLE own RESHARD BY HASH (w)").await;
     assert!(code != 0 && text.contains("w"), "{code} {text}");
     run(&mut c, &["ALTER TABLE own RESHARD BY HASH (id)"]).await;
-    assert!(c.info().contains("redistribution"), "{}", c.info());
-    wait(&cluster, "the switch", |jobs| {
-        jobs.iter().all(|j| j["phase"] == "switched")
+    assert!(c.info().contains("resharding job"), "{}", c.info());
+    wait(&cluster, "cutover", |jobs| {
+        jobs.iter().all(|j| j["phase"] == "cut_over")
     });
     run(&mut c, &["INSERT INTO own (v) VALUES ('c')"]).await;
     let ids: Vec<u32> = c.query("SELECT id FROM own ORDER BY id").await.unwrap();
@@ -281,7 +281,7 @@ async fn every_placement_becomes_every_other() {
 }
 
 #[tokio::test]
-async fn what_cannot_move_says_why_and_what_moves_stays_as_it_is() {
+async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
     let cluster = Cluster::start("reshard-refused", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -318,10 +318,10 @@ async fn what_cannot_move_says_why_and_what_moves_stays_as_it_is() {
     refused(&cluster, &["reshard", "start", "--drain", "s9"], "s9");
     refused(&cluster, &["reshard", "cutover", "99"], "99");
     run(&mut c, &["DROP TABLE child", "DROP TABLE parent"]).await;
-    fine(&cluster, &["reshard", "plan", "--drain", "s1"]);
-    assert!(jobs(&cluster).is_empty(), "a plan does nothing");
+    ctl_ok(&cluster, &["reshard", "plan", "--drain", "s1"]);
+    assert!(jobs(&cluster).is_empty(), "`reshard plan` must not create a job");
 
-    // Copied at a snail's pace, so that there is time to be in the way.
+    // The backfill is throttled so that the job is still running when the conflicting commands arrive.
     let slow = [
         "reshard",
         "start",
@@ -330,16 +330,16 @@ async fn what_cannot_move_says_why_and_what_moves_stays_as_it_is() {
         "--rows-per-second",
         "1",
     ];
-    fine(&cluster, &slow);
+    ctl_ok(&cluster, &slow);
     let (code, text) = error_of(&mut c, "ALTER TABLE t ADD COLUMN w INT").await;
     assert!(
-        code == 1205 && text.contains("redistribution"),
+        code == 1205 && text.contains("resharding job"),
         "{code} {text}"
     );
     refused(
         &cluster,
         &["reshard", "start", "--drain", "s2"],
-        "redistribution",
+        "resharding job",
     );
     let all = jobs(&cluster);
     let job = all
@@ -347,31 +347,31 @@ async fn what_cannot_move_says_why_and_what_moves_stays_as_it_is() {
         .find(|j| j["text"].as_str().unwrap().contains("m.t"))
         .unwrap();
     let job = job["job"].to_string();
-    refused(&cluster, &["reshard", "rollback", &job], "not switched yet");
+    refused(&cluster, &["reshard", "rollback", &job], "has not cut over yet");
     let shown: Vec<mysql_async::Row> = c.query("SHOW RESHARD JOBS").await.unwrap();
     assert!(
         shown
             .iter()
             .any(|r| r.get::<String, _>("Job").unwrap() == job)
     );
-    fine(&cluster, &["reshard", "cancel", &job]);
+    ctl_ok(&cluster, &["reshard", "cancel", &job]);
     finish(&cluster);
-    let past = json(&cluster, &["reshard", "history"]);
+    let history = json(&cluster, &["reshard", "history"]);
     let number: u64 = job.parse().unwrap();
     let of = |r: &&Value| r["job"] == number;
-    let cancelled = past.as_array().unwrap().iter().find(of).unwrap();
+    let cancelled = history.as_array().unwrap().iter().find(of).unwrap();
     assert_eq!(cancelled["ended"][1], "cancelled");
     run(&mut c, &["ALTER TABLE t ADD COLUMN w INT"]).await;
     cluster.stop();
 }
 
-/// A proxy that sleeps through the switch wakes up with statements for the old places.
+/// A proxy that is frozen during a cutover resumes with statements routed to the old shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_that_sleeps_through_the_switch_loses_nothing_and_writes_nothing_to_the_old_place()
+async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_source()
 {
-    let many = Many::start_over("reshard-sleeper", 2);
+    let many = MultiProxy::with_shards("reshard-sleeper", 2);
     let (first, shared) = (&many.first, many.add("shared", ""));
-    fine(first, &["settings", "set", "fence_after_ms", "5000"]);
+    ctl_ok(first, &["settings", "set", "fence_after_ms", "5000"]);
     let mut c = connect(first.port).await;
     run(
         &mut c,
@@ -383,10 +383,11 @@ async fn a_proxy_that_sleeps_through_the_switch_loses_nothing_and_writes_nothing
     )
     .await;
     let rule = ["reshard", "start", "--rule", "m.t", "HASH (id) ON (s2)"];
-    // Nothing could end what it does after its time.
+    // Without a shard account of its own, the proxy cannot be fenced: nothing could kill its statements after
+    // its lease expires.
     refused(first, &rule, "proxy shared has no account of its own");
     drop(shared);
-    fine(first, &["proxy", "fence", "2", "--yes"]);
+    ctl_ok(first, &["proxy", "fence", "2", "--yes"]);
     let second = many.add_with("second", "", true);
     let (port, stop) = (second.port, Arc::new(AtomicBool::new(false)));
     let stopped = stop.clone();
@@ -421,8 +422,8 @@ async fn a_proxy_that_sleeps_through_the_switch_loses_nothing_and_writes_nothing
     signal("-STOP", second.pid());
     start(first, &["--rule", "m.t", "HASH (id) ON (s2)"]);
     let jobs = jobs(first);
-    let waited = jobs[0]["attempts_given_up"].as_u64();
-    assert!(waited > Some(0), "nobody waited for it: {jobs:?}");
+    let waited = jobs[0]["aborted_cutovers"].as_u64();
+    assert!(waited > Some(0), "the cutover did not wait for the frozen proxy: {jobs:?}");
     signal("-CONT", second.pid());
     more_updates().await;
     stop.store(true, Ordering::Relaxed);
@@ -432,7 +433,7 @@ async fn a_proxy_that_sleeps_through_the_switch_loses_nothing_and_writes_nothing
         .await
         .unwrap()
         .unwrap();
-    println!("{v}: {acknowledged} acknowledged, {unknown} without an answer");
+    println!("{v}: {acknowledged} acknowledged, {unknown} with unknown outcome");
     assert!((acknowledged..=acknowledged + unknown).contains(&v));
     let mut old = connect(first.shard_port).await;
     let left = old.query_first("SELECT COUNT(*) FROM m.t").await.unwrap();

@@ -1,26 +1,27 @@
-//! RESOLVE TRANSACTION and `shardctl txn`: branches whose home shard is lost for good are ended by a person.
+//! RESOLVE TRANSACTION and `shardctl txn`: manual resolution of XA branches whose coordinator shard is
+//! permanently lost.
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::configured::servers_of;
-use crate::shardctl::{fine, json, refused};
+use crate::shardctl::{ctl_ok, json, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::OnceLock;
 
-/// What branches of the proxies have as formatID.
-const FORMAT: u32 = 0x5368_7277;
+/// The XA formatID of branches that proxies create.
+const FORMAT_ID: u32 = 0x5368_7277;
 
 fn cluster() -> &'static Cluster {
     static CLUSTER: OnceLock<Cluster> = OnceLock::new();
     CLUSTER.get_or_init(|| Cluster::start("resolve", 2, &["--meta", "1"]))
 }
 
-/// The name of a transaction whose decision is on the shard with a number.
-fn gid(home: u32, end: &str) -> String {
-    format!("0000000000ff{home:08x}{end:0>12}")
+/// Builds a transaction id whose coordinator is the shard with id `coordinator`.
+fn gid(coordinator: u32, suffix: &str) -> String {
+    format!("0000000000ff{coordinator:08x}{suffix:0>12}")
 }
 
-/// A table on both shards that the cluster does not know.
+/// Creates table `t` directly on both shards, outside the catalog.
 async fn table(name: &str) {
     for server in servers_of(cluster(), 2) {
         let mut c = connect(server.port).await;
@@ -33,12 +34,12 @@ async fn table(name: &str) {
     }
 }
 
-/// A prepared branch on each of these shards, with a row of table `t`.
+/// Prepares an XA branch that inserts a row into `t` on each given shard. Returns the open connections.
 async fn prepare(name: &str, gid: &str, shards: &[usize]) -> Vec<Conn> {
     let mut conns = Vec::new();
     for n in shards {
         let mut c = connect(servers_of(cluster(), 2)[*n].port).await;
-        let xid = format!("'{gid}','{}',{FORMAT}", n + 1);
+        let xid = format!("'{gid}','{}',{FORMAT_ID}", n + 1);
         for sql in [
             format!("XA START {xid}"),
             format!("INSERT INTO {name}.t VALUES ('{gid}')"),
@@ -55,20 +56,20 @@ async fn prepare(name: &str, gid: &str, shards: &[usize]) -> Vec<Conn> {
 }
 
 async fn rows(name: &str, gid: &str) -> Vec<u64> {
-    let mut there = Vec::new();
+    let mut counts = Vec::new();
     for server in servers_of(cluster(), 2) {
         let mut c = connect(server.port).await;
         let sql = format!("SELECT COUNT(*) FROM {name}.t WHERE gid = '{gid}'");
-        there.push(c.query_first(sql).await.unwrap().unwrap());
+        counts.push(c.query_first(sql).await.unwrap().unwrap());
     }
-    there
+    counts
 }
 
 #[tokio::test]
-async fn a_person_ends_what_a_lost_home_cannot() {
-    let (kept, undone) = (gid(99, "a"), gid(99, "b"));
+async fn branches_of_a_lost_coordinator_are_resolved_manually() {
+    let (committed, aborted) = (gid(99, "a"), gid(99, "b"));
     table("lost").await;
-    for gid in [&kept, &undone] {
+    for gid in [&committed, &aborted] {
         for conn in prepare("lost", gid, &[0, 1]).await {
             conn.disconnect().await.unwrap();
         }
@@ -77,44 +78,44 @@ async fn a_person_ends_what_a_lost_home_cannot() {
     let open: Vec<(String, String, String, String, String)> =
         c.query("SHOW GLOBAL TRANSACTIONS").await.unwrap();
     let of = |gid: &String| open.iter().filter(|row| row.0 == *gid).count();
-    assert_eq!((of(&kept), of(&undone)), (2, 2), "{open:?}");
-    c.query_drop(format!("RESOLVE TRANSACTION '{kept}' KEEP"))
+    assert_eq!((of(&committed), of(&aborted)), (2, 2), "{open:?}");
+    c.query_drop(format!("RESOLVE TRANSACTION '{committed}' KEEP"))
         .await
         .unwrap();
     assert_eq!(c.affected_rows(), 2);
     let notes: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-    assert!(notes[0].2.contains("could not be asked"), "{notes:?}");
-    assert_eq!(rows("lost", &kept).await, [1, 1]);
+    assert!(notes[0].2.contains("its decision is unknown"), "{notes:?}");
+    assert_eq!(rows("lost", &committed).await, [1, 1]);
 
     let ctl = cluster();
     let listed = json(ctl, &["txn", "list"]);
-    assert_eq!(listed["branches"][0]["transaction"], undone.as_str());
+    assert_eq!(listed["branches"][0]["transaction"], aborted.as_str());
     assert_eq!(listed["branches"][1]["shard"], "s2");
-    refused(ctl, &["txn", "resolve", &undone, "undo"], "--yes");
-    fine(ctl, &["txn", "resolve", &undone, "undo", "--dry-run"]);
-    fine(ctl, &["txn", "resolve", &undone, "undo", "--yes"]);
-    assert_eq!(rows("lost", &undone).await, [0, 0]);
+    refused(ctl, &["txn", "resolve", &aborted, "undo"], "--yes");
+    ctl_ok(ctl, &["txn", "resolve", &aborted, "undo", "--dry-run"]);
+    ctl_ok(ctl, &["txn", "resolve", &aborted, "undo", "--yes"]);
+    assert_eq!(rows("lost", &aborted).await, [0, 0]);
     refused(
         ctl,
-        &["txn", "resolve", &undone, "undo", "--yes"],
-        "no shard",
+        &["txn", "resolve", &aborted, "undo", "--yes"],
+        "No reachable shard",
     );
-    let audit = fine(ctl, &["audit"]);
-    for (gid, how) in [(&kept, "is kept"), (&undone, "is undone")] {
+    let audit = ctl_ok(ctl, &["audit"]);
+    for (gid, how) in [(&committed, "manually: kept"), (&aborted, "manually: undone")] {
         assert!(audit.contains(&format!("{gid} {how}")), "{audit}");
     }
 }
 
 #[tokio::test]
-async fn home_decides_while_it_answers() {
+async fn reachable_coordinator_decides_the_outcome() {
     let gid = gid(1, "c");
     table("there").await;
-    // The proxies cannot end it while its connection is there.
+    // The proxies cannot resolve the branch while its connection is open.
     let conns = prepare("there", &gid, &[1]).await;
     let mut c = connect(cluster().port).await;
     let (code, text) = error_of(&mut c, &format!("RESOLVE TRANSACTION '{gid}' KEEP")).await;
     assert!(
-        code == 1210 && text.contains("home shard s1 answers"),
+        code == 1210 && text.contains("Coordinator shard s1 is reachable"),
         "{text}"
     );
     c.query_drop(format!("RESOLVE TRANSACTION '{gid}' UNDO"))

@@ -1,8 +1,8 @@
-//! What a user has no right to is not reached by any detour.
+//! A user cannot reach data without the required privileges, not even indirectly.
 
 use crate::cluster::error_of;
 use crate::protocol::Raw;
-use crate::shardctl::{dba, fine};
+use crate::shardctl::{ctl_cluster, ctl_ok};
 use crate::users::{add, databases, log_in};
 use crate::wait::DEADLINE;
 use mysql_async::Conn;
@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use wire::caps::{CLIENT_PLUGIN_AUTH, CLIENT_PROTOCOL_41, CLIENT_SECURE_CONNECTION};
 
 #[tokio::test]
-async fn a_listing_reads_no_rows_and_calls_nothing() {
-    let ctl = dba();
+async fn show_where_cannot_read_tables_or_call_stored_functions() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["w_mine", "w_bank"]).await;
     for sql in [
         "INSERT INTO w_bank.s VALUES (1, 42)",
@@ -22,7 +22,7 @@ async fn a_listing_reads_no_rows_and_calls_nothing() {
         root.query_drop(sql).await.unwrap();
     }
     add(ctl, "lister", "p");
-    fine(
+    ctl_ok(
         ctl,
         &["user", "grant", "lister", "w_mine", "read,write,ddl"],
     );
@@ -71,10 +71,10 @@ async fn a_listing_reads_no_rows_and_calls_nothing() {
     }
 }
 
-/// Rows show themselves by conditions, by errors and warnings, and by what a statement carries elsewhere.
+/// Rows can leak through conditions, errors and warnings, and through statements that copy them elsewhere.
 #[tokio::test]
-async fn who_may_only_write_reads_nothing() {
-    let ctl = dba();
+async fn write_only_user_cannot_read_rows() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["wo_mine", "wo_bank"]).await;
     for sql in [
         "CREATE TABLE wo_bank.pin (id INT PRIMARY KEY, pin VARCHAR(20), n INT)",
@@ -91,8 +91,8 @@ async fn who_may_only_write_reads_nothing() {
             .unwrap_or_else(|e| panic!("{sql}: {e}"));
     }
     add(ctl, "scribe", "p");
-    fine(ctl, &["user", "grant", "scribe", "wo_mine", "read,write"]);
-    fine(ctl, &["user", "grant", "scribe", "wo_bank", "write"]);
+    ctl_ok(ctl, &["user", "grant", "scribe", "wo_mine", "read,write"]);
+    ctl_ok(ctl, &["user", "grant", "scribe", "wo_bank", "write"]);
     let mut c = log_in("scribe", "p", "wo_mine").await.unwrap();
     for sql in [
         "ANALYZE INSERT INTO m SELECT id + 1, pin FROM wo_bank.pin",
@@ -129,8 +129,8 @@ async fn who_may_only_write_reads_nothing() {
 }
 
 #[tokio::test]
-async fn what_a_shard_alone_knows_and_what_lies_outside_is_not_reached() {
-    let ctl = dba();
+async fn shard_local_databases_and_external_resources_are_denied() {
+    let ctl = ctl_cluster();
     databases(&["o_mine"]).await;
     let mut shard = crate::cluster::connect(ctl.shard_port).await;
     for sql in [
@@ -140,7 +140,7 @@ async fn what_a_shard_alone_knows_and_what_lies_outside_is_not_reached() {
         shard.query_drop(sql).await.unwrap();
     }
     add(ctl, "outsider", "p");
-    fine(
+    ctl_ok(
         ctl,
         &["user", "grant", "outsider", "o_mine", "read,write,ddl"],
     );
@@ -156,13 +156,13 @@ async fn what_a_shard_alone_knows_and_what_lies_outside_is_not_reached() {
         "CREATE SERVER x FOREIGN DATA WRAPPER mysql OPTIONS (HOST '127.0.0.1')",
     ] {
         let (code, text) = error_of(&mut c, sql).await;
-        // As with a database that is there: the error must not say which are.
-        let wanted = if sql.contains("o_secret.s b") {
+        // The error is the same as for a database in the catalog: it must not reveal which databases exist.
+        let expected = if sql.contains("o_secret.s b") {
             1142
         } else {
             1227
         };
-        assert_eq!(code, wanted, "{sql}: {text}");
+        assert_eq!(code, expected, "{sql}: {text}");
     }
     c.query_drop("CREATE TABLE n (a INT PRIMARY KEY) ENGINE=Aria")
         .await
@@ -170,14 +170,14 @@ async fn what_a_shard_alone_knows_and_what_lies_outside_is_not_reached() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revoked_right_ends_what_was_prepared_and_opened() {
-    let ctl = dba();
+async fn revoke_applies_to_prepared_statements_and_open_cursors() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["r_mine"]).await;
     root.query_drop("INSERT INTO r_mine.s VALUES (1, 1), (2, 2), (3, 3)")
         .await
         .unwrap();
     add(ctl, "former", "p");
-    fine(ctl, &["user", "grant", "former", "r_mine", "read"]);
+    ctl_ok(ctl, &["user", "grant", "former", "r_mine", "read"]);
     let mut c = log_in("former", "p", "r_mine").await.unwrap();
     c.query_drop("PREPARE p FROM 'SELECT v FROM s'")
         .await
@@ -185,12 +185,12 @@ async fn a_revoked_right_ends_what_was_prepared_and_opened() {
     let values: Vec<i32> = c.query("EXECUTE p").await.unwrap();
     assert_eq!(values.len(), 3);
     let capabilities = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
-    let (mut raw, answer) = Raw::log_in_as(ctl.port, capabilities, 45, ("former", "p"));
-    assert_eq!(answer[0], 0);
+    let (mut raw, response) = Raw::log_in_as(ctl.port, capabilities, 45, ("former", "p"));
+    assert_eq!(response[0], 0);
     raw.send(0, b"\x16SELECT v FROM r_mine.s");
     assert_eq!(raw.read().unwrap()[0], 0);
     let _ = [(); 2].map(|()| raw.read().unwrap());
-    // With a cursor, of which one row is fetched.
+    // Execute with a cursor and fetch one row.
     raw.send(0, &[0x17, 1, 0, 0, 0, 1, 1, 0, 0, 0]);
     let _ = [(); 3].map(|()| raw.read().unwrap());
     let fetch = [0x1c, 1, 0, 0, 0, 1, 0, 0, 0];
@@ -198,13 +198,13 @@ async fn a_revoked_right_ends_what_was_prepared_and_opened() {
     assert_eq!(raw.read().unwrap()[0], 0);
     assert_eq!(raw.read().unwrap()[0], 0xfe);
 
-    fine(ctl, &["user", "revoke", "former", "r_mine", "read"]);
+    ctl_ok(ctl, &["user", "revoke", "former", "r_mine", "read"]);
     assert_eq!(error_of(&mut c, "EXECUTE p").await.0, 1142);
     raw.send(0, &fetch);
     assert_eq!(raw.error(), 1142);
 }
 
-/// The grants of the accounts on a shard whose users may do something in a database.
+/// Returns the grants of each shard account that the proxy has created with privileges on `database`.
 async fn grants_in(shard: &mut Conn, database: &str) -> Vec<String> {
     let pattern = database.replace('_', "\\\\_");
     let users = format!(
@@ -221,8 +221,8 @@ async fn grants_in(shard: &mut Conn, database: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_shard_refuses_what_the_proxy_does_not_see() {
-    let ctl = dba();
+async fn shard_enforces_privileges_that_the_proxy_cannot_check() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["l_mine", "l_bank"]).await;
     for sql in [
         "INSERT INTO l_bank.s VALUES (1, 42)",
@@ -232,7 +232,7 @@ async fn a_shard_refuses_what_the_proxy_does_not_see() {
     ] {
         root.query_drop(sql).await.unwrap();
     }
-    // Made where the shard is: the proxy has not read it.
+    // These are created directly on the shard, so the proxy has not parsed them.
     let mut shard = crate::cluster::connect(ctl.shard_port).await;
     for sql in [
         "USE l_mine",
@@ -245,11 +245,11 @@ async fn a_shard_refuses_what_the_proxy_does_not_see() {
     add(ctl, "twin", "p");
     add(ctl, "twin2", "p");
     for user in ["twin", "twin2"] {
-        fine(ctl, &["user", "grant", user, "l_mine", "read,write"]);
+        ctl_ok(ctl, &["user", "grant", user, "l_mine", "read,write"]);
     }
     let mut c = log_in("twin", "p", "l_mine").await.unwrap();
     for _ in 0..3 {
-        // More than once: also when the statement is known and would be pipelined.
+        // Repeat, so that the statement also runs with a cached plan, when it could be pipelined.
         let (code, text) = error_of(&mut c, "SELECT f()").await;
         assert_eq!(code, 1142, "{text}");
         assert!(
@@ -266,7 +266,7 @@ async fn a_shard_refuses_what_the_proxy_does_not_see() {
         .unwrap();
     assert_eq!(names, ["information_schema", "l_mine"]);
 
-    // Users who may do the same share an account; it may do that and nothing else.
+    // Users with the same privileges share a shard account, which has exactly those privileges.
     let mut other = log_in("twin2", "p", "l_mine").await.unwrap();
     assert_eq!(other.query_first("SELECT v FROM s").await.unwrap(), Some(1));
     let all = grants_in(&mut shard, "l_mine").await;
@@ -278,22 +278,22 @@ async fn a_shard_refuses_what_the_proxy_does_not_see() {
     }
     assert!(all[0].contains("SELECT, INSERT, UPDATE, DELETE"), "{all:?}");
 
-    // With other rights from the next statement on, unless a connection stays with the session.
+    // Privilege changes apply from the next statement, unless the session has a pinned connection.
     c.query_drop("SELECT v FROM s").await.unwrap();
     let mut c = log_in("twin", "p", "l_mine").await.unwrap();
     c.query_drop("SELECT v FROM s").await.unwrap();
-    fine(ctl, &["user", "grant", "twin", "l_bank", "read"]);
+    ctl_ok(ctl, &["user", "grant", "twin", "l_bank", "read"]);
     assert_eq!(c.query_first("SELECT f()").await.unwrap(), Some(42));
-    fine(ctl, &["user", "revoke", "twin", "l_bank", "read"]);
+    ctl_ok(ctl, &["user", "revoke", "twin", "l_bank", "read"]);
     assert_eq!(error_of(&mut c, "SELECT f()").await.0, 1142);
 }
 
 #[tokio::test]
-async fn definitions_run_with_the_rights_of_who_made_them() {
-    let ctl = dba();
+async fn stored_objects_run_with_definer_privileges() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["f_mine"]).await;
     add(ctl, "author", "p");
-    fine(
+    ctl_ok(
         ctl,
         &["user", "grant", "author", "f_mine", "read,write,ddl"],
     );
@@ -338,7 +338,7 @@ async fn definitions_run_with_the_rights_of_who_made_them() {
         c.query_drop(sql).await.unwrap();
     }
 
-    // A database that comes later, with a procedure of somebody else.
+    // A database created later, with a procedure that has another definer.
     for sql in [
         "CREATE DATABASE f_later",
         "CREATE TABLE f_later.s (id INT)",
@@ -349,15 +349,15 @@ async fn definitions_run_with_the_rights_of_who_made_them() {
     assert_eq!(error_of(&mut c, "CALL later()").await.0, 1370);
     root.query_drop("CALL f_later.w()").await.unwrap();
 
-    // Rights that are taken away are taken from what was defined too, whoever calls it.
-    fine(ctl, &["user", "revoke", "author", "f_mine", "write"]);
+    // Revoking a privilege also affects the routines that the user has defined, whoever calls them.
+    ctl_ok(ctl, &["user", "revoke", "author", "f_mine", "write"]);
     root.query_drop("USE f_mine").await.unwrap();
     let until = Instant::now() + DEADLINE;
     loop {
         root.query_drop("DELETE FROM s").await.unwrap();
         match root.query_drop("CALL own()").await {
-            Ok(()) => assert!(Instant::now() < until, "the definer keeps its rights"),
-            // Neither its rows nor itself.
+            Ok(()) => assert!(Instant::now() < until, "the definer still has the revoked privileges"),
+            // Access is denied either to the table or to the routine itself.
             Err(mysql_async::Error::Server(e)) if [1142, 1370].contains(&e.code) => break,
             Err(e) => panic!("{e}"),
         }
@@ -366,14 +366,14 @@ async fn definitions_run_with_the_rights_of_who_made_them() {
 }
 
 #[tokio::test]
-async fn structure_is_changed_with_the_users_own_rights() {
-    let ctl = dba();
+async fn ddl_runs_with_the_privileges_of_the_user() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["t_mine", "t_bank"]).await;
     root.query_drop("INSERT INTO t_bank.s VALUES (1, 42)")
         .await
         .unwrap();
     add(ctl, "builder", "p");
-    fine(
+    ctl_ok(
         ctl,
         &["user", "grant", "builder", "t_mine", "read,write,ddl"],
     );
@@ -397,7 +397,7 @@ async fn structure_is_changed_with_the_users_own_rights() {
     let mut shard = crate::cluster::connect(ctl.shard_port).await;
     let pid = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 't_mine'";
     assert_eq!(shard.query_first(pid).await.unwrap(), Some(2));
-    // The proxy reads no further than the query's names; the server looks into the view.
+    // The proxy checks only the names in the query; the server checks the tables behind the view.
     for sql in [
         "USE t_mine",
         "CREATE SQL SECURITY INVOKER VIEW hidden AS SELECT * FROM t_bank.s",
@@ -412,17 +412,17 @@ async fn structure_is_changed_with_the_users_own_rights() {
 }
 
 #[tokio::test]
-async fn who_may_write_may_change_temporary_tables_alone() {
-    let ctl = dba();
+async fn write_privilege_allows_ddl_only_on_temporary_tables() {
+    let ctl = ctl_cluster();
     databases(&["w_scratch"]).await;
     add(ctl, "scratcher", "p");
-    fine(
+    ctl_ok(
         ctl,
         &["user", "grant", "scratcher", "w_scratch", "read,write"],
     );
     let mut c = log_in("scratcher", "p", "w_scratch").await.unwrap();
     for sql in [
-        // It hides a permanent one.
+        // This temporary table shadows a permanent one.
         "CREATE TEMPORARY TABLE s (a INT)",
         "ALTER TABLE s ADD b INT",
         "CREATE INDEX i ON s (a)",

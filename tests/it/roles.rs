@@ -1,13 +1,13 @@
-//! Who may do what on the admin port, by the role of a token.
+//! Role-based access to the admin port: each token grants the viewer, operator or admin role.
 
-use crate::admin::{cookie_of, form, form_secret, http};
+use crate::admin::{cookie_of, form, csrf_token, http};
 use crate::cluster::shared;
-use crate::configured::{Configured, servers_of};
-use crate::folder::{Folder, secret_file};
-use crate::shardctl::at;
+use crate::configured::{ProxyProcess, servers_of};
+use crate::folder::{TestDir, secret_file};
+use crate::shardctl::ctl_at;
 use std::process::Command;
 
-const NAMES: [(&str, &str); 3] = [
+const TOKENS: [(&str, &str); 3] = [
     ("SHARDWRIGHT_ADMIN__TOKEN_FILE", "the-admin-has-this-token"),
     (
         "SHARDWRIGHT_ADMIN__OPERATOR_TOKEN_FILE",
@@ -19,23 +19,23 @@ const NAMES: [(&str, &str); 3] = [
     ),
 ];
 
-/// A proxy with a token for each role; the files are in the order of [`NAMES`].
-fn with_roles(name: &str, dir: &Folder) -> (Configured, Vec<String>) {
+/// Starts a proxy with one token per role. Returns it and the token files, in the order of [`TOKENS`].
+fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
     let file = |(name, token): &(&str, &str)| secret_file(dir, name, token);
-    let files: Vec<_> = NAMES.iter().map(file).collect();
-    let settings = NAMES.iter().zip(&files);
+    let files: Vec<_> = TOKENS.iter().map(file).collect();
+    let settings = TOKENS.iter().zip(&files);
     let settings: Vec<_> = settings.map(|((name, _), f)| (*name, f.as_str())).collect();
     let servers = servers_of(shared(), 2);
-    let proxy = Configured::start_set(name, &servers, &crate::logins::users(), &settings);
+    let proxy = ProxyProcess::start_with_env(name, &servers, &crate::logins::users(), &settings);
     (proxy, files)
 }
 
 #[test]
-fn a_viewer_looks_an_operator_steers_and_an_admin_does_all() {
-    let dir = Folder::new("roles");
+fn admin_commands_require_their_role() {
+    let dir = TestDir::new("roles");
     let (proxy, files) = with_roles("roles", &dir);
     let run =
-        |file: &str, args: &[&str]| at(proxy.admin, &[&["--token-file", file], args].concat());
+        |file: &str, args: &[&str]| ctl_at(proxy.admin, &[&["--token-file", file], args].concat());
     let [admin, operator, viewer] = &files[..] else {
         panic!("{files:?}");
     };
@@ -52,7 +52,7 @@ fn a_viewer_looks_an_operator_steers_and_an_admin_does_all() {
         (operator, &setting, "admin"),
     ] {
         let (code, text) = run(file, args);
-        let why = format!("this is for the role {role}");
+        let why = format!("requires the role {role}");
         assert!(code == 1 && text.contains(&why), "{args:?}: {code}: {text}");
     }
     for (file, args) in [
@@ -66,18 +66,18 @@ fn a_viewer_looks_an_operator_steers_and_an_admin_does_all() {
 }
 
 #[test]
-fn the_pages_know_who_looks() {
-    let dir = Folder::new("page-roles");
+fn dashboard_enforces_roles() {
+    let dir = TestDir::new("page-roles");
     let (proxy, _) = with_roles("page-roles", &dir);
-    let operator = cookie_of(proxy.admin, NAMES[1].1);
-    let viewer = cookie_of(proxy.admin, NAMES[2].1);
+    let operator = cookie_of(proxy.admin, TOKENS[1].1);
+    let viewer = cookie_of(proxy.admin, TOKENS[2].1);
     let rules = |cookie: &str| {
         let head = format!("GET /rules HTTP/1.1\r\nHost: localhost\r\nCookie: {cookie}");
         http(proxy.admin, &head)
     };
     assert!(rules(&viewer).starts_with("HTTP/1.1 200"));
-    let secret = form_secret(&rules(&operator));
-    let kill = format!("secret={secret}&id=4000000&what=query");
+    let secret = csrf_token(&rules(&operator));
+    let kill = format!("secret={secret}&id=4000000&scope=query");
     let change = format!("secret={secret}&name=lease_ms&value=4000");
     let post = |path, cookie: &str, fields: &str| form(proxy.admin, path, cookie, fields);
     assert!(post("/running/kill", &viewer, &kill).starts_with("HTTP/1.1 403"));
@@ -89,10 +89,10 @@ fn the_pages_know_who_looks() {
     );
 }
 
-/// Nobody could say which of them was meant.
+/// The role of a shared token would be ambiguous.
 #[test]
-fn two_roles_have_two_tokens() {
-    let dir = Folder::new("one-token");
+fn two_roles_cannot_share_a_token() {
+    let dir = TestDir::new("one-token");
     let file = secret_file(&dir, "token", "one-token-for-everybody");
     let config = format!(
         "[proxy]\nlisten = \"127.0.0.1:0\"\n[meta]\ndir = \"{0}/meta\"\n[admin]\nlisten = \"127.0.0.1:0\"\n\
@@ -104,20 +104,20 @@ fn two_roles_have_two_tokens() {
     let mut proxy = Command::new(crate::binaries::SHARDWRIGHT);
     let proxy = proxy.arg("proxy").arg("--config").arg(dir.join("c.toml"));
     let out = proxy.output().unwrap();
-    let said = String::from_utf8_lossy(&out.stderr);
+    let stderr = String::from_utf8_lossy(&out.stderr);
     assert!(
-        !out.status.success() && said.contains("same token"),
-        "{said}"
+        !out.status.success() && stderr.contains("same token"),
+        "{stderr}"
     );
 }
 
 #[test]
-fn levels_of_the_log_change_while_the_proxies_run() {
-    let dir = Folder::new("levels");
+fn log_levels_change_at_runtime() {
+    let dir = TestDir::new("levels");
     let (proxy, files) = with_roles("levels", &dir);
     let log = |args: &[&str]| {
         let all = [&["--token-file", &files[1], "proxy", "log"], args].concat();
-        at(proxy.admin, &all)
+        ctl_at(proxy.admin, &all)
     };
     let (first, before) = log(&[]);
     assert_eq!(first, 0, "{before}");
@@ -126,5 +126,5 @@ fn levels_of_the_log_change_while_the_proxies_run() {
     let (code, text) = log(&["shard=loud"]);
     assert!(code == 1 && text.contains("refused: shard=loud"), "{text}");
     assert!(log(&[]).1.contains("info,shard=debug"));
-    assert_eq!(log(&["--undo"]), (0, before));
+    assert_eq!(log(&["--reset"]), (0, before));
 }

@@ -1,9 +1,10 @@
-//! The compare suite: whole schemas with their reads, on proxies over different numbers of shards and on one
-//! plain server. Answers agree in everything that a client sees, or the proxy refuses; refusals are counted.
+//! The comparison suite: whole schemas and their queries run on proxies with different shard counts and on a
+//! standalone server. Results must be identical in everything a client can observe, unless the proxy refuses
+//! the statement; refusals are counted.
 //!
-//! An ordinary run takes two shards (TPC-H and TPC-C four too) and a part of the statements that templates
-//! make; `make soak PARTS=compare` runs all of them.
-//! SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA] chooses, e.g. `4:tpch`, and then all statements run.
+//! A normal run uses two shards (and also four for TPC-H and TPC-C) and a sample of the statements that
+//! templates expand to; `make soak PARTS=compare` runs all of them. `SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA]`,
+//! for example `4:tpch`, selects a configuration and runs all its statements.
 
 #[cfg(feature = "benchmark-queries")]
 mod benchmarks;
@@ -16,26 +17,26 @@ use mysql_async::{Conn, Params, Row, Value};
 use script::Script;
 use std::collections::{BTreeMap, HashSet};
 
-/// Statements that templates make of one line, unless all are asked for.
-fn of_each_template() -> usize {
+/// How many statements to sample from each template, unless all are requested.
+fn samples_per_template() -> usize {
     crate::tier::by_tier(1, 3)
 }
 
-/// Rows of an INSERT that fills a table.
-const ROWS_EACH: usize = 200;
-/// Lists the tables that have rows.
+/// Rows per INSERT when loading a table.
+const ROWS_PER_INSERT: usize = 200;
+/// Lists the base tables of the current database.
 const TABLES: &str = "SELECT table_name FROM information_schema.tables \
                       WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE'";
-/// Of the statements that a plain server answers, at most one in so many may be refused; on MySQL, which
-/// cannot read copies twice, twice as many.
+/// At most one in this many statements that succeed on the standalone server may be refused. Twice as many
+/// are allowed on MySQL, which cannot open a temporary table twice in one statement.
 const REFUSED_AT_MOST_ONE_IN: usize = 100;
 
-/// What comparing gave.
+/// The results of a comparison run.
 #[derive(Default)]
 struct Tally {
     statements: HashSet<String>,
     compared: usize,
-    /// Statements by the reason of their refusal.
+    /// Refused statements, grouped by the reason.
     refused: BTreeMap<String, Vec<String>>,
     different: Vec<String>,
 }
@@ -64,15 +65,16 @@ impl Tally {
     }
 }
 
-/// A proxy and a plain server with the same tables.
-struct Both {
+/// Connections to a proxy (`ours`) and a standalone server (`theirs`) with the same tables.
+struct ServerPair {
     ours: Conn,
     theirs: Conn,
     on_mysql: bool,
 }
 
-impl Both {
-    /// Makes the tables on both, fills them on the plain server, and copies the rows.
+impl ServerPair {
+    /// Creates the tables on both sides, loads them on the standalone server, and copies the rows to the
+    /// proxy.
     async fn fill(&mut self, script: &Script, shards: usize) {
         let database = format!("{}_{shards}", script.name);
         for sql in [
@@ -88,7 +90,7 @@ impl Both {
             true => script.numbers(),
             false => Vec::new(),
         };
-        let make = numbers.iter().map(|(name, first, last)| {
+        let create = numbers.iter().map(|(name, first, last)| {
             format!(
                 "CREATE TABLE {name} WITH RECURSIVE n AS (SELECT {first} AS seq UNION ALL \
                  SELECT seq + 1 FROM n WHERE seq < {last}) SELECT seq FROM n"
@@ -97,12 +99,12 @@ impl Both {
         let drop = numbers
             .iter()
             .map(|(name, ..)| format!("DROP TABLE {name}"));
-        let (make, drop): (Vec<String>, Vec<String>) = (make.collect(), drop.collect());
+        let (create, drop): (Vec<String>, Vec<String>) = (create.collect(), drop.collect());
         if self.on_mysql {
             let deep = "SET cte_max_recursion_depth = 1000000";
             self.theirs.query_drop(deep).await.unwrap();
         }
-        for sql in make.iter().chain(&script.rows).chain(&drop) {
+        for sql in create.iter().chain(&script.rows).chain(&drop) {
             let done = self.theirs.query_drop(sql).await;
             done.unwrap_or_else(|e| panic!("{sql}: {e}"));
         }
@@ -113,7 +115,7 @@ impl Both {
     }
 
     async fn run(&mut self, sql: &str) {
-        let sql = &self.of_its_kind(sql);
+        let sql = &self.for_engine(sql);
         for conn in [&mut self.theirs, &mut self.ours] {
             let done = conn.query_drop(sql).await;
             done.unwrap_or_else(|e| panic!("{sql}: {e}"));
@@ -134,8 +136,8 @@ impl Both {
                 format!("({})", values.join(","))
             })
             .collect();
-        for some in rows.chunks(ROWS_EACH) {
-            let sql = format!("INSERT INTO {table} VALUES {}", some.join(","));
+        for chunk in rows.chunks(ROWS_PER_INSERT) {
+            let sql = format!("INSERT INTO {table} VALUES {}", chunk.join(","));
             let done = self.ours.query_drop(&sql).await;
             done.unwrap_or_else(|e| panic!("{table}: {e}"));
         }
@@ -151,7 +153,7 @@ impl Both {
     fn count(&self, sql: &str, prepared: bool, (ours, theirs): (&Seen, &Seen), tally: &mut Tally) {
         tally.statements.insert(sql.to_string());
         match (ours, theirs) {
-            (Seen::Error(1235, _, why), Seen::Answer { .. }) => {
+            (Seen::Error(1235, _, why), Seen::Success { .. }) => {
                 let list = tally.refused.entry(why.clone()).or_default();
                 list.push(sql.to_string());
             }
@@ -167,9 +169,9 @@ impl Both {
     }
 }
 
-impl Both {
-    /// The statement with what its servers know instead of what MariaDB does.
-    fn of_its_kind(&self, sql: &str) -> String {
+impl ServerPair {
+    /// Replaces MariaDB-only collations in `sql` when the servers are MySQL.
+    fn for_engine(&self, sql: &str) -> String {
         match self.on_mysql {
             true => sql.replace("utf8mb4_nopad_bin", "utf8mb4_0900_bin"),
             false => sql.to_string(),
@@ -178,17 +180,18 @@ impl Both {
 
     fn agree(&self, ours: &Seen, theirs: &Seen) -> bool {
         match self.on_mysql {
-            true => ours.without_chance_on_mysql() == theirs.without_chance_on_mysql(),
-            false => ours.without_chance() == theirs.without_chance(),
+            true => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
+            false => ours.normalized() == theirs.normalized(),
         }
     }
 
-    /// The edits of a script, as text and prepared by turns: none may fail, and all tables agree afterwards.
+    /// Runs the writes of a script, alternating between the text and binary protocols. None may fail, and all
+    /// tables must match afterwards.
     async fn edit(&mut self, script: &Script, tally: &mut Tally) {
         if script.edits.is_empty() {
             return;
         }
-        // MySQL prepares none of these.
+        // MySQL cannot prepare transaction control statements.
         let is_control = |sql: &str| !sql.contains(' ') || sql.starts_with("START");
         let tables: Vec<String> = self.theirs.query(TABLES).await.unwrap();
         let rows: Vec<String> = tables
@@ -209,8 +212,8 @@ impl Both {
         }
     }
 
-    /// The reads and edits of these scripts; of all, if none is named.
-    async fn all(mut self, shards: usize, of_each: usize, only: &[&str]) {
+    /// Compares the reads and writes of the scripts named in `only`, or of all scripts if it is empty.
+    async fn compare_scripts(mut self, shards: usize, samples: usize, only: &[&str]) {
         let mut tally = Tally::default();
         for script in Script::all(shards) {
             if !only.is_empty() && !only.contains(&script.name.as_str()) {
@@ -218,7 +221,7 @@ impl Both {
             }
             self.fill(&script, shards).await;
             for template in &script.reads {
-                for sql in script::some(script::expand(template), of_each) {
+                for sql in script::sample(script::expand(template), samples) {
                     for prepared in [false, true] {
                         self.compare(&sql, prepared, &mut tally).await;
                     }
@@ -233,33 +236,33 @@ impl Both {
     }
 }
 
-/// A part of the suite between a proxy over two MySQL servers and another one.
+/// Runs a sample of the suite on a proxy with two MySQL shards and on a standalone MySQL server.
 #[cfg(feature = "mysql-server")]
 pub async fn on_mysql(ours: Conn, theirs: Conn) {
     let on_mysql = true;
-    let both = Both {
+    let pair = ServerPair {
         ours,
         theirs,
         on_mysql,
     };
-    both.all(2, of_each_template(), &[]).await;
+    pair.compare_scripts(2, samples_per_template(), &[]).await;
 }
 
-async fn compare(shards: usize, of_each: usize, only: &[&str]) {
+async fn compare(shards: usize, samples: usize, only: &[&str]) {
     let cluster = Cluster::start(&format!("schemas_{shards}"), shards as u16, &[]);
-    let both = Both {
+    let pair = ServerPair {
         ours: connect(cluster.port).await,
         theirs: connect(plain().shard_port).await,
         on_mysql: false,
     };
-    both.all(shards, of_each, only).await;
+    pair.compare_scripts(shards, samples, only).await;
     cluster.stop();
 }
 
 #[tokio::test]
-async fn reads_of_whole_schemas_agree() {
+async fn queries_on_whole_schemas_match_a_single_server() {
     let Ok(chosen) = std::env::var("SHARDWRIGHT_COMPARE") else {
-        return compare(2, of_each_template(), &[]).await;
+        return compare(2, samples_per_template(), &[]).await;
     };
     let (shards, schema) = match chosen.split_once(':') {
         Some((shards, schema)) => (shards, Some(schema)),
@@ -269,9 +272,9 @@ async fn reads_of_whole_schemas_agree() {
 }
 
 #[tokio::test]
-async fn tpch_and_tpcc_agree_over_four_shards() {
-    // What is chosen runs by itself.
+async fn tpch_and_tpcc_match_on_four_shards() {
+    // If a configuration is selected, only that one runs.
     if std::env::var_os("SHARDWRIGHT_COMPARE").is_none() {
-        compare(4, of_each_template(), &["tpch", "tpcc"]).await;
+        compare(4, samples_per_template(), &["tpch", "tpcc"]).await;
     }
 }

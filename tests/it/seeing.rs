@@ -1,11 +1,11 @@
-//! What the proxy knows of statements: digests, the slow log, traffic rules, the tables of `shardwright`, and
-//! the pages that show it all.
+//! Observability: statement digests, the slow log, traffic rules, the `shardwright` system tables and the
+//! dashboard.
 
 use crate::admin::{get, http};
 use crate::cluster::{Cluster, connect, connect_as, error_of};
-use crate::configured::{Configured, servers_of};
-use crate::folder::Folder;
-use crate::shardctl::fine;
+use crate::configured::{ProxyProcess, servers_of};
+use crate::folder::TestDir;
+use crate::shardctl::ctl_ok;
 use crate::wait::{DEADLINE, IN_SLEEP, until_statements, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
@@ -13,21 +13,21 @@ use serde_json::Value;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Not the cluster that other tests share: their statements fill its table of digests.
+/// A cluster for this module only: statements of other tests would fill the digest table of the shared one.
 fn observed() -> &'static Cluster {
     static CLUSTER: std::sync::OnceLock<Cluster> = std::sync::OnceLock::new();
     CLUSTER.get_or_init(|| Cluster::start("observed", 2, &[]))
 }
 
-/// An answer of the API.
+/// Sends a GET request to the admin API and returns the JSON body.
 fn api(port: u16, path: &str) -> Value {
     let head = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Shardwright-User: x");
-    let answer = http(port, &head);
-    assert!(answer.starts_with("HTTP/1.1 200"), "{path}: {answer}");
-    serde_json::from_str(answer.split("\r\n\r\n").nth(1).unwrap()).unwrap()
+    let response = http(port, &head);
+    assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+    serde_json::from_str(response.split("\r\n\r\n").nth(1).unwrap()).unwrap()
 }
 
-/// The digest whose text has a part.
+/// Returns the most recent digest whose statement contains `part`.
 pub fn digest(port: u16, part: &str) -> Option<Value> {
     let list = api(port, "/v1/digests?limit=2000&order=latest");
     let digests = list["digests"].as_array().unwrap().iter();
@@ -35,7 +35,7 @@ pub fn digest(port: u16, part: &str) -> Option<Value> {
     digests.clone().find(has).cloned()
 }
 
-/// A cluster of two shards with a sharded table of its own.
+/// Creates `database` with a sharded table `t` of five rows. Returns a connection that uses it.
 pub(crate) async fn table(cluster: &Cluster, database: &str) -> Conn {
     let mut c = connect(cluster.port).await;
     for sql in [
@@ -50,7 +50,7 @@ pub(crate) async fn table(cluster: &Cluster, database: &str) -> Conn {
 }
 
 #[tokio::test]
-async fn statements_are_counted_by_what_they_have_in_common() {
+async fn statements_are_aggregated_by_digest() {
     let cluster = observed();
     let mut c = table(cluster, "seen").await;
     for id in 1..=20 {
@@ -68,26 +68,26 @@ async fn statements_are_counted_by_what_they_have_in_common() {
     let one = digest(cluster.admin, "one_shard").unwrap();
     assert_eq!(one["text"], sql);
     assert_eq!(one["database"], "seen");
-    let figure = |d: &Value, name: &str| d["figures"][name].as_u64().unwrap();
-    // Text and prepared statements are one.
+    let total = |d: &Value, name: &str| d["totals"][name].as_u64().unwrap();
+    // Text and prepared statements share a digest.
     assert_eq!(
-        [figure(&one, "count"), figure(&one, "rows_sent")],
+        [total(&one, "count"), total(&one, "rows_sent")],
         [30, 5 + 5]
     );
-    assert_eq!([figure(&one, "shards"), figure(&one, "errors")], [30, 0]);
-    assert!(figure(&one, "total_us") >= figure(&one, "max_us") && figure(&one, "min_us") > 0);
+    assert_eq!([total(&one, "shards"), total(&one, "errors")], [30, 0]);
+    assert!(total(&one, "total_us") >= total(&one, "max_us") && total(&one, "min_us") > 0);
     assert_eq!(one["users"], serde_json::json!(["root"]));
     let all = digest(cluster.admin, "all_shards").unwrap();
-    assert_eq!([figure(&all, "shards"), figure(&all, "rows_sent")], [2, 5]);
+    assert_eq!([total(&all, "shards"), total(&all, "rows_sent")], [2, 5]);
     let wrong = digest(cluster.admin, "wrong").unwrap();
     assert_eq!(
-        [figure(&wrong, "errors"), figure(&wrong, "last_error")],
+        [total(&wrong, "errors"), total(&wrong, "last_error")],
         [1, code.into()]
     );
 }
 
 #[tokio::test]
-async fn the_shard_that_a_statement_waits_for_is_known() {
+async fn digest_records_wait_time_per_shard() {
     let cluster = observed();
     let mut c = table(cluster, "waited").await;
     for sql in [
@@ -97,7 +97,7 @@ async fn the_shard_that_a_statement_waits_for_is_known() {
     ] {
         c.query_drop(sql).await.unwrap();
     }
-    // Only s2 has a row to sleep at.
+    // Only s2 has a row, so only s2 sleeps.
     let sql = "SELECT id FROM uneven AS waits WHERE SLEEP(0.5) = 0";
     let _: Vec<i32> = c.query(sql).await.unwrap();
     let waits = digest(cluster.admin, "waits").unwrap();
@@ -108,18 +108,18 @@ async fn the_shard_that_a_statement_waits_for_is_known() {
     assert!(page.contains("for s2, and "), "{page}");
 }
 
-/// A proxy of its own over the shared servers, with a slow log.
-fn with_slow_log(name: &str, file: &str, format: &str) -> Configured {
+/// Starts another proxy on this module's shards, with a slow log.
+fn with_slow_log(name: &str, file: &str, format: &str) -> ProxyProcess {
     let servers = servers_of(observed(), 2);
     let settings = [
         ("SHARDWRIGHT_SLOW_LOG__THRESHOLD_MS", "100"),
         ("SHARDWRIGHT_SLOW_LOG__FILE", file),
         ("SHARDWRIGHT_SLOW_LOG__FORMAT", format),
     ];
-    Configured::start_set(name, &servers, &crate::logins::users(), &settings)
+    ProxyProcess::start_with_env(name, &servers, &crate::logins::users(), &settings)
 }
 
-/// Waits until a condition holds.
+/// Polls until `holds` is true. Panics, naming `what`, on timeout.
 fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let end = Instant::now() + DEADLINE;
     while !holds() {
@@ -129,8 +129,8 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 #[tokio::test]
-async fn slow_statements_are_in_a_log_that_tools_of_mysql_read() {
-    let dir = Folder::new("slow-log");
+async fn slow_log_is_readable_by_mysql_tools() {
+    let dir = TestDir::new("slow-log");
     let file = dir.join("slow.log");
     let proxy = with_slow_log("slow", file.to_str().unwrap(), "mysql");
     let mut c = connect_as(proxy.port, "native", crate::logins::PASSWORD).await;
@@ -140,20 +140,20 @@ async fn slow_statements_are_in_a_log_that_tools_of_mysql_read() {
         c.query_drop(sql).await.unwrap();
     }
     let text = || std::fs::read_to_string(&file).unwrap_or_default();
-    until("three are written", || {
+    until("three entries are logged", || {
         text().matches("# Query_time").count() == 3
     });
     assert!(!text().contains("secret"), "{}", text());
-    // Moved away as logrotate does it: the next one makes the file anew.
+    // Rename the file as logrotate does; the next entry recreates it.
     std::fs::rename(&file, dir.join("old.log")).unwrap();
     c.query_drop("SELECT SLEEP(0.2)").await.unwrap();
-    until("the next one is in a new file", || text().contains("SLEEP"));
+    until("the next entry is in a new file", || text().contains("SLEEP"));
     if Command::new("pt-query-digest")
         .arg("--version")
         .output()
         .is_err()
     {
-        eprintln!("NOT TESTED: pt-query-digest reads the slow log (percona-toolkit is not there)");
+        eprintln!("NOT TESTED: pt-query-digest reads the slow log (percona-toolkit is not installed)");
         return;
     }
     let mut tool = Command::new("pt-query-digest");
@@ -170,35 +170,35 @@ async fn slow_statements_are_in_a_log_that_tools_of_mysql_read() {
 }
 
 #[tokio::test]
-async fn a_digest_has_a_threshold_of_its_own() {
+async fn slow_log_threshold_can_be_set_per_digest() {
     let sql = "SELECT 1 AS `known to be quick`";
     let mut c = connect(observed().port).await;
     c.query_drop(sql).await.unwrap();
     let id = digest(observed().admin, "known to be quick").unwrap()["id"].clone();
-    let dir = Folder::new("of-digest");
+    let dir = TestDir::new("of-digest");
     let file = dir.join("slow.log");
-    let of_digest = format!(
-        "{}[slow_log.threshold_ms_of_digest]\n{} = 0\n",
+    let config = format!(
+        "{}[slow_log.threshold_ms_by_digest]\n{} = 0\n",
         crate::logins::users(),
         id.as_str().unwrap()
     );
     let settings = [("SHARDWRIGHT_SLOW_LOG__FILE", file.to_str().unwrap())];
     let servers = servers_of(observed(), 2);
-    let proxy = Configured::start_set("of-digest", &servers, &of_digest, &settings);
+    let proxy = ProxyProcess::start_with_env("of-digest", &servers, &config, &settings);
     let mut c = connect_as(proxy.port, "native", crate::logins::PASSWORD).await;
     c.query_drop("SELECT 1 AS another").await.unwrap();
     c.query_drop(sql).await.unwrap();
     let text = || std::fs::read_to_string(&file).unwrap_or_default();
-    until("it is written", || text().contains("known to be quick"));
+    until("the statement is logged", || text().contains("known to be quick"));
     assert!(!text().contains("another"), "{}", text());
 }
 
 #[tokio::test]
-async fn a_full_disk_costs_lines_and_no_statement() {
+async fn full_disk_drops_slow_log_entries_without_failing_statements() {
     let proxy = with_slow_log("full", "/dev/full", "json");
     let mut c = connect_as(proxy.port, "native", crate::logins::PASSWORD).await;
     c.query_drop("SELECT SLEEP(0.15)").await.unwrap();
-    until("the loss is counted", || {
+    until("the dropped entry is counted", || {
         let page = get(proxy.admin, "/metrics");
         page.contains("shardwright_slow_statements_left_out_total 1")
             && page.contains("shardwright_slow_statements_total 1")
@@ -208,8 +208,8 @@ async fn a_full_disk_costs_lines_and_no_statement() {
 }
 
 #[tokio::test]
-async fn rules_refuse_and_limit_statements() {
-    let cluster = crate::shardctl::dba();
+async fn traffic_rules_count_and_refuse_statements() {
+    let cluster = crate::shardctl::ctl_cluster();
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE ruled").await.unwrap();
     c.query_drop("USE ruled").await.unwrap();
@@ -220,13 +220,13 @@ async fn rules_refuse_and_limit_statements() {
     c.query_drop(scan).await.unwrap();
     let id = digest(cluster.admin, "held_back").unwrap()["id"].clone();
     let limit = ["traffic", "limit", "--digest", id.as_str().unwrap()];
-    fine(cluster, &[&limit[..], &["--only-count"]].concat());
+    ctl_ok(cluster, &[&limit[..], &["--only-count"]].concat());
     c.query_drop(scan).await.unwrap();
     let refuse = ["--reason", "full scans", "--minutes", "5"];
-    fine(cluster, &[&limit[..], &refuse].concat());
+    ctl_ok(cluster, &[&limit[..], &refuse].concat());
     let (code, text) = error_of(&mut c, scan).await;
     assert!(code == 1227 && text.contains("full scans"), "{code} {text}");
-    // Others run, and what ends a transaction always does.
+    // Other statements still run, and COMMIT and ROLLBACK always do.
     c.query_drop("SELECT COUNT(*) FROM t").await.unwrap();
     let list = api(cluster.admin, "/v1/traffic");
     let hits: Vec<_> = list
@@ -237,7 +237,7 @@ async fn rules_refuse_and_limit_statements() {
         .collect();
     assert_eq!(hits, [2, 1], "{list}");
     for rule in list.as_array().unwrap() {
-        fine(cluster, &["traffic", "drop", &rule["number"].to_string()]);
+        ctl_ok(cluster, &["traffic", "drop", &rule["number"].to_string()]);
     }
     c.query_drop(scan).await.unwrap();
     assert!(
@@ -248,15 +248,15 @@ async fn rules_refuse_and_limit_statements() {
     );
 }
 
-/// Tables that have no rows where all is well.
+/// System tables that are empty in a healthy cluster.
 const MAY_BE_EMPTY: [&str; 4] = ["slow_log", "jobs", "traffic_rules", "global_transactions"];
 
 #[tokio::test]
-async fn any_client_reads_what_the_proxies_know() {
+async fn system_tables_can_be_queried_with_sql() {
     let cluster = observed();
     let mut c = table(cluster, "known").await;
     let _: Vec<i32> = c
-        // Among many others, those that take the most time are known one by one.
+        // When there are many digests, only the most time-consuming are tracked individually.
         .query("SELECT v FROM t AS in_sql WHERE id = 1 AND SLEEP(0.5) = 0")
         .await
         .unwrap();
@@ -268,8 +268,8 @@ async fn any_client_reads_what_the_proxies_know() {
     let sql = "SELECT COUNT(*), SUM(up) FROM shardwright.shards JOIN shardwright.settings \
                ON settings.name = 'lease_ms'";
     assert_eq!(c.query_first(sql).await.unwrap(), Some((2, 2)));
-    // One in 32 is counted and stands for the others. Tables that are placed alike are counted together, so
-    // that this one is placed like no other test's.
+    // One statement in 32 is sampled. Tables with the same placement are counted together, so this placement
+    // differs from those of all other tests.
     let own = "CREATE TABLE own (id INT PRIMARY KEY) SHARD BY LIST (id) \
                (PARTITION known VALUES IN (1) ON s1, PARTITION others DEFAULT ON s2)";
     c.query_drop(own).await.unwrap();
@@ -298,7 +298,7 @@ async fn any_client_reads_what_the_proxies_know() {
 }
 
 #[tokio::test]
-async fn prepared_queries_read_them_too() {
+async fn system_tables_can_be_queried_with_prepared_statements() {
     let mut c = connect(observed().port).await;
     let sql = "SELECT s.name, CAST(s.value AS UNSIGNED) + ? FROM shardwright.settings AS s WHERE s.name = ?";
     let row: Option<(String, u64)> = c.exec_first(sql, (1, "lease_ms")).await.unwrap();
@@ -309,11 +309,11 @@ async fn prepared_queries_read_them_too() {
 }
 
 #[tokio::test]
-async fn everybody_sees_their_own_and_a_watcher_all() {
-    let cluster = crate::shardctl::dba();
+async fn users_see_only_their_own_sessions_unless_granted_select() {
+    let cluster = crate::shardctl::ctl_cluster();
     let mut root = crate::users::databases(&["watched_a", "watched_b"]).await;
     crate::users::add(cluster, "watcher", "p");
-    fine(cluster, &["user", "grant", "watcher", "watched_a", "read"]);
+    ctl_ok(cluster, &["user", "grant", "watcher", "watched_a", "read"]);
     let mut c = crate::users::log_in("watcher", "p", "watched_a")
         .await
         .unwrap();
@@ -331,20 +331,20 @@ async fn everybody_sees_their_own_and_a_watcher_all() {
     c.query_drop("SELECT * FROM shardwright.digests")
         .await
         .unwrap();
-    // Tables beside them are not shown with them.
-    let detour = "SELECT * FROM shardwright.settings, watched_b.s";
-    assert!([1044, 1142].contains(&error_of(&mut c, detour).await.0));
+    // Joining a system table grants no access to other tables.
+    let join = "SELECT * FROM shardwright.settings, watched_b.s";
+    assert!([1044, 1142].contains(&error_of(&mut c, join).await.0));
 }
 
-/// The head and body of a page.
+/// Fetches a dashboard page and returns its headers and body.
 fn page(port: u16, path: &str) -> String {
-    let answer = get(port, path);
-    assert!(answer.starts_with("HTTP/1.1 200"), "{path}: {answer}");
-    answer
+    let response = get(port, path);
+    assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+    response
 }
 
 #[tokio::test]
-async fn every_page_is_there_and_runs_nothing_that_a_statement_brought() {
+async fn dashboard_pages_load_and_escape_statement_text() {
     let cluster = observed();
     let mut c = table(cluster, "paged").await;
     let script = "<script>alert(1)</script>";
@@ -380,11 +380,11 @@ async fn every_page_is_there_and_runs_nothing_that_a_statement_brought() {
     assert!(http(cluster.admin, other).starts_with("HTTP/1.1 421"));
 }
 
-/// Bytes of a page that a phone still loads at once.
+/// The largest page, in bytes, that still loads quickly on a phone.
 const PAGE_BYTES_MAX: usize = 500 << 10;
 
 #[tokio::test]
-async fn whatever_statements_are_made_of_the_pages_stay_small_and_plain() {
+async fn dashboard_pages_stay_small_and_free_of_control_characters() {
     let cluster = observed();
     let mut c = table(cluster, "odd").await;
     let ids: Vec<String> = (1..300_000).map(|n| n.to_string()).collect();
@@ -395,17 +395,17 @@ async fn whatever_statements_are_made_of_the_pages_stay_small_and_plain() {
     let rows: Vec<i32> = c.query(long).await.unwrap();
     assert_eq!(rows.len(), 5);
     let found = digest(cluster.admin, "very_long").unwrap();
-    assert_eq!(found["figures"]["shards"], 2);
+    assert_eq!(found["totals"]["shards"], 2);
     assert!(found["text"].as_str().unwrap().len() < 100, "{found}");
     for odd in [
         &b"SELECT 1 AS `bell \x07 and \x1b[31m red`"[..],
         b"SELECT '\xff\xfe', 1 AS `\xc3\x28 odd`",
         b"SELECT \x01\x02\x03",
     ] {
-        // Some of it no server understands.
+        // The server rejects some of these.
         let _ = c.query_drop(odd).await;
     }
-    // Random texts: each is a digest of its own.
+    // Each of these statements has a distinct digest.
     for part in 0..20 {
         let some = (0..100).map(|n| format!("SELECT 1 AS `storm_{part}_{n}`"));
         c.query_drop(some.collect::<Vec<_>>().join(";"))
@@ -427,14 +427,14 @@ async fn whatever_statements_are_made_of_the_pages_stay_small_and_plain() {
 }
 
 #[tokio::test]
-async fn buttons_work_from_our_own_pages_alone() {
+async fn dashboard_forms_reject_cross_site_requests() {
     let cluster = observed();
     let running = page(cluster.admin, "/settings");
     let secret = running.split("name=\"secret\" value=\"").nth(1).unwrap();
     let secret = &secret[..32];
     let send = |origin: &str, secret: &str| {
-        // Nobody has such an id here.
-        let body = format!("secret={secret}&id=4000000&what=query");
+        // No session has this id.
+        let body = format!("secret={secret}&id=4000000&scope=query");
         let host = format!("localhost:{}", cluster.admin);
         let kind = "application/x-www-form-urlencoded";
         let head = format!(
@@ -455,7 +455,7 @@ async fn buttons_work_from_our_own_pages_alone() {
 }
 
 #[tokio::test]
-async fn a_running_statement_is_ended_from_its_page() {
+async fn running_statement_can_be_killed_from_the_dashboard() {
     let cluster = observed();
     let db = "ended_from_page";
     let mut c = table(cluster, db).await;
@@ -468,16 +468,16 @@ async fn a_running_statement_is_ended_from_its_page() {
     let settings = page(cluster.admin, "/settings");
     let secret = &settings.split("name=\"secret\" value=\"").nth(1).unwrap()[..32];
     until_statements(cluster, db, IN_SLEEP, 1).await;
-    let body = format!("secret={secret}&id={id}&what=query");
+    let body = format!("secret={secret}&id={id}&scope=query");
     let head = format!(
         "POST /running/kill HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\n\
          Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\
          Connection: close\r\n\r\n{body}",
         body.len()
     );
-    let said = crate::admin::send(cluster.admin, &head);
-    assert!(said.contains("Ended the statement of session"), "{said}");
-    // A server takes a SLEEP that was interrupted for one that is done.
+    let response = crate::admin::send(cluster.admin, &head);
+    assert!(response.contains("Killed the query of session"), "{response}");
+    // The server reports an interrupted SLEEP as a success.
     within_deadline("the killed query", sleeping)
         .await
         .unwrap()

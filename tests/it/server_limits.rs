@@ -1,7 +1,7 @@
-//! Proxies live within the servers' `max_connections` and `max_prepared_stmt_count`.
+//! Proxies stay within the servers' `max_connections` and `max_prepared_stmt_count`.
 
-use crate::atomic::bed::{Bed, log_in};
-use crate::atomic::comes_to;
+use crate::atomic::bed::{Testbed, log_in};
+use crate::atomic::wait_for;
 use crate::cluster::{Cluster, connect, error_of};
 use crate::objects::run;
 use crate::protocol::Raw;
@@ -12,7 +12,7 @@ use wire::framer::Expect;
 
 #[tokio::test]
 async fn one_proxy_holds_a_hundred_transactions_and_shares_the_server_with_a_second() {
-    let mut bed = Bed::without_lines("hundred", "xa", 2, &["--workers", "2"]).await;
+    let mut bed = Testbed::without_relays("hundred", "xa", 2, &["--workers", "2"]).await;
     let mut open = Vec::new();
     for _ in 0..100 {
         let mut c = connect(bed.cluster.port).await;
@@ -29,14 +29,14 @@ async fn one_proxy_holds_a_hundred_transactions_and_shares_the_server_with_a_sec
     let _second = bed.proxy();
     let shrunk =
         "SELECT @@max_connections = 151 AND COUNT(*) < 80 FROM information_schema.PROCESSLIST";
-    comes_to(&mut bed.behind[0], shrunk, 1).await;
+    wait_for(&mut bed.direct[0], shrunk, 1).await;
     bed.cluster.stop();
 }
 
 #[tokio::test]
 async fn exhaustion_fails_the_statement_with_1040_and_leaves_room_for_recovery() {
     let small = ["--shard-option", "max-connections=40"];
-    let mut bed = Bed::without_lines("exhausted", "compensating", 2, &small).await;
+    let mut bed = Testbed::without_relays("exhausted", "compensating", 2, &small).await;
     let proxy = bed.proxy_with("[pool]\nwait_ms = 200\nconnections_per_shard = 500\n");
     let [a, b] = [bed.keys[0], bed.keys[1]];
     // Undo triggers are created while no transaction holds the table.
@@ -74,9 +74,9 @@ async fn exhaustion_fails_the_statement_with_1040_and_leaves_room_for_recovery()
         "INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{0:012x}{0:08x}{0:012x}')",
         1
     );
-    run(&mut bed.behind[1], &[&orphan]).await;
-    comes_to(
-        &mut bed.behind[1],
+    run(&mut bed.direct[1], &[&orphan]).await;
+    wait_for(
+        &mut bed.direct[1],
         "SELECT COUNT(*) FROM shardwright_sys.provisional",
         0,
     )
@@ -108,11 +108,11 @@ async fn prepare_and_close(c: &mut Conn, numbers: std::ops::Range<u32>) {
 #[tokio::test]
 async fn closed_statements_are_evicted_from_every_connection_and_proxy() {
     let small = ["--shard-option", "max-prepared-stmt-count=40"];
-    let mut bed = Bed::without_lines("evicted", "xa", 1, &small).await;
+    let mut bed = Testbed::without_relays("evicted", "xa", 1, &small).await;
     let second = bed.proxy();
     let mut in_transaction = connect(bed.cluster.port).await;
     run(&mut in_transaction, &["BEGIN"]).await;
-    // Each client finds the server full of what an idle one has left.
+    // Each client finds the server's limit used up by the statements that an idle client has left behind.
     prepare_and_close(&mut in_transaction, 0..40).await;
     prepare_and_close(&mut log_in(second.port).await.unwrap(), 100..300).await;
     prepare_and_close(&mut connect(bed.cluster.port).await, 300..500).await;
@@ -138,19 +138,19 @@ async fn an_eviction_spares_open_cursors_and_closed_ones_leak_nothing() {
     let mut raw = Raw::log_in_at(cluster.port);
     let prepare = |raw: &mut Raw, n: u32| {
         raw.send(0, format!("\x16SELECT n AS n{n} FROM d.t").as_bytes());
-        let (_, ok) = raw.answer(Expect::Prepare, 0).remove(0);
+        let (_, ok) = raw.read_response(Expect::Prepare, 0).remove(0);
         assert_eq!(ok[0], 0, "{}", String::from_utf8_lossy(&ok));
         ok[1..5].to_vec()
     };
     for round in 0..4 {
         let id = prepare(&mut raw, 0);
         raw.send(0, &[&[0x17], &id[..], &[1, 1, 0, 0, 0]].concat());
-        raw.answer(Expect::Cursor, 0);
+        raw.read_response(Expect::Cursor, 0);
         for n in 1..30 {
             prepare(&mut raw, round * 100 + n);
         }
         raw.send(0, &[&[0x1c], &id[..], &[9, 0, 0, 0]].concat());
-        assert_eq!(raw.answer(Expect::Rows, 0)[0].1, [0, 0, 7, 0, 0, 0]);
+        assert_eq!(raw.read_response(Expect::Rows, 0)[0].1, [0, 0, 7, 0, 0, 0]);
     }
     let mut server = connect(cluster.shard_port).await;
     run(&mut server, &["SET GLOBAL max_prepared_stmt_count = 1"]).await;

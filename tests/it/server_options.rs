@@ -1,11 +1,11 @@
-//! Shards with settings that production servers have.
+//! Shards with non-default settings that are common in production.
 
 use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Runs them one after the other.
+/// Runs the statements in order. Panics on the first error.
 pub async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
         let done = c.query_drop(*sql).await;
@@ -18,8 +18,9 @@ async fn text(c: &mut Conn, sql: &str) -> String {
     found.unwrap_or_else(|e| panic!("{sql}: {e}")).unwrap()
 }
 
-/// `second` is the server of the second shard, whose collation_server is not that of the first.
-pub async fn databases_have_one_default(c: &mut Conn, second: &mut Conn) {
+/// Checks that a database has the same default collation on all shards. `second` connects to s2, whose
+/// `collation_server` differs from that of s1.
+pub async fn check_database_collation(c: &mut Conn, second: &mut Conn) {
     let statements = [
         "CREATE DATABASE d",
         "USE d",
@@ -40,8 +41,9 @@ pub async fn databases_have_one_default(c: &mut Conn, second: &mut Conn) {
     assert_eq!(text(second, &default).await, text(c, &default).await);
 }
 
-/// Behind [`databases_have_one_default`], on servers that insist on primary keys.
-pub async fn copies_need_no_primary_key(c: &mut Conn) {
+/// Checks that gather works on servers that require primary keys. Must run after
+/// [`check_database_collation`].
+pub async fn check_gather_with_forced_primary_keys(c: &mut Conn) {
     let statements = [
         "CREATE VIEW groups_of_t AS SELECT g, COUNT(*) n FROM t GROUP BY g",
         "CREATE TABLE faces (id INT PRIMARY KEY, f VARCHAR(3) DEFAULT '\u{1F600}') SHARD BY HASH (id)",
@@ -58,7 +60,7 @@ pub async fn copies_need_no_primary_key(c: &mut Conn) {
     assert_eq!(text(c, sql).await, "4");
 }
 
-async fn views_follow_the_global_mode(c: &mut Conn) {
+async fn check_views_use_global_sql_mode(c: &mut Conn) {
     let view = "CREATE VIEW modes AS SELECT g, SUM(LENGTH(s)) n, \
         MAX(CAST(at + INTERVAL 0.7 SECOND AS DATETIME)) at FROM t GROUP BY g";
     run(c, &[view]).await;
@@ -66,8 +68,8 @@ async fn views_follow_the_global_mode(c: &mut Conn) {
     assert_eq!(text(c, sql).await, "20 2024-01-01 00:00:01");
 }
 
-/// With a max_allowed_packet of 64 KiB.
-async fn requests_fit_into_a_packet(c: &mut Conn) {
+/// Checks that requests to shards fit a `max_allowed_packet` of 64 KiB.
+async fn check_requests_fit_max_allowed_packet(c: &mut Conn) {
     let statements = [
         "CREATE TABLE wide (id INT PRIMARY KEY, k VARCHAR(250), s TEXT) SHARD BY HASH (id)",
         "INSERT INTO wide SELECT a.id * 100 + b.id * 10 + c.id, \
@@ -75,7 +77,7 @@ async fn requests_fit_into_a_packet(c: &mut Conn) {
         "CREATE TABLE keyed (id INT PRIMARY KEY, k VARCHAR(250), KEY (k)) SHARD BY HASH (id)",
         "INSERT INTO keyed SELECT w.id * 10 + t.id, IF(t.id = 1, w.k, '') FROM wide w, t",
         "CREATE TABLE narrow (id INT PRIMARY KEY, a INT, b INT, c INT, d INT, e INT) SHARD BY HASH (id)",
-        // Types alone fill a packet.
+        // The parameter types alone fill a packet.
         "INSERT INTO narrow SELECT k.id * 10 + t.id, NULL, NULL, NULL, NULL, NULL FROM keyed k, t \
          WHERE t.id < 4",
     ];
@@ -86,7 +88,7 @@ async fn requests_fit_into_a_packet(c: &mut Conn) {
 }
 
 #[tokio::test]
-async fn settings_of_servers_change_no_answer() {
+async fn server_settings_do_not_change_results() {
     let options = [
         "innodb-force-primary-key=1",
         "max-allowed-packet=65536",
@@ -97,9 +99,9 @@ async fn settings_of_servers_change_no_answer() {
     let mut second = connect(servers_of(&cluster, 2)[1].port).await;
     run(&mut second, &["SET GLOBAL collation_server = utf8mb4_bin"]).await;
     let mut c = connect(cluster.port).await;
-    databases_have_one_default(&mut c, &mut second).await;
-    copies_need_no_primary_key(&mut c).await;
-    views_follow_the_global_mode(&mut c).await;
-    requests_fit_into_a_packet(&mut c).await;
+    check_database_collation(&mut c, &mut second).await;
+    check_gather_with_forced_primary_keys(&mut c).await;
+    check_views_use_global_sql_mode(&mut c).await;
+    check_requests_fit_max_allowed_packet(&mut c).await;
     cluster.stop();
 }

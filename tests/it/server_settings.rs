@@ -1,4 +1,4 @@
-//! Servers whose configuration is not the usual one: the proxies follow it, or do not use the server.
+//! Servers with unusual global settings: the proxy either adopts them or stops using the server.
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::compare::Pair;
@@ -7,7 +7,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const CORPUS: &str = "\
 CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, s VARCHAR(900), n INT) COMMENT 'shard by hash(id)'
@@ -21,7 +21,7 @@ INSERT INTO t (s, n) SELECT s, n + 20 FROM t ORDER BY n LIMIT 3
 SELECT id % 3, n FROM t ORDER BY n";
 
 #[tokio::test]
-async fn steps_of_ids_and_lengths_of_sorting_are_those_of_the_servers() {
+async fn auto_increment_step_and_max_sort_length_follow_the_servers() {
     let options = [
         "auto-increment-increment=3",
         "auto-increment-offset=2",
@@ -39,7 +39,7 @@ async fn steps_of_ids_and_lengths_of_sorting_are_those_of_the_servers() {
 }
 
 #[tokio::test]
-async fn a_server_that_would_give_wrong_answers_is_not_used() {
+async fn server_with_incompatible_settings_is_not_used() {
     let cluster = Cluster::start("server-unfit", 2, &[]);
     let (mut c, mut server) = (
         connect(cluster.port).await,
@@ -66,13 +66,13 @@ async fn a_server_that_would_give_wrong_answers_is_not_used() {
     cluster.stop();
 }
 
-/// Until the first shard has such a state.
-async fn wait_for(c: &mut Conn, is_wanted: impl Fn(&str) -> bool) {
-    let until = Instant::now() + PATIENCE;
+/// Waits until the state of the first shard in SHOW SHARDS meets `condition`.
+async fn wait_for(c: &mut Conn, condition: impl Fn(&str) -> bool) {
+    let until = Instant::now() + TIMEOUT;
     loop {
         let shown: Vec<mysql_async::Row> = c.query("SHOW SHARDS").await.unwrap();
         let state: String = shown[0].get("State").unwrap();
-        if is_wanted(&state) {
+        if condition(&state) {
             return;
         }
         assert!(Instant::now() < until, "{state}");

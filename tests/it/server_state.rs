@@ -1,11 +1,11 @@
-//! What tools ask of a server itself: accounts, time zones, the state of one of several.
+//! Server-level information that tools query: accounts, time zones and the status of an individual shard.
 
 use crate::cluster::{connect, connect_as, error_of, shared};
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn the_state_of_a_server_is_asked_for_by_its_shard() {
+async fn server_status_is_queried_with_from_shard() {
     let mut c = connect(shared().port).await;
     let sql = "SHOW ENGINE INNODB STATUS";
     let (code, text) = error_of(&mut c, sql).await;
@@ -29,7 +29,7 @@ async fn the_state_of_a_server_is_asked_for_by_its_shard() {
 }
 
 #[tokio::test]
-async fn accounts_are_the_clusters_users() {
+async fn mysql_user_and_db_tables_list_cluster_users() {
     let mut c = connect(shared().port).await;
     for sql in [
         "CREATE DATABASE looked",
@@ -48,7 +48,7 @@ async fn accounts_are_the_clusters_users() {
     let sql = sql.replace("mysql.u.User", "u.User");
     let grants: Vec<(String, String, String)> = c.query(sql).await.unwrap();
     assert_eq!(grants, [("looked".into(), "Y".into(), "N".into())]);
-    // Only for those who may do everything.
+    // Only superusers may read these tables.
     let mut looker = connect_as(shared().port, "looker", "secret").await;
     let refused = error_of(&mut looker, "SELECT * FROM mysql.user").await;
     assert!([1142, 1227].contains(&refused.0), "{refused:?}");
@@ -56,11 +56,11 @@ async fn accounts_are_the_clusters_users() {
 }
 
 #[tokio::test]
-async fn time_zones_have_names() {
+async fn named_time_zones_work() {
     let mut c = connect(shared().port).await;
     let sql = "SELECT CAST(CONVERT_TZ('2026-07-01 12:00:00', 'UTC', 'Europe/Berlin') AS CHAR)";
-    let there: Option<String> = c.query_first(sql).await.unwrap();
-    assert_eq!(there.as_deref(), Some("2026-07-01 14:00:00"));
+    let converted: Option<String> = c.query_first(sql).await.unwrap();
+    assert_eq!(converted.as_deref(), Some("2026-07-01 14:00:00"));
     c.query_drop("SET time_zone = 'America/New_York', timestamp = 1767225600")
         .await
         .unwrap();
@@ -72,7 +72,7 @@ async fn time_zones_have_names() {
 }
 
 #[tokio::test]
-async fn the_owner_of_a_lock_is_not_a_connection_to_a_shard() {
+async fn is_used_lock_does_not_expose_shard_connection_ids() {
     let mut c = connect(shared().port).await;
     let sql = "SELECT GET_LOCK('owned', 0), IS_USED_LOCK('owned') = CONNECTION_ID()";
     assert_eq!(c.query_first(sql).await.unwrap(), Some((1, 1)));

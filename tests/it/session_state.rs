@@ -1,12 +1,12 @@
-//! What a session has set, by whatever statement or stored code, is what one server would have set; and the
-//! next session on the same server connection finds nothing of it.
+//! Session state, whether set by statements or by stored programs, matches that of a single server and never
+//! leaks to the next session on the same server connection.
 
 use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
 use crate::compare::see;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
-/// Runs the scripts of a corpus on the proxy and on one plain server.
+/// Runs the scripts of a corpus on the proxy and on a standalone server, and compares the results.
 async fn compare_scripts(corpus: &str, ours: u16, theirs: u16, name: &str) {
     let lines = corpus
         .lines()
@@ -20,22 +20,22 @@ async fn compare_scripts(corpus: &str, ours: u16, theirs: u16, name: &str) {
         let create = format!("CREATE DATABASE {database}");
         connect(ours).await.query_drop(&create).await.unwrap();
         connect(theirs).await.query_drop(&create).await.unwrap();
-        let mut pair = [fresh(ours, &database).await, fresh(theirs, &database).await];
+        let mut pair = [connect_to(ours, &database).await, connect_to(theirs, &database).await];
         for sql in script {
             if *sql == "again" {
                 let [a, b] = pair;
                 a.disconnect().await.unwrap();
                 b.disconnect().await.unwrap();
-                pair = [fresh(ours, &database).await, fresh(theirs, &database).await];
+                pair = [connect_to(ours, &database).await, connect_to(theirs, &database).await];
                 continue;
             }
-            let here = see(&mut pair[0], sql, false, Params::Empty, false).await;
-            let there = see(&mut pair[1], sql, false, Params::Empty, false).await;
-            if here != there {
+            let actual = see(&mut pair[0], sql, false, Params::Empty, false).await;
+            let expected = see(&mut pair[1], sql, false, Params::Empty, false).await;
+            if actual != expected {
                 different.push(format!(
                     "{database}: {sql}\n  ours:   {}\n  theirs: {}",
-                    here.shown(),
-                    there.shown()
+                    actual.shown(),
+                    expected.shown()
                 ));
             }
             compared += 1;
@@ -46,21 +46,22 @@ async fn compare_scripts(corpus: &str, ours: u16, theirs: u16, name: &str) {
     assert!(compared > 20, "{compared}");
 }
 
-async fn fresh(port: u16, database: &str) -> Conn {
+async fn connect_to(port: u16, database: &str) -> Conn {
     let mut c = connect(port).await;
     c.query_drop(format!("USE {database}")).await.unwrap();
     c
 }
 
 #[tokio::test]
-async fn sessions_are_as_on_one_server() {
+async fn session_state_matches_a_single_server() {
     let corpus = include_str!("../compare/session_state.sql");
     compare_scripts(corpus, shared().port, plain().shard_port, "state").await;
 }
 
-/// However ANSI_QUOTES is switched on, quoted names are read as names: routing and rights see the table.
+/// However ANSI_QUOTES is enabled, double-quoted names are parsed as identifiers, so routing and privilege
+/// checks see the table.
 #[tokio::test]
-async fn quoted_names_are_names_however_the_mode_was_set() {
+async fn ansi_quotes_is_honored_however_it_is_set() {
     let (mut c, db) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)")
         .await
@@ -82,7 +83,7 @@ async fn quoted_names_are_names_however_the_mode_was_set() {
         "ANSI_QUOTES",
         "'ORACLE'",
     ] {
-        let mut c = fresh(shared().port, &db).await;
+        let mut c = connect_to(shared().port, &db).await;
         c.query_drop("SET @quotes = 'ANSI_QUOTES'").await.unwrap();
         c.query_drop(format!("SET sql_mode = {value}"))
             .await
@@ -90,7 +91,7 @@ async fn quoted_names_are_names_however_the_mode_was_set() {
         let sql = "SELECT COUNT(*) FROM \"t\"";
         match c.query_first::<u32, _>(sql).await {
             Ok(n) => assert_eq!(n, Some(40), "{value}"),
-            // Not under another grammar.
+            // ORACLE mode uses a different grammar and may be refused.
             Err(e) => assert!(
                 value == "'ORACLE'" && e.to_string().contains("1235"),
                 "{value}: {e}"
@@ -113,9 +114,9 @@ async fn quoted_names_are_names_however_the_mode_was_set() {
     }
 }
 
-/// In gbk a backslash can be the half of a character: refused, however it is asked for.
+/// In gbk a backslash can be the second byte of a character, so every way of selecting it is refused.
 #[tokio::test]
-async fn character_sets_that_hide_quotes_are_refused_however_they_are_named() {
+async fn unsafe_client_character_sets_are_refused_however_they_are_set() {
     let (mut c, _) = database().await;
     c.query_drop("SET @a = 'gbk'").await.unwrap();
     for set in [
@@ -155,9 +156,9 @@ async fn character_sets_that_hide_quotes_are_refused_however_they_are_named() {
     assert_eq!(now.unwrap(), "utf8mb4");
 }
 
-/// One connection to the shard: what one session leaves, the next would find.
+/// With so few shard connections, the next session would see any state that the previous one leaves behind.
 #[tokio::test]
-async fn nothing_is_left_for_the_next_session() {
+async fn state_does_not_leak_to_the_next_session() {
     let cluster = Cluster::start("leftovers", 1, &["--connections", "2"]);
     let mut c = connect(cluster.port).await;
     for sql in [
@@ -187,7 +188,7 @@ async fn nothing_is_left_for_the_next_session() {
     .iter()
     .enumerate()
     {
-        // Often enough that it meets every connection of every worker.
+        // Repeat enough to reach every connection of every worker.
         for _ in 0..6 {
             let mut one = connect(cluster.port).await;
             let _ = one.query_drop(*call).await;
@@ -223,7 +224,8 @@ async fn nothing_is_left_for_the_next_session() {
     cluster.stop();
 }
 
-/// A routine may ask for the conditions of the statement before it.
+/// Checks that errors do not leak between sessions: a routine can read the diagnostics of the previous
+/// statement.
 async fn errors_stay_with_their_session(port: u16) {
     let mut c = connect(port).await;
     let sql = "CREATE PROCEDURE d.asks () BEGIN GET DIAGNOSTICS @n = NUMBER; SELECT @n; END";
@@ -242,7 +244,8 @@ async fn errors_stay_with_their_session(port: u16) {
     }
 }
 
-/// What a procedure set is known and replayed, so that it keeps no connection; what else it made does.
+/// Checks that variables set by a procedure are tracked and replayed without pinning a connection, while
+/// other state does pin one.
 async fn many_sessions_share_few_connections(port: u16) {
     let mut c = connect(port).await;
     for sql in [
@@ -273,7 +276,7 @@ async fn many_sessions_share_few_connections(port: u16) {
     }
     let pins = |rows: Vec<mysql_async::Row>| {
         let pinned = rows.iter().filter_map(|r| r.get::<String, _>("Pinned"));
-        pinned.filter(|why| why == "stored code").count()
+        pinned.filter(|why| why == "stored program").count()
     };
     let rows = c.query("SHOW PROXY SESSIONS").await.unwrap();
     assert_eq!(pins(rows), 0);
@@ -282,9 +285,9 @@ async fn many_sessions_share_few_connections(port: u16) {
     assert_eq!(pins(rows), 1);
 }
 
-/// The quickstart fills the demo database as a client of the proxy, with the code that talks to servers.
+/// The quickstart loads the demo database by connecting to the proxy with the shard client.
 #[tokio::test]
-async fn a_proxy_can_stand_in_place_of_a_server() {
+async fn shard_client_can_connect_to_a_proxy() {
     let login = shard::Login {
         shard: "proxy".into(),
         host: "127.0.0.1".into(),
@@ -299,6 +302,6 @@ async fn a_proxy_can_stand_in_place_of_a_server() {
     };
     let class = shard::ConnClass::default();
     let connected = shard::ServerConn::connect(&login, class, Default::default(), 1).await;
-    let answer = connected.unwrap().run("SHOW SHARDS").await.unwrap();
-    assert_eq!(answer.text_rows().unwrap().len(), 2);
+    let result = connected.unwrap().run("SHOW SHARDS").await.unwrap();
+    assert_eq!(result.text_rows().unwrap().len(), 2);
 }

@@ -1,17 +1,17 @@
-//! Sessions: state that follows them over shared connections, KILL, prepared statements, big data.
+//! Sessions: state on multiplexed connections, KILL, prepared statements and large values.
 
 use crate::cluster::{Cluster, connect, database, error_of, shared};
 use crate::wait::{IN_SLEEP, until_statements, within_deadline};
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
-/// Rounds of the test below; 300 make more than 10^6 checked answers and 4,500 cancelled statements.
+/// Rounds of the test below. 300 rounds check more than 10^6 results and cancel 4,500 statements.
 fn rounds() -> u32 {
     crate::tier::count("SHARDWRIGHT_MIX_ROUNDS", 2, 4)
 }
 
 #[tokio::test]
-async fn many_clients_on_few_connections_never_mix_answers() {
+async fn many_clients_on_few_connections_never_get_each_others_results() {
     let cluster = Cluster::start("few", 2, &["--connections", "8"]);
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE d").await.unwrap();
@@ -53,7 +53,7 @@ async fn many_clients_on_few_connections_never_mix_answers() {
                 let zone: Option<String> = c.query_first("SELECT @@time_zone").await.unwrap();
                 assert_eq!(zone, Some(format!("+{:02}:00", client % 12)));
                 if round % 4 == 2 {
-                    // Leaves in the middle of a statement; its answer must reach nobody else.
+                    // Disconnect in the middle of a statement. Its result must not reach another client.
                     let mut late = connect(port).await;
                     let slow = late.query_drop("SELECT 'stray', SLEEP(0.3)");
                     let _ = tokio::time::timeout(Duration::from_millis(20), slow).await;
@@ -74,7 +74,7 @@ async fn many_clients_on_few_connections_never_mix_answers() {
 }
 
 #[tokio::test]
-async fn kill_query_ends_the_statement_and_kill_the_session() {
+async fn kill_query_interrupts_the_statement_and_kill_closes_the_session() {
     let (mut c, db) = database().await;
     let mut victim = connect(shared().port).await;
     let id: u32 = victim
@@ -88,7 +88,7 @@ async fn kill_query_ends_the_statement_and_kill_the_session() {
         until_statements(shared(), &db, IN_SLEEP, 1).await;
         c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
     });
-    // SLEEP itself answers 1 when it is interrupted; other statements get error 1317.
+    // An interrupted SLEEP returns 1; other statements fail with error 1317.
     if let Ok(rows) = slow {
         assert_eq!(rows, [1]);
     }
@@ -152,7 +152,7 @@ async fn prepared_statements_of_every_kind() {
 }
 
 #[tokio::test]
-async fn several_statements_at_once_are_numbered_as_one_answer() {
+async fn multi_statement_results_form_one_packet_sequence() {
     let (mut c, _) = database().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
@@ -170,7 +170,7 @@ async fn several_statements_at_once_are_numbered_as_one_answer() {
         let one: Option<u32> = c.query_first("SELECT v FROM t WHERE id = 1").await.unwrap();
         assert_eq!(one, Some(10));
     }
-    // What a SET reads from several shards is no answer of its own.
+    // A cross-shard subquery in SET produces no result set of its own.
     for _ in 0..20 {
         let sql = "SET @z = 1; SET @a = (SELECT COUNT(*) FROM t), @b = @z; SELECT @a + @b";
         let mut r = c.query_iter(sql).await.unwrap();
@@ -182,7 +182,7 @@ async fn several_statements_at_once_are_numbered_as_one_answer() {
         let one: Option<u32> = c.query_first("SELECT v FROM t WHERE id = 1").await.unwrap();
         assert_eq!(one, Some(10));
     }
-    // A value that is too large for the session is an error, and nothing else.
+    // A value that is too large for the session fails the statement and leaves the session usable.
     let large = "SELECT REPEAT('x', 2000000) INTO @large FROM t ORDER BY id LIMIT 1";
     assert!(c.query_drop(large).await.is_err());
     let one: Option<u32> = c.query_first("SELECT v FROM t WHERE id = 1").await.unwrap();
@@ -190,7 +190,7 @@ async fn several_statements_at_once_are_numbered_as_one_answer() {
 }
 
 #[tokio::test]
-async fn a_failed_write_to_a_reference_table_stops_no_clock() {
+async fn failed_reference_table_write_does_not_freeze_the_session_timestamp() {
     let (mut c, _) = database().await;
     c.query_drop(
         "CREATE TABLE r (id INT PRIMARY KEY, at DATETIME(6) DEFAULT NOW(6)) SHARD BY REFERENCE",
@@ -212,7 +212,7 @@ async fn a_failed_write_to_a_reference_table_stops_no_clock() {
 }
 
 #[tokio::test]
-async fn large_values_both_ways() {
+async fn large_values_round_trip() {
     let (cluster, mut c) = crate::cluster::with_large_packets().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v LONGBLOB) SHARD BY HASH (id)")
         .await
@@ -235,7 +235,7 @@ async fn large_values_both_ways() {
 }
 
 #[tokio::test]
-async fn session_functions_tell_of_the_client_everywhere() {
+async fn session_functions_describe_the_client_session_in_all_statements() {
     let (mut c, _) = database().await;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, who VARCHAR(60), n BIGINT) SHARD BY HASH (id)";
     c.query_drop(table).await.unwrap();
@@ -250,7 +250,7 @@ async fn session_functions_tell_of_the_client_everywhere() {
         .unwrap()
         .unwrap();
 
-    // In what is prepared: as text and with parameters, again and again.
+    // In prepared statements, with and without parameters, executed repeatedly.
     let select = c
         .prep("SELECT CURRENT_USER() AS who, CONNECTION_ID() AS id, ? AS n")
         .await
@@ -268,7 +268,7 @@ async fn session_functions_tell_of_the_client_everywhere() {
         .unwrap();
     assert_eq!(c.exec_first(&found, ()).await.unwrap(), Some(3));
 
-    // In rows that are spread over shards.
+    // In an INSERT whose rows go to different shards.
     let insert = "INSERT INTO t VALUES (1, CURRENT_USER(), CONNECTION_ID()), (2, CURRENT_USER(), 0), \
                   (3, 'x', CONNECTION_ID()), (4, CURRENT_USER(), 1)";
     c.query_drop(insert).await.unwrap();
@@ -293,20 +293,20 @@ async fn session_functions_tell_of_the_client_everywhere() {
 }
 
 #[tokio::test]
-async fn warnings_are_told_wherever_the_statement_ran() {
+async fn warnings_are_reported_wherever_the_statement_ran() {
     let (mut c, _) = database().await;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v TINYINT) SHARD BY HASH (id)";
     c.query_drop(table).await.unwrap();
     c.query_drop("SET sql_mode = ''").await.unwrap();
-    // Rows on both shards, each cut to what fits.
+    // Both shards get rows whose values are out of range and clamped.
     let rows: Vec<_> = (1..=8).map(|id| format!("({id}, 1000)")).collect();
     let insert = format!("INSERT INTO t VALUES {}", rows.join(", "));
     c.query_drop(insert).await.unwrap();
-    let told: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-    assert_eq!(told.len(), 8, "{told:?}");
-    assert!(told.iter().all(|w| w.1 == 1264), "{told:?}");
+    let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+    assert_eq!(warnings.len(), 8, "{warnings:?}");
+    assert!(warnings.iter().all(|w| w.1 == 1264), "{warnings:?}");
 
-    // A read that has shown itself fast goes to a shared connection; its warnings are there all the same.
+    // A read that has proved fast is pipelined on a shared connection, but its warnings are still available.
     for n in 0..12 {
         let bad = if n == 11 { "0" } else { "1" };
         let sql = format!("SELECT v / {bad} FROM t WHERE id = 1");
@@ -319,13 +319,13 @@ async fn warnings_are_told_wherever_the_statement_ran() {
         let _: Vec<Option<f64>> = c.query("SELECT v / 1 FROM t WHERE id = 2").await.unwrap();
     }
     let _: Vec<Option<f64>> = c.query("SELECT v / 0 FROM t WHERE id = 2").await.unwrap();
-    let told: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-    assert_eq!(told.len(), 1, "{told:?}");
-    assert_eq!(told[0].1, 1365);
+    let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert_eq!(warnings[0].1, 1365);
 }
 
 #[tokio::test]
-async fn set_statement_holds_for_one_statement() {
+async fn set_statement_applies_to_one_statement() {
     let (mut c, _) = database().await;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
     c.query_drop(table).await.unwrap();
@@ -342,7 +342,8 @@ async fn set_statement_holds_for_one_statement() {
         let read = format!("SET STATEMENT {mode} = 'ANSI_QUOTES' FOR SELECT v FROM t WHERE id = 1");
         assert_eq!(crate::cluster::error_of(&mut c, &read).await.0, 1235);
     }
-    // On several shards, and where rows are given ids or sent to their shards: the session has them so long.
+    // For cross-shard statements and routed INSERTs, the variables are set on the session for the duration of
+    // the statement.
     for _ in 0..2 {
         let several = "SET STATEMENT max_statement_time = 5 FOR SELECT v FROM t";
         let all: Vec<i32> = c.query(several).await.unwrap();
@@ -384,10 +385,10 @@ async fn set_statement_holds_for_one_statement() {
     assert_eq!(v, Some(9));
 }
 
-/// A server that is not strict stores 0 where one of several rows says NULL: placed as NULL, such a row
-/// would be where nobody looks for 0.
+/// In non-strict mode the server stores 0 for a NULL in a multi-row INSERT. Routed as NULL, the row would be
+/// on a shard where no query for 0 finds it.
 #[tokio::test]
-async fn a_null_key_that_the_server_would_change_is_not_placed_as_null() {
+async fn null_key_that_the_server_converts_is_not_routed_as_null() {
     let (mut c, _db) = database().await;
     let sql = "CREATE TABLE t (id INT NOT NULL, v INT, KEY (id)) SHARD BY RANGE (id) \
                (PARTITION a VALUES LESS THAN (0) ON s1, PARTITION b VALUES LESS THAN (MAXVALUE) ON s2)";
@@ -402,7 +403,7 @@ async fn a_null_key_that_the_server_would_change_is_not_placed_as_null() {
     assert_eq!(
         found.unwrap(),
         Some((0, 2)),
-        "it is where the key that it got belongs"
+        "the row must be on the shard of its stored key"
     );
     for mode in ["''", "DEFAULT", "'TRADITIONAL'"] {
         c.query_drop(format!("SET sql_mode = {mode}"))
@@ -412,11 +413,11 @@ async fn a_null_key_that_the_server_would_change_is_not_placed_as_null() {
         assert_eq!(code, 1048, "{mode}");
     }
     let (code, _) = error_of(&mut c, "INSERT INTO t VALUES (NULL, 1), (NULL, 2)").await;
-    assert_eq!(code, 1048, "a strict server changes nothing");
+    assert_eq!(code, 1048, "strict mode must reject NULL instead of converting it");
 }
 
 #[tokio::test]
-async fn tools_begin_in_the_database_mysql() {
+async fn tools_can_connect_to_the_mysql_database() {
     let opts = mysql_async::OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")
         .tcp_port(crate::cluster::shared().port)
@@ -426,7 +427,7 @@ async fn tools_begin_in_the_database_mysql() {
     let mut c = mysql_async::Conn::new(opts).await.unwrap();
     let current: Option<String> = c.query_first("SELECT DATABASE()").await.unwrap();
     assert_eq!(current.as_deref(), Some("mysql"));
-    // As long as Prisma's shadow databases are.
+    // The name is as long as those of Prisma's shadow databases.
     let name = "a_migrate_shadow_db_28502b95-b44b-4e7b-90f6-798e1f362921_0123456";
     c.query_drop(format!("CREATE DATABASE `{name}`"))
         .await
@@ -439,7 +440,7 @@ async fn tools_begin_in_the_database_mysql() {
         .unwrap();
 }
 
-/// A server does not tell that stored code made such a table.
+/// The server does not report that a stored program has created a temporary table.
 #[tokio::test]
 async fn temporary_tables_of_procedures_stay_in_their_session() {
     let cluster = Cluster::start("made-inside", 2, &["--workers", "1"]);
@@ -474,7 +475,7 @@ async fn temporary_tables_of_procedures_stay_in_their_session() {
     cluster.stop();
 }
 
-/// Another session has dropped it: what names its tables with their database goes on.
+/// After another session drops the current database, statements with qualified table names still work.
 #[tokio::test]
 async fn a_session_outlives_its_database() {
     let (mut c, db) = crate::cluster::database().await;

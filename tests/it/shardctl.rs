@@ -1,4 +1,4 @@
-//! The DBA's command line, over the admin port of a running cluster.
+//! The `shardctl` command line, run against the admin port of a live cluster.
 
 use crate::admin::get;
 use crate::cluster::{Cluster, connect, plain};
@@ -9,13 +9,13 @@ use serde_json::Value;
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// Runs it; gives the exit code and what it printed.
+/// Runs shardctl against `cluster`. Returns its exit code and output.
 fn shardctl(cluster: &Cluster, args: &[&str]) -> (i32, String) {
-    at(cluster.admin, args)
+    ctl_at(cluster.admin, args)
 }
 
-/// The same over any admin port.
-pub fn at(admin: u16, args: &[&str]) -> (i32, String) {
+/// Runs shardctl against the admin port `admin`. Returns its exit code and output (stdout, then stderr).
+pub fn ctl_at(admin: u16, args: &[&str]) -> (i32, String) {
     let out = Command::new(crate::binaries::shardctl())
         .args(["--endpoint", &format!("127.0.0.1:{admin}")])
         .args(args)
@@ -26,30 +26,33 @@ pub fn at(admin: u16, args: &[&str]) -> (i32, String) {
     (out.status.code().unwrap(), String::from_utf8(text).unwrap())
 }
 
-pub fn json(cluster: &Cluster, args: &[&str]) -> Value {
+/// Runs shardctl with `--output json` and parses the output.
+ub fn json(cluster: &Cluster, args: &[&str]) -> Value {
     let (code, text) = shardctl(cluster, &[args, &["--output", "json"]].concat());
     serde_json::from_str(&text).unwrap_or_else(|e| panic!("{args:?}: {code}: {e}: {text}"))
 }
 
-pub fn fine(cluster: &Cluster, args: &[&str]) -> String {
+/// Runs shardctl, asserts that it succeeds, and returns its output.
+ub fn ctl_ok(cluster: &Cluster, args: &[&str]) -> String {
     let (code, text) = shardctl(cluster, args);
     assert_eq!(code, 0, "{args:?}: {text}");
     text
 }
 
-pub fn refused(cluster: &Cluster, args: &[&str], why: &str) {
+/// Runs shardctl and asserts that it exits with code 1 and a message containing `why`.
+ub fn refused(cluster: &Cluster, args: &[&str], why: &str) {
     let (code, text) = shardctl(cluster, args);
     assert!(code == 1 && text.contains(why), "{args:?}: {code}: {text}");
 }
 
-/// One cluster for all verbs.
-pub fn dba() -> &'static Cluster {
-    static DBA: OnceLock<Cluster> = OnceLock::new();
-    DBA.get_or_init(|| Cluster::start("ctl", 2, &["--meta", "1"]))
+/// The cluster shared by all tests that run admin commands.
+pub fn ctl_cluster() -> &'static Cluster {
+    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
+    CLUSTER.get_or_init(|| Cluster::start("ctl", 2, &["--meta", "1"]))
 }
 
 async fn table(database: &str) -> Conn {
-    let mut c = connect(dba().port).await;
+    let mut c = connect(ctl_cluster().port).await;
     c.query_drop(format!("CREATE DATABASE {database}"))
         .await
         .unwrap();
@@ -62,39 +65,39 @@ async fn table(database: &str) -> Conn {
 
 #[test]
 fn nodes_and_shards() {
-    let ctl = dba();
+    let ctl = ctl_cluster();
     let status = json(ctl, &["cluster", "status"]);
     assert_eq!(status["members"][0]["role"], "leader");
-    assert!(fine(ctl, &["cluster", "status"]).contains("leader"));
+    assert!(ctl_ok(ctl, &["cluster", "status"]).contains("leader"));
     refused(ctl, &["cluster", "remove", "1"], "--yes");
-    refused(ctl, &["cluster", "remove", "1", "--yes"], "last node");
+    refused(ctl, &["cluster", "remove", "1", "--yes"], "last voting node");
     refused(ctl, &["cluster", "promote", "7"], "node 7 does not exist");
 
     assert_eq!(json(ctl, &["shard", "list"])[1]["name"], "s2");
     refused(ctl, &["shard", "show", "s9"], "no shard s9");
-    fine(ctl, &["shard", "disable", "s1"]);
+    ctl_ok(ctl, &["shard", "disable", "s1"]);
     refused(ctl, &["shard", "disable", "s2"], "last shard");
-    fine(ctl, &["shard", "enable", "s1"]);
+    ctl_ok(ctl, &["shard", "enable", "s1"]);
 }
 
 #[tokio::test]
 async fn tables_and_rules() {
     let mut c = table("ctl").await;
-    let ctl = dba();
+    let ctl = ctl_cluster();
     assert_eq!(
         json(ctl, &["table", "show", "ctl.t"])["auto_increment"],
         "id"
     );
     refused(ctl, &["table", "show", "ctl.nothing"], "does not exist");
     refused(ctl, &["table", "show", "nothing"], "database.table");
-    assert!(fine(ctl, &["database", "show", "ctl"]).contains("ctl.t"));
+    assert!(ctl_ok(ctl, &["database", "show", "ctl"]).contains("ctl.t"));
 
-    fine(
+    ctl_ok(
         ctl,
         &["rule", "create", "ctl.later", "HASH (id)", "--dry-run"],
     );
     assert_eq!(json(ctl, &["rule", "list"]), Value::Array(Vec::new()));
-    fine(ctl, &["rule", "create", "ctl.later", "HASH (id)"]);
+    ctl_ok(ctl, &["rule", "create", "ctl.later", "HASH (id)"]);
     assert_eq!(json(ctl, &["rule", "list"])[0]["clause"], "HASH (id)");
     refused(
         ctl,
@@ -109,14 +112,14 @@ async fn tables_and_rules() {
     refused(
         ctl,
         &["rule", "create", "ctl.t", "HASH (id)"],
-        "exists already",
+        "already exists",
     );
     c.query_drop("CREATE TABLE ctl.later (id INT PRIMARY KEY)")
         .await
         .unwrap();
     assert_eq!(json(ctl, &["table", "show", "ctl.later"])["kind"], "hash");
     assert_eq!(json(ctl, &["rule", "list"])[0]["table"], "later");
-    fine(ctl, &["rule", "drop", "ctl.later"]);
+    ctl_ok(ctl, &["rule", "drop", "ctl.later"]);
     assert_eq!(json(ctl, &["table", "show", "ctl.later"])["kind"], "hash");
     refused(ctl, &["rule", "drop", "ctl.later"], "does not exist");
 }
@@ -124,13 +127,13 @@ async fn tables_and_rules() {
 #[tokio::test]
 async fn sequences_settings_audit_and_proxies() {
     let mut c = table("seq").await;
-    let ctl = dba();
+    let ctl = ctl_cluster();
     refused(ctl, &["sequence", "set", "seq.t", "5000"], "--yes");
-    fine(ctl, &["sequence", "set", "seq.t", "5000", "--yes"]);
+    ctl_ok(ctl, &["sequence", "set", "seq.t", "5000", "--yes"]);
     refused(
         ctl,
         &["sequence", "set", "seq.t", "50", "--yes"],
-        "never goes back",
+        "cannot be lowered",
     );
     let sequences = json(ctl, &["sequence", "list"]);
     let of = |s: &&Value| s["database"] == "seq";
@@ -142,12 +145,12 @@ async fn sequences_settings_audit_and_proxies() {
     assert_eq!(c.last_insert_id(), Some(5000));
 
     refused(ctl, &["settings", "set", "lease_ms", "5"], "1000 to 60000");
-    fine(ctl, &["settings", "set", "lease_ms", "4000"]);
+    ctl_ok(ctl, &["settings", "set", "lease_ms", "4000"]);
     assert_eq!(
         json(ctl, &["settings", "describe", "lease_ms"])[0]["value"],
         "4000"
     );
-    fine(ctl, &["settings", "set", "lease_ms"]);
+    ctl_ok(ctl, &["settings", "set", "lease_ms"]);
     refused(ctl, &["settings", "describe", "nothing"], "no setting");
     let epoch = json(ctl, &["version"])["epoch"].as_u64().unwrap();
     let stale = (epoch - 1).to_string();
@@ -171,11 +174,11 @@ async fn sequences_settings_audit_and_proxies() {
     assert!(who.contains(&"dba") && who.contains(&"root"), "{who:?}");
     let proxies = json(ctl, &["proxy", "list"]);
     assert_eq!(proxies[0]["incarnation"], 1);
-    assert!(fine(ctl, &["completions", "bash"]).contains("shardctl"));
+    assert!(ctl_ok(ctl, &["completions", "bash"]).contains("shardctl"));
 }
 
 #[tokio::test]
-async fn a_drained_proxy_lets_its_clients_go() {
+async fn drained_proxy_disconnects_idle_clients_and_lets_transactions_finish() {
     let cluster = Cluster::start("drain", 1, &[]);
     let (mut busy, mut idle) = (connect(cluster.port).await, connect(cluster.port).await);
     busy.query_drop("CREATE DATABASE d").await.unwrap();
@@ -185,10 +188,10 @@ async fn a_drained_proxy_lets_its_clients_go() {
     busy.query_drop("BEGIN").await.unwrap();
     busy.query_drop("INSERT INTO d.t VALUES (1)").await.unwrap();
     let incarnation = json(&cluster, &["proxy", "list"])[0]["incarnation"].to_string();
-    fine(&cluster, &["proxy", "drain", &incarnation]);
+    ctl_ok(&cluster, &["proxy", "drain", &incarnation]);
     let until = std::time::Instant::now() + DEADLINE;
     while idle.query_drop("SELECT 1").await.is_ok() {
-        assert!(std::time::Instant::now() < until, "an idle client stays");
+        assert!(std::time::Instant::now() < until, "the idle client was not disconnected");
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
     }
     assert!(get(cluster.admin, "/readyz").contains("drained"));
@@ -196,7 +199,7 @@ async fn a_drained_proxy_lets_its_clients_go() {
     assert_eq!(late.error(), 1053);
     busy.query_drop("INSERT INTO d.t VALUES (2)").await.unwrap();
     busy.query_drop("COMMIT").await.unwrap();
-    fine(&cluster, &["proxy", "drain", &incarnation, "--undo"]);
+    ctl_ok(&cluster, &["proxy", "drain", &incarnation, "--undo"]);
     let until = std::time::Instant::now() + DEADLINE;
     let rows: Vec<u32> = loop {
         if !get(cluster.admin, "/readyz").contains("drained") {
@@ -206,19 +209,19 @@ async fn a_drained_proxy_lets_its_clients_go() {
                 .await
                 .unwrap();
         }
-        assert!(std::time::Instant::now() < until, "it stays drained");
+        assert!(std::time::Instant::now() < until, "the proxy is still drained");
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     };
     assert_eq!(rows, [1, 2]);
     drop((busy, idle));
     let fence = ["proxy", "fence", &incarnation, "--yes"];
-    fine(&cluster, &fence);
+    ctl_ok(&cluster, &fence);
     refused(&cluster, &fence, "does not exist");
     cluster.stop();
 }
 
 #[tokio::test]
-async fn a_shard_joins_a_running_cluster_and_drift_is_told() {
+async fn shard_joins_a_running_cluster_and_inspect_reports_drift() {
     let cluster = Cluster::start("grow", 1, &[]);
     let ctl = &cluster;
     let mut c = connect(cluster.port).await;
@@ -232,8 +235,8 @@ async fn a_shard_joins_a_running_cluster_and_drift_is_told() {
     let forced = [&add[..], &["--force"]].concat();
     refused(ctl, &forced, "reference table grow.r has no primary key");
     c.query_drop("DROP TABLE r").await.unwrap();
-    let nobody = ["shard", "add", "s2", "127.0.0.1", "--port", "9"];
-    refused(ctl, &nobody, "cannot be reached");
+    let unreachable = ["shard", "add", "s2", "127.0.0.1", "--port", "9"];
+    refused(ctl, &unreachable, "cannot be reached");
     let mut server = connect(plain().shard_port).await;
     server.query_drop("CREATE DATABASE grow").await.unwrap();
     server
@@ -242,23 +245,23 @@ async fn a_shard_joins_a_running_cluster_and_drift_is_told() {
         .unwrap();
     refused(ctl, &add, "grow.old");
     server.query_drop("DROP DATABASE grow").await.unwrap();
-    // Its own proxy would lose its accounts there.
+    // The server belongs to another cluster, whose proxy would lose its accounts on it.
     refused(ctl, &add, "belongs to another Shardwright cluster");
-    fine(ctl, &[&forced[..], &["--dry-run"]].concat());
+    ctl_ok(ctl, &[&forced[..], &["--dry-run"]].concat());
     assert_eq!(json(ctl, &["shard", "list"]).as_array().unwrap().len(), 1);
-    fine(ctl, &forced);
-    // Tables go there from now on; the proxy that runs has found the way.
+    ctl_ok(ctl, &forced);
+    // New tables use the new shard, which the running proxy has picked up.
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         .await
         .unwrap();
     c.query_drop("INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5)")
         .await
         .unwrap();
-    let there: Option<u32> = server
+    let count: Option<u32> = server
         .query_first("SELECT COUNT(*) FROM grow.t")
         .await
         .unwrap();
-    assert!((1..5).contains(&there.unwrap()), "{there:?}");
+    assert!((1..5).contains(&count.unwrap()), "{count:?}");
     let rows: Vec<u32> = c.query("SELECT id FROM t").await.unwrap();
     assert_eq!(rows.len(), 5);
 
@@ -290,12 +293,12 @@ async fn a_shard_joins_a_running_cluster_and_drift_is_told() {
 }
 
 #[tokio::test]
-async fn a_proxy_notices_drift_by_itself() {
+async fn proxy_detects_schema_drift_in_the_background() {
     let servers = crate::configured::servers_of(crate::cluster::shared(), 1);
     let port = servers[0].port;
     let users = crate::logins::users();
     let often = [("SHARDWRIGHT_ADMIN__DRIFT_CHECK_S", "1")];
-    let own = crate::configured::Configured::start_set("drifts", &servers, &users, &often);
+    let own = crate::configured::ProxyProcess::start_with_env("drifts", &servers, &users, &often);
     let mut c = crate::cluster::connect_as(own.port, "both", crate::logins::PASSWORD).await;
     c.query_drop("CREATE DATABASE drifts").await.unwrap();
     c.query_drop("CREATE TABLE drifts.t (id INT PRIMARY KEY) SHARD BY HASH (id)")
@@ -307,11 +310,11 @@ async fn a_proxy_notices_drift_by_itself() {
         })
         .await;
     };
-    // The job of another table is there all the time.
+    // A DDL job on another table stays open for the whole test.
     c.query_drop("CREATE TABLE drifts.u (a INT)").await.unwrap();
-    let mut in_the_way = connect(port).await;
+    let mut blocker = connect(port).await;
     let lock = "LOCK TABLES drifts.u READ";
-    in_the_way.query_drop(lock).await.unwrap();
+    blocker.query_drop(lock).await.unwrap();
     let waiting = tokio::spawn(async move {
         let alter = "ALTER TABLE drifts.u ADD b INT";
         c.query_drop(alter).await.map(|()| c)
@@ -328,14 +331,14 @@ async fn a_proxy_notices_drift_by_itself() {
         .await
         .unwrap();
     wait_for("\nshardwright_schema_drift 0\n").await;
-    in_the_way.query_drop("UNLOCK TABLES").await.unwrap();
+    blocker.query_drop("UNLOCK TABLES").await.unwrap();
     let mut c = waiting.await.unwrap().unwrap();
     c.query_drop("DROP DATABASE drifts").await.unwrap();
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_fault() {
-    let endpoint = format!("127.0.0.1:{}", dba().admin);
+fn closed_stdout_is_not_an_error() {
+    let endpoint = format!("127.0.0.1:{}", ctl_cluster().admin);
     let mut child = Command::new(crate::binaries::shardctl())
         .args(["--endpoint", &endpoint, "settings", "list"])
         .stdout(std::process::Stdio::piped())
@@ -344,6 +347,6 @@ fn a_reader_that_goes_away_is_no_fault() {
         .unwrap();
     drop(child.stdout.take());
     let out = child.wait_with_output().unwrap();
-    let said = String::from_utf8(out.stderr).unwrap();
-    assert_eq!(said, "");
+    let stderr = String::from_utf8(out.stderr).unwrap();
+    assert_eq!(stderr, "");
 }

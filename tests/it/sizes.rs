@@ -1,14 +1,14 @@
-//! Tools see the size of a whole table, not that of one shard's part.
+//! Table statistics report the size of the whole table, not of one shard.
 
 use crate::cluster::database;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
 
-/// A page of InnoDB: all that a small table takes on one server.
+/// The InnoDB page size, which is all that a small table takes on one server.
 const PAGE_BYTES: u64 = 16_384;
 
-/// In an empty current database over two shards.
-pub async fn are_added_up(c: &mut Conn) {
+/// Checks that table sizes are summed over the shards. Requires an empty current database on two shards.
+pub async fn check_sizes_are_summed(c: &mut Conn) {
     let rows: Vec<String> = (1..=40).map(|id| format!("({id})")).collect();
     for (table, rule) in [("parts", "HASH (id)"), ("same", "REFERENCE")] {
         for sql in [
@@ -61,7 +61,7 @@ pub async fn are_added_up(c: &mut Conn) {
         .await
         .unwrap();
     assert_eq!(c.query_first("SELECT @n").await.unwrap(), Some(80));
-    // Columns are called the same, whether there is something to add up or not.
+    // Column names are the same whether or not sizes have to be summed.
     let mut names = Vec::new();
     for table in ["parts", "same"] {
         let sql = format!("SELECT table_name, Table_Rows {here} AND table_name = ?");
@@ -75,6 +75,6 @@ pub async fn are_added_up(c: &mut Conn) {
 }
 
 #[tokio::test]
-async fn sizes_of_shards_are_added_up() {
-    are_added_up(&mut database().await.0).await;
+async fn table_sizes_are_summed_over_shards() {
+    check_sizes_are_summed(&mut database().await.0).await;
 }

@@ -1,4 +1,5 @@
-//! Stored functions and sequences that one shard alone can answer for are refused elsewhere, with the reason.
+//! Stored functions and sequences that can run on only one shard are refused on the others, with an
+//! explanation.
 
 use crate::cluster::{database, error_of};
 use mysql_async::prelude::Queryable;
@@ -27,7 +28,7 @@ async fn with_objects() -> Conn {
 }
 
 #[tokio::test]
-async fn functions_with_tables_or_variables_are_refused_over_several_shards() {
+async fn functions_using_tables_or_variables_are_refused_in_cross_shard_statements() {
     let mut c = with_objects().await;
     for call in [
         "cn()",
@@ -59,7 +60,7 @@ async fn functions_with_tables_or_variables_are_refused_over_several_shards() {
 }
 
 #[tokio::test]
-async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
+async fn objects_only_on_the_default_shard_are_not_reported_as_missing() {
     let mut c = with_objects().await;
     for statement in [
         "SELECT cn() FROM t WHERE id = @",
@@ -73,7 +74,7 @@ async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
         for id in 1..=8 {
             let sql = statement.replace('@', &id.to_string());
             if let Err(mysql_async::Error::Server(e)) = c.query_drop(&sql).await {
-                assert!(e.code == 1235 && e.message.contains(" alone"), "{sql}: {e}");
+                assert!(e.code == 1235 && e.message.contains("exists only on shard"), "{sql}: {e}");
                 refused += 1;
             }
         }
@@ -86,10 +87,10 @@ async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
 }
 
 #[tokio::test]
-async fn a_function_of_another_database_keeps_no_connections() {
+async fn function_of_another_database_does_not_pin_connections() {
     let (mut owner, db) = database().await;
-    let make = "CREATE FUNCTION moment() RETURNS DATETIME(6) NO SQL RETURN NOW(6)";
-    owner.query_drop(make).await.unwrap();
+    let create = "CREATE FUNCTION moment() RETURNS DATETIME(6) NO SQL RETURN NOW(6)";
+    owner.query_drop(create).await.unwrap();
     let mut c = with_objects().await;
     let moments: Vec<String> = c
         .query(format!("SELECT {db}.moment() FROM t"))
@@ -109,7 +110,7 @@ async fn a_function_of_another_database_keeps_no_connections() {
 }
 
 #[tokio::test]
-async fn no_shard_keeps_another_function_of_the_name() {
+async fn replaced_or_dropped_functions_leave_no_stale_definitions_on_shards() {
     let (mut c, db) = database().await;
     let reads = "RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM one)";
     for sql in [

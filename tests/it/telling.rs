@@ -1,14 +1,14 @@
-//! What the proxy tells others: alerts to a webhook, traces to a collector, metrics to a real Prometheus; and
-//! the pages to those who have the token.
+//! Integrations: alerts by webhook and email, traces to a collector, metrics to a real Prometheus, the audit
+//! log, and token login to the dashboard.
 
-use crate::admin::{cookie_of, form, form_secret, get, http};
+use crate::admin::{cookie_of, form, csrf_token, get, http};
 use crate::cluster::{connect_as, shared, try_connect};
-use crate::configured::{Configured, servers_of};
-use crate::folder::{Folder, secret_file};
+use crate::configured::{ProxyProcess, servers_of};
+use crate::folder::{TestDir, secret_file};
 use crate::logins::PASSWORD;
 use crate::ports::free_port;
 use crate::protocol::{Raw, TRACEPARENT};
-use crate::shardctl::{fine, refused};
+use crate::shardctl::{ctl_ok, refused};
 use crate::wait::{DEADLINE, within_deadline};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -22,10 +22,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 use wire::caps::*;
 
-/// Takes requests, and gives their bodies.
-fn receiver() -> (String, Receiver<Value>) {
+/// Starts an HTTP server. Returns its URL and a channel with the JSON body of each request.
+fn http_receiver() -> (String, Receiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let at = format!("http://{}/", listener.local_addr().unwrap());
+    let url = format!("http://{}/", listener.local_addr().unwrap());
     let (sender, bodies) = channel();
     std::thread::spawn(move || {
         for stream in listener.incoming() {
@@ -45,34 +45,34 @@ fn receiver() -> (String, Receiver<Value>) {
                     break serde_json::from_str(body).unwrap();
                 }
             };
-            let answer = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-            stream.write_all(answer.as_bytes()).unwrap();
+            let response = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+            stream.write_all(response.as_bytes()).unwrap();
             if sender.send(body).is_err() {
                 return;
             }
         }
     });
-    (at, bodies)
+    (url, bodies)
 }
 
-fn proxy(name: &str, settings: &[(&str, &str)]) -> Configured {
+fn proxy(name: &str, settings: &[(&str, &str)]) -> ProxyProcess {
     let servers = servers_of(shared(), 2);
-    Configured::start_set(name, &servers, &crate::logins::users(), settings)
+    ProxyProcess::start_with_env(name, &servers, &crate::logins::users(), settings)
 }
 
-async fn client(proxy: &Configured) -> Conn {
+async fn client(proxy: &ProxyProcess) -> Conn {
     connect_as(proxy.port, "native", PASSWORD).await
 }
 
 #[tokio::test]
-async fn an_alert_goes_to_a_webhook_when_it_begins_and_when_it_ends() {
-    let (at, bodies) = receiver();
+async fn webhook_is_called_when_an_alert_fires_and_resolves() {
+    let (url, bodies) = http_receiver();
     let proxy = proxy(
         "alerting",
         &[
-            ("SHARDWRIGHT_ALERTS__WEBHOOK", &at),
+            ("SHARDWRIGHT_ALERTS__WEBHOOK", &url),
             ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
-            ("SHARDWRIGHT_ALERTS__PATIENCE_S", "1"),
+            ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
             ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
         ],
     );
@@ -80,9 +80,9 @@ async fn an_alert_goes_to_a_webhook_when_it_begins_and_when_it_ends() {
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());
     }
-    let told = bodies.recv_timeout(DEADLINE).unwrap();
-    assert_eq!([&told["version"], &told["status"]], ["4", "firing"]);
-    let alert = &told["alerts"][0];
+    let payload = bodies.recv_timeout(DEADLINE).unwrap();
+    assert_eq!([&payload["version"], &payload["status"]], ["4", "firing"]);
+    let alert = &payload["alerts"][0];
     assert_eq!(alert["labels"]["alertname"], "ManyErrors");
     assert!(
         alert["startsAt"].as_str().unwrap().ends_with('Z'),
@@ -91,32 +91,33 @@ async fn an_alert_goes_to_a_webhook_when_it_begins_and_when_it_ends() {
     for _ in 0..1_500 {
         c.query_drop("SELECT 1").await.unwrap();
     }
-    let told = bodies.recv_timeout(DEADLINE).unwrap();
-    assert_eq!(told["alerts"][0]["status"], "resolved", "{told}");
+    let payload = bodies.recv_timeout(DEADLINE).unwrap();
+    assert_eq!(payload["alerts"][0]["status"], "resolved", "{payload}");
 }
 
-/// Takes mail as a server does, and gives what clients say, a message in one piece.
+/// Starts a fake SMTP server. Returns its URL and a channel with each client command, and each message as one
+/// string.
 fn mail_server() -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let at = format!("smtp://{}", listener.local_addr().unwrap());
-    let (sender, said) = channel();
+    let url = format!("smtp://{}", listener.local_addr().unwrap());
+    let (sender, received) = channel();
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let sender = sender.clone();
-            std::thread::spawn(move || take_mail(stream.unwrap(), &sender));
+            std::thread::spawn(move || serve_smtp(stream.unwrap(), &sender));
         }
     });
-    (at, said)
+    (url, received)
 }
 
-fn take_mail(mut stream: TcpStream, said: &Sender<String>) {
+fn serve_smtp(mut stream: TcpStream, received: &Sender<String>) {
     let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
-    let mut answer = |text: &str| stream.write_all(format!("{text}\r\n").as_bytes());
-    answer("220 here").unwrap();
+    let mut respond = |text: &str| stream.write_all(format!("{text}\r\n").as_bytes());
+    respond("220 here").unwrap();
     while let Some(Ok(line)) = lines.next() {
         let text = match line.as_str() {
             "DATA" => {
-                answer("354 go on").unwrap();
+                respond("354 go on").unwrap();
                 let message = lines.by_ref().map_while(Result::ok);
                 let message: Vec<_> = message.take_while(|l| l != ".").collect();
                 message.join("\n")
@@ -129,18 +130,18 @@ fn take_mail(mut stream: TcpStream, said: &Sender<String>) {
             "QUIT" => "221 bye",
             _ => "250 ok",
         };
-        let _ = said.send(text);
-        if answer(reply).is_err() {
+        let _ = received.send(text);
+        if respond(reply).is_err() {
             return;
         }
     }
 }
 
-/// The next message; also what was said before it.
-fn next_mail(said: &Receiver<String>) -> (String, Vec<String>) {
+/// Waits for the next email. Returns it and the SMTP commands that preceded it.
+fn next_mail(received: &Receiver<String>) -> (String, Vec<String>) {
     let mut before = Vec::new();
     loop {
-        let text = said.recv_timeout(DEADLINE).unwrap();
+        let text = received.recv_timeout(DEADLINE).unwrap();
         if text.contains("Subject: ") {
             return (text, before);
         }
@@ -149,32 +150,32 @@ fn next_mail(said: &Receiver<String>) -> (String, Vec<String>) {
 }
 
 #[tokio::test]
-async fn people_get_mail_and_are_left_alone_during_planned_work() {
-    let (at, said) = mail_server();
-    let dir = Folder::new("mail");
+async fn alerts_are_emailed_unless_silenced() {
+    let (url, received) = mail_server();
+    let dir = TestDir::new("mail");
     let password = secret_file(&dir, "password", "secret\n");
     let token = secret_file(&dir, "token", "a-long-token-for-alerts");
     let email = format!(
-        "{}[alerts.email]\nserver = \"{at}\"\nuser = \"alerts\"\npassword_file = \"{password}\"\n\
+        "{}[alerts.email]\nserver = \"{url}\"\nuser = \"alerts\"\npassword_file = \"{password}\"\n\
          from = \"db@example.com\"\nto = [\"Ann <ann@example.com>\", \"bob@example.com\"]\n",
         crate::logins::users()
     );
     let settings = [
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", token.as_str()),
         ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
-        ("SHARDWRIGHT_ALERTS__PATIENCE_S", "1"),
+        ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
         ("SHARDWRIGHT_ALERTS__INSPECT_MINUTES", "0"),
     ];
-    let proxy = Configured::start_set("mailing", &servers_of(shared(), 2), &email, &settings);
+    let proxy = ProxyProcess::start_with_env("mailing", &servers_of(shared(), 2), &email, &settings);
     let ctl = |args: &[&str]| {
         let all = [&["--token-file", &token, "alert"], args].concat();
-        let (code, text) = crate::shardctl::at(proxy.admin, &all);
+        let (code, text) = crate::shardctl::ctl_at(proxy.admin, &all);
         assert_eq!(code, 0, "{args:?}: {text}");
         text
     };
-    let of_errors = ["silence", "--alert", "ManyErrors", "--minutes", "5"];
-    ctl(&of_errors);
+    let silence = ["silence", "--alert", "ManyErrors", "--minutes", "5"];
+    ctl(&silence);
     let mut c = client(&proxy).await;
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());
@@ -189,7 +190,7 @@ async fn people_get_mail_and_are_left_alone_during_planned_work() {
         std::thread::sleep(Duration::from_millis(100));
     };
     std::thread::sleep(Duration::from_secs(2));
-    assert!(said.try_recv().is_err(), "nobody wants to hear of it");
+    assert!(received.try_recv().is_err(), "a silenced alert must not send email");
     let number = list
         .split("SILENCE")
         .nth(1)
@@ -198,40 +199,40 @@ async fn people_get_mail_and_are_left_alone_during_planned_work() {
         .nth(1)
         .unwrap();
     let number = number.split_whitespace().next().unwrap();
-    ctl(&["hear", number]);
-    let (mail, before) = next_mail(&said);
+    ctl(&["unsilence", number]);
+    let (mail, before) = next_mail(&received);
     assert!(
-        mail.contains("Subject: Shardwright, warning: ManyErrors of statements"),
+        mail.contains("Subject: Shardwright, warning: ManyErrors on statements"),
         "{mail}"
     );
-    assert!(mail.contains("% of them fail"), "{mail}");
-    // As the mail server knows it: user and password, apart by zero bytes.
-    let known = format!("AUTH PLAIN {}", STANDARD.encode("\0alerts\0secret"));
-    assert!(before.contains(&known), "{before:?}");
-    let both = mail + &next_mail(&said).0;
+    assert!(mail.contains("% of statements fail"), "{mail}");
+    // AUTH PLAIN sends the user and password separated by zero bytes.
+    let auth = format!("AUTH PLAIN {}", STANDARD.encode("\0alerts\0secret"));
+    assert!(before.contains(&auth), "{before:?}");
+    let both = mail + &next_mail(&received).0;
     assert!(
         both.contains("ann@example.com") && both.contains("bob@example.com"),
         "{both}"
     );
 }
 
-/// A mail server that accepts connections and says nothing.
+/// The mail server accepts connections but never responds.
 #[tokio::test]
-async fn a_receiver_that_hangs_keeps_nobody_else_waiting() {
+async fn hanging_alert_receiver_does_not_delay_the_others() {
     let hangs = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (at, bodies) = receiver();
+    let (url, bodies) = http_receiver();
     let email = format!(
         "{}[alerts.email]\nserver = \"smtp://{}\"\nfrom = \"a@example.com\"\nto = [\"b@example.com\"]\n",
         crate::logins::users(),
         hangs.local_addr().unwrap()
     );
     let settings = [
-        ("SHARDWRIGHT_ALERTS__WEBHOOK", at.as_str()),
+        ("SHARDWRIGHT_ALERTS__WEBHOOK", url.as_str()),
         ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
-        ("SHARDWRIGHT_ALERTS__PATIENCE_S", "1"),
+        ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
     ];
-    let proxy = Configured::start_set("hanging", &servers_of(shared(), 2), &email, &settings);
+    let proxy = ProxyProcess::start_with_env("hanging", &servers_of(shared(), 2), &email, &settings);
     let mut c = client(&proxy).await;
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());
@@ -244,22 +245,22 @@ async fn a_receiver_that_hangs_keeps_nobody_else_waiting() {
 }
 
 #[tokio::test]
-async fn a_statement_is_a_part_of_its_applications_trace() {
+async fn statements_join_the_trace_of_the_application() {
     const TRACE: &str = "5bd66ef5095369c7b0d1f8f4bd33716a";
-    let (at, bodies) = receiver();
-    let proxy = proxy("traced", &[("SHARDWRIGHT_TRACING__ENDPOINT", &at)]);
+    let (url, bodies) = http_receiver();
+    let proxy = proxy("traced", &[("SHARDWRIGHT_TRACING__ENDPOINT", &url)]);
     let mut c = client(&proxy).await;
     c.query_drop("SELECT 'nobody asked'").await.unwrap();
     let sql = format!("SELECT 'secret' /*traceparent='00-{TRACE}-c532cb4098ac3dd2-01'*/");
     c.query_drop(sql).await.unwrap();
-    let told = bodies.recv_timeout(DEADLINE).unwrap();
-    let spans = told["resourceSpans"][0]["scopeSpans"][0]["spans"]
+    let payload = bodies.recv_timeout(DEADLINE).unwrap();
+    let spans = payload["resourceSpans"][0]["scopeSpans"][0]["spans"]
         .as_array()
         .unwrap();
-    assert!(spans.iter().all(|s| s["traceId"] == TRACE), "{told}");
+    assert!(spans.iter().all(|s| s["traceId"] == TRACE), "{payload}");
     assert_eq!(spans[0]["parentSpanId"], "c532cb4098ac3dd2");
-    assert!(!told.to_string().contains("secret") && told.to_string().contains("SELECT ?"));
-    // Each shard's part in a commit is to be seen.
+    assert!(!payload.to_string().contains("secret") && payload.to_string().contains("SELECT ?"));
+    // The trace of a COMMIT has a span for each shard's step.
     for sql in [
         "CREATE DATABASE traced",
         "CREATE TABLE traced.t (id INT PRIMARY KEY) SHARD BY LIST (id) \
@@ -272,26 +273,26 @@ async fn a_statement_is_a_part_of_its_applications_trace() {
     }
     let sql = format!("COMMIT /*traceparent='00-{TRACE}-c532cb4098ac3dd2-01'*/");
     c.query_drop(sql).await.unwrap();
-    let told = bodies.recv_timeout(DEADLINE).unwrap().to_string();
+    let payload = bodies.recv_timeout(DEADLINE).unwrap().to_string();
     for span in ["s2 (prepare)", "s1 (decide)", "s2 (commit)"] {
         assert!(
-            told.contains(&format!("\"name\":\"{span}\"")),
-            "{span}: {told}"
+            payload.contains(&format!("\"name\":\"{span}\"")),
+            "{span}: {payload}"
         );
     }
-    // A connection can be a part of a trace as a whole.
+    // A connection attribute attaches all statements of the connection to a trace.
     let capabilities =
         CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION | CLIENT_CONNECT_ATTRS;
     let who = ("native", PASSWORD);
-    let (mut raw, answer) = Raw::log_in_as(proxy.port, capabilities, 45, who);
-    assert_eq!(answer[0], 0, "{answer:?}");
+    let (mut raw, response) = Raw::log_in_as(proxy.port, capabilities, 45, who);
+    assert_eq!(response[0], 0, "{response:?}");
     raw.send(0, b"\x03SELECT 'of a connection'");
-    let told = bodies.recv_timeout(DEADLINE).unwrap().to_string();
+    let payload = bodies.recv_timeout(DEADLINE).unwrap().to_string();
     assert!(
-        told.contains(TRACEPARENT.split('-').nth(1).unwrap()),
-        "{told}"
+        payload.contains(TRACEPARENT.split('-').nth(1).unwrap()),
+        "{payload}"
     );
-    // A collector that is gone stops nothing.
+    // An unreachable collector does not block statements.
     drop(bodies);
     for _ in 0..50 {
         let sql = format!("SELECT 1 /*traceparent='00-{TRACE}-c532cb4098ac3dd2-01'*/");
@@ -302,14 +303,14 @@ async fn a_statement_is_a_part_of_its_applications_trace() {
 }
 
 #[test]
-fn the_pages_are_for_those_who_have_the_token() {
+fn dashboard_requires_a_token() {
     let closed = proxy("closed", &[]);
     let page = get(closed.admin, "/");
     assert!(
         page.starts_with("HTTP/1.1 403") && page.contains("admin.token_file"),
         "{page}"
     );
-    let dir = Folder::new("page-token");
+    let dir = TestDir::new("page-token");
     let file = secret_file(&dir, "token", "a-long-token-for-the-pages\n");
     let proxy = proxy("opened", &[("SHARDWRIGHT_ADMIN__TOKEN_FILE", &file)]);
     let page = get(proxy.admin, "/");
@@ -320,12 +321,12 @@ fn the_pages_are_for_those_who_have_the_token() {
     assert!(get(proxy.admin, "/live/overview").starts_with("HTTP/1.1 401"));
     let post = |path: &str, cookie: &str, body: &str| form(proxy.admin, path, cookie, body);
     assert!(post("/login", "", "token=wrong").starts_with("HTTP/1.1 401"));
-    let entered = post("/login", "", "token=a-long-token-for-the-pages");
+    let logged_in = post("/login", "", "token=a-long-token-for-the-pages");
     assert!(
-        entered.starts_with("HTTP/1.1 303")
-            && entered.contains("HttpOnly")
-            && entered.contains("SameSite=Strict"),
-        "{entered}"
+        logged_in.starts_with("HTTP/1.1 303")
+            && logged_in.contains("HttpOnly")
+            && logged_in.contains("SameSite=Strict"),
+        "{logged_in}"
     );
     let cookie = cookie_of(proxy.admin, "a-long-token-for-the-pages");
     let with_cookie = |path: &str| {
@@ -334,21 +335,21 @@ fn the_pages_are_for_those_who_have_the_token() {
     };
     let settings = with_cookie("/settings");
     assert!(settings.starts_with("HTTP/1.1 200"), "{settings}");
-    let secret = form_secret(&settings);
+    let secret = csrf_token(&settings);
     let change = format!("secret={secret}&name=lease_ms&value=4000");
     assert!(post("/settings", "", &change).starts_with("HTTP/1.1 401"));
     assert!(post("/settings", &cookie, "name=lease_ms&value=4000").starts_with("HTTP/1.1 403"));
-    assert!(post("/settings", &cookie, &change).contains("lease_ms is changed"));
+    assert!(post("/settings", &cookie, &change).contains("Updated lease_ms."));
     post("/logout", &cookie, &format!("secret={secret}"));
     assert!(with_cookie("/").starts_with("HTTP/1.1 303"));
 }
 
 #[test]
 fn a_real_prometheus_reads_the_metrics_and_the_rules() {
-    let there = Command::new("prometheus").arg("--version").output().is_ok();
-    if !there {
+    let is_available = Command::new("prometheus").arg("--version").output().is_ok();
+    if !is_available {
         eprintln!(
-            "NOT TESTED: Prometheus reads the metrics and the rules (prometheus is not there)"
+            "NOT TESTED: Prometheus reads the metrics and the rules (prometheus is not installed)"
         );
         return;
     }
@@ -358,7 +359,7 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
         .output()
         .unwrap();
     assert!(checked.status.success(), "{checked:?}");
-    let dir = Folder::new("prometheus");
+    let dir = TestDir::new("prometheus");
     let config = std::fs::read_to_string(format!("{deploy}/prometheus.yml")).unwrap();
     let config = config.replace("127.0.0.1:8080", &format!("127.0.0.1:{}", shared().admin));
     let config = config.replace("scrape_interval: 10s", "scrape_interval: 1s");
@@ -378,9 +379,9 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
         .stderr(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    let ask = |path: &str| {
-        let there = std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
-        if there {
+    let fetch = |path: &str| {
+        let is_available = std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
+        if is_available {
             get(port, path)
         } else {
             String::new()
@@ -391,8 +392,8 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
     let (mut found, mut rules) = (String::new(), String::new());
     while Instant::now() < end && !found.contains("\"value\"") {
         std::thread::sleep(Duration::from_millis(200));
-        found = ask(query);
-        rules = ask("/api/v1/rules");
+        found = fetch(query);
+        rules = fetch("/api/v1/rules");
     }
     server.kill().unwrap();
     server.wait().unwrap();
@@ -401,8 +402,8 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
 }
 
 #[tokio::test]
-async fn whoever_changes_the_audit_log_is_found() {
-    let dir = Folder::new("audit");
+async fn audit_log_tampering_is_detected() {
+    let dir = TestDir::new("audit");
     let file = dir.join("audit.log");
     let name = file.to_str().unwrap();
     let proxy = proxy("audited", &[("SHARDWRIGHT_AUDIT__FILE", name)]);
@@ -423,16 +424,16 @@ async fn whoever_changes_the_audit_log_is_found() {
         .map(|l| serde_json::from_str(l).unwrap())
         .collect();
     let events: Vec<_> = lines.iter().map(|l| l["event"].as_str().unwrap()).collect();
-    assert_eq!(events, ["login_refused", "login", "structure", "account"]);
+    assert_eq!(events, ["login_refused", "login", "ddl", "account"]);
     assert_eq!(lines[0]["error"], 1045);
     assert_eq!(lines[3]["text"], "CREATE USER audited IDENTIFIED BY ?");
     let cluster = shared();
-    let verified = fine(cluster, &["audit", "verify", name]);
+    let verified = ctl_ok(cluster, &["audit", "verify", name]);
     assert!(verified.contains("up to event 4"), "{verified}");
     std::fs::write(&file, text().replace("CREATE DATABASE", "DROP DATABASE")).unwrap();
     refused(
         cluster,
         &["audit", "verify", name],
-        "line 3: it was changed",
+        "line 3: the line was modified",
     );
 }

@@ -1,4 +1,4 @@
-//! Transactions over one shard and over several.
+//! Single-shard and distributed transactions.
 
 use crate::cluster::{connect, database, error_of, shared};
 use mysql_async::prelude::Queryable;
@@ -7,7 +7,7 @@ const TABLE: &str = "CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT) SHARD B
 const ROWS: &str = "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (4, 0), (5, 0), (6, 0)";
 
 #[tokio::test]
-async fn several_shards_commit_and_roll_back_together() {
+async fn distributed_transaction_commits_and_rolls_back_on_all_shards() {
     let (mut c, db) = database().await;
     let mut other = connect(shared().port).await;
     other.query_drop(format!("USE {db}")).await.unwrap();
@@ -37,7 +37,7 @@ async fn several_shards_commit_and_roll_back_together() {
 }
 
 #[tokio::test]
-async fn a_failing_statement_leaves_nothing_behind() {
+async fn failed_statement_is_rolled_back_on_all_shards() {
     let (mut c, _) = database().await;
     c.query_drop(TABLE).await.unwrap();
     c.query_drop("INSERT INTO t VALUES (3, 1)").await.unwrap();
@@ -59,43 +59,43 @@ async fn a_failing_statement_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_deadlock_across_shards_ends_soon_and_on_all_shards() {
+async fn cross_shard_deadlock_rolls_back_the_victim_on_all_shards() {
     let (mut a, db) = database().await;
     a.query_drop(TABLE).await.unwrap();
     a.query_drop(ROWS).await.unwrap();
     let mut b = connect(shared().port).await;
     b.query_drop(format!("USE {db}")).await.unwrap();
-    // Two ids on different shards.
-    let of = |c: Vec<(String, String)>| c.into_iter().find(|(k, _)| k == "shards").unwrap().1;
-    let one = of(a
+    // Find two ids on different shards.
+    let shards_of = |c: Vec<(String, String)>| c.into_iter().find(|(k, _)| k == "shards").unwrap().1;
+    let one = shards_of(a
         .query("EXPLAIN SHARD SELECT * FROM t WHERE id = 1")
         .await
         .unwrap());
-    let mut far = 0;
+    let mut remote_id = 0;
     for id in 2..=6 {
         let sql = format!("EXPLAIN SHARD SELECT * FROM t WHERE id = {id}");
-        if of(a.query(sql).await.unwrap()) != one {
-            far = id;
+        if shards_of(a.query(sql).await.unwrap()) != one {
+            remote_id = id;
         }
     }
-    assert_ne!(far, 0);
+    assert_ne!(remote_id, 0);
     a.query_drop("BEGIN").await.unwrap();
     b.query_drop("BEGIN").await.unwrap();
     a.query_drop("UPDATE t SET v = v + 1 WHERE id = 1")
         .await
         .unwrap();
-    b.query_drop(format!("UPDATE t SET v = v + 1 WHERE id = {far}"))
+    b.query_drop(format!("UPDATE t SET v = v + 1 WHERE id = {remote_id}"))
         .await
         .unwrap();
     let (ra, rb) = tokio::join!(
-        a.query_drop(format!("UPDATE t SET v = v + 1 WHERE id = {far}")),
+        a.query_drop(format!("UPDATE t SET v = v + 1 WHERE id = {remote_id}")),
         b.query_drop("UPDATE t SET v = v + 1 WHERE id = 1")
     );
     let failed = [ra, rb]
         .into_iter()
         .filter_map(Result::err)
         .collect::<Vec<_>>();
-    assert!(!failed.is_empty(), "one of both must give way");
+    assert!(!failed.is_empty(), "one transaction must be the deadlock victim");
     for e in &failed {
         let mysql_async::Error::Server(e) = e else {
             panic!("{e}")
@@ -104,15 +104,15 @@ async fn a_deadlock_across_shards_ends_soon_and_on_all_shards() {
     }
     a.query_drop("COMMIT").await.unwrap();
     b.query_drop("COMMIT").await.unwrap();
-    // Whoever survived wrote both rows; nobody wrote one.
+    // A surviving transaction wrote both rows; none wrote only one.
     let rows: Vec<(u32, u32)> = a.query("SELECT id, v FROM t").await.unwrap();
     let value = |id: u32| rows.iter().find(|r| r.0 == id).unwrap().1;
-    assert_eq!(value(1), value(far));
+    assert_eq!(value(1), value(remote_id));
     assert_eq!(value(1), 2 - failed.len() as u32);
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_takes_its_transaction_along() {
+async fn disconnect_rolls_back_the_transaction() {
     let (mut c, db) = database().await;
     c.query_drop(TABLE).await.unwrap();
     let mut gone = connect(shared().port).await;
@@ -120,7 +120,7 @@ async fn a_client_that_leaves_takes_its_transaction_along() {
     gone.query_drop("BEGIN").await.unwrap();
     gone.query_drop(ROWS).await.unwrap();
     drop(gone);
-    // The locks are free again: the same rows can be written.
+    // The locks have been released, so the same rows can be written.
     c.query_drop(ROWS).await.unwrap();
     assert_eq!(
         c.query::<u32, _>("SELECT id FROM t").await.unwrap().len(),
@@ -152,7 +152,7 @@ async fn isolation_and_read_only_reach_every_branch() {
     c.query_drop("ROLLBACK").await.unwrap();
     let mut other = connect(shared().port).await;
     other.query_drop(format!("USE {name}")).await.unwrap();
-    for (level, again) in [("REPEATABLE READ", 0), ("READ COMMITTED", 1)] {
+    for (level, expected) in [("REPEATABLE READ", 0), ("READ COMMITTED", 1)] {
         c.query_drop("UPDATE t SET v = 0").await.unwrap();
         let set = format!("SET TRANSACTION ISOLATION LEVEL {level}");
         c.query_drop(set).await.unwrap();
@@ -160,9 +160,9 @@ async fn isolation_and_read_only_reach_every_branch() {
         let all: Vec<u32> = c.query("SELECT v FROM t").await.unwrap();
         assert_eq!(all, [0; 6], "{level}");
         other.query_drop("UPDATE t SET v = 1").await.unwrap();
-        // Rows of every shard.
+        // This reads rows from every shard.
         let all: Vec<u32> = c.query("SELECT v FROM t").await.unwrap();
-        assert_eq!(all, [again; 6], "{level}");
+        assert_eq!(all, [expected; 6], "{level}");
         c.query_drop("COMMIT").await.unwrap();
     }
     c.query_drop("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
@@ -171,7 +171,7 @@ async fn isolation_and_read_only_reach_every_branch() {
     c.query_drop("BEGIN").await.unwrap();
     let all: Vec<u32> = c.query("SELECT v FROM t").await.unwrap();
     assert_eq!(all.len(), 6);
-    // Its reads lock the rows on every shard.
+    // SERIALIZABLE reads lock the rows on every shard.
     other
         .query_drop("SET innodb_lock_wait_timeout = 0")
         .await
@@ -200,14 +200,14 @@ async fn without_autocommit_the_first_statement_may_write_several_shards() {
     let before = c.query::<u32, _>(all).await.unwrap().len();
     assert!(before >= 5);
     c.query_drop("COMMIT").await.unwrap();
-    // A statement that fails on one shard leaves nothing on the other.
+    // A statement that fails on one shard leaves no changes on the other.
     let more: Vec<_> = (100..110).map(|n| format!("({n}, 0)")).collect();
     let sql = format!("INSERT INTO t (id, v) VALUES {}, (1, 0)", more.join(", "));
     assert_eq!(error_of(&mut c, &sql).await.0, 1062);
     c.query_drop("COMMIT").await.unwrap();
     assert_eq!(c.query::<u32, _>(all).await.unwrap().len(), before);
     c.query_drop("COMMIT").await.unwrap();
-    // A savepoint that comes first holds on every shard that is touched later.
+    // A savepoint set at the start also applies to shards that join the transaction later.
     c.query_drop("SAVEPOINT first").await.unwrap();
     for id in 200..208 {
         let sql = format!("INSERT INTO t (id, v) VALUES ({id}, 0)");
@@ -219,14 +219,14 @@ async fn without_autocommit_the_first_statement_may_write_several_shards() {
 }
 
 #[tokio::test]
-async fn a_refused_write_of_several_shards_leaves_a_read_only_transaction_open() {
+async fn refused_cross_shard_write_leaves_a_read_only_transaction_open() {
     let (mut c, _db) = database().await;
     c.query_drop(TABLE).await.unwrap();
     c.query_drop(ROWS).await.unwrap();
     let statement = c.prep("UPDATE t SET v = v + 1 WHERE id = ?").await.unwrap();
     c.query_drop("START TRANSACTION READ ONLY").await.unwrap();
     for _ in 0..3 {
-        // A text that is no number may mean any row: every shard is asked.
+        // A non-numeric string may match any row, so the statement goes to every shard.
         let done = c.exec_drop(&statement, ("",)).await;
         let Err(mysql_async::Error::Server(e)) = done else {
             panic!("{done:?}")

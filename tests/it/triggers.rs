@@ -1,14 +1,14 @@
-//! Triggers of tables with rows on several shards are on every shard, and stay with their table.
+//! Triggers on sharded tables exist on every shard and move with their table.
 
 use crate::cluster::{Cluster, connect, database, error_of};
 use crate::configured::servers_of;
 use crate::objects::run;
-use crate::shardctl::{fine, json, refused};
+use crate::shardctl::{ctl_ok, json, refused};
 use crate::wait::eventually;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// What each shard has of triggers of a database, in their order.
+/// Returns the triggers of `database` on each shard, in execution order.
 async fn on_shards(cluster: &Cluster, shards: u16, database: &str) -> Vec<Vec<String>> {
     let mut out = Vec::new();
     for server in servers_of(cluster, shards) {
@@ -23,7 +23,7 @@ async fn on_shards(cluster: &Cluster, shards: u16, database: &str) -> Vec<Vec<St
 }
 
 #[tokio::test]
-async fn what_one_server_alone_could_do_is_refused() {
+async fn triggers_that_only_work_on_a_single_server_are_refused() {
     let (mut c, _db) = database().await;
     let tables = [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT, w VARCHAR(40)) SHARD BY HASH (id)",
@@ -47,7 +47,7 @@ async fn what_one_server_alone_could_do_is_refused() {
         (
             "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 1",
             1235,
-            "sets id, which the table is sharded by",
+            "sets id, which is part of the sharding key",
         ),
         (
             "CREATE TRIGGER g BEFORE INSERT ON ids FOR EACH ROW SET NEW.w = NEW.id",
@@ -62,7 +62,7 @@ async fn what_one_server_alone_could_do_is_refused() {
         (
             "CREATE TRIGGER g BEFORE INSERT ON r FOR EACH ROW SET NEW.v = 'a'",
             1235,
-            "copies could come to differ",
+            "the copies could diverge",
         ),
         (
             "CREATE TRIGGER taken BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 1",
@@ -95,9 +95,9 @@ async fn what_one_server_alone_could_do_is_refused() {
 }
 
 #[tokio::test]
-async fn other_rows_of_a_trigger_stay_on_its_shard() {
+async fn trigger_may_only_access_rows_on_its_own_shard() {
     let (mut c, _db) = database().await;
-    let made = [
+    let setup = [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL) SHARD BY HASH (id)",
         "CREATE TABLE log (id INT NOT NULL, v INT) SHARD BY HASH (id)",
         "CREATE TABLE small (id TINYINT PRIMARY KEY) SHARD BY HASH (id)",
@@ -106,24 +106,24 @@ async fn other_rows_of_a_trigger_stay_on_its_shard() {
         "INSERT INTO r VALUES (1)",
         "CREATE TRIGGER logs BEFORE INSERT ON t FOR EACH ROW INSERT INTO log (id) VALUES (NEW.id)",
     ];
-    run(&mut c, &made).await;
+    run(&mut c, &setup).await;
     let trigger = |body: &str| format!("CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW {body}");
     for (sql, part) in [
         (
             trigger("INSERT INTO log (id) VALUES (NEW.v)"),
-            "without saying",
+            "without equating",
         ),
         (
             trigger("DELETE FROM log WHERE id = NEW.id OR v = 1"),
-            "without saying",
+            "without equating",
         ),
         (
             trigger("DELETE FROM log WHERE NOT {v 1 AND id = NEW.id AND 1}"),
-            "without saying",
+            "without equating",
         ),
         (
             trigger("DELETE FROM log WHERE INTERVAL 1 AND id = NEW.id AND 1 DAY + CURRENT_DATE"),
-            "without saying",
+            "without equating",
         ),
         (
             trigger("INSERT INTO small (id) VALUES (NEW.id)"),
@@ -138,7 +138,7 @@ async fn other_rows_of_a_trigger_stay_on_its_shard() {
             "AUTO_INCREMENT",
         ),
         (trigger("DELETE FROM r WHERE id = NEW.id"), "copies"),
-        (trigger("DELETE FROM later WHERE id = NEW.id"), "no table"),
+        (trigger("DELETE FROM later WHERE id = NEW.id"), "not a table"),
         ("DROP TABLE log".into(), "trigger logs"),
         ("RENAME TABLE log TO other".into(), "trigger logs"),
         ("ALTER TABLE log RENAME TO other".into(), "trigger logs"),
@@ -159,8 +159,8 @@ async fn other_rows_of_a_trigger_stay_on_its_shard() {
     .await;
     let several = "INSERT INTO t VALUES (1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)";
     let (code, text) = error_of(&mut c, several).await;
-    // Where another test has a trigger that may do anything, all count as stored code.
-    let is_named = text.contains("trigger, logs") || text.contains("runs stored code");
+    // If another test has created an unrestricted trigger, all triggers are treated as stored programs.
+    let is_named = text.contains("trigger, logs") || text.contains("runs a stored program");
     assert!(code == 1235 && is_named, "{text}");
     let logged: Option<u32> = c.query_first("SELECT COUNT(*) FROM log").await.unwrap();
     assert_eq!(logged, Some(0));
@@ -168,9 +168,9 @@ async fn other_rows_of_a_trigger_stay_on_its_shard() {
 }
 
 #[tokio::test]
-async fn no_trigger_stays_with_a_name_that_is_free() {
+async fn drop_and_rename_leave_no_trigger_with_a_dangling_table_name() {
     let (mut c, _db) = database().await;
-    let made = [
+    let setup = [
         "CREATE TABLE p (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)",
         "CREATE TABLE c (k INT, n INT, PRIMARY KEY (k, n)) SHARD BY HASH (k)",
         "CREATE TABLE f (k INT PRIMARY KEY, FOREIGN KEY (k) REFERENCES p (k)) SHARD BY HASH (k)",
@@ -178,7 +178,7 @@ async fn no_trigger_stays_with_a_name_that_is_free() {
         "CREATE TRIGGER counts BEFORE UPDATE ON p FOR EACH ROW \
          SET NEW.v = (SELECT COUNT(*) FROM p WHERE k = NEW.k)",
     ];
-    run(&mut c, &made).await;
+    run(&mut c, &setup).await;
     assert_eq!(error_of(&mut c, "DROP TABLE c, p").await.0, 1451);
     run(&mut c, &["INSERT INTO p VALUES (1, 1)"]).await;
     for sql in ["RENAME TABLE p TO old", "ALTER TABLE p RENAME TO old"] {
@@ -188,18 +188,18 @@ async fn no_trigger_stays_with_a_name_that_is_free() {
     run(&mut c, &["DROP TABLE f, c, p"]).await;
 }
 
-/// Each change of anything is a new epoch; the catalog follows triggers and foreign keys all the same.
+/// Every catalog change starts a new epoch. Triggers and foreign keys must still be recorded in the catalog.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_catalog_follows_while_others_change_other_things() {
+async fn catalog_records_triggers_despite_concurrent_catalog_changes() {
     let cluster = Cluster::start("busy-catalog", 2, &[]);
     let mut c = connect(cluster.port).await;
-    let made = [
+    let setup = [
         "CREATE DATABASE d",
         "USE d",
         "CREATE TABLE p (k INT PRIMARY KEY)",
         "CREATE TABLE t0 (k INT PRIMARY KEY, v INT, FOREIGN KEY (k) REFERENCES p (k))",
     ];
-    run(&mut c, &made).await;
+    run(&mut c, &setup).await;
     let mut busy = tokio::task::JoinSet::new();
     for first in [10, 20, 30] {
         let mut other = connect(cluster.port).await;
@@ -216,8 +216,8 @@ async fn the_catalog_follows_while_others_change_other_things() {
             format!("RENAME TABLE t{n} TO t{}", n + 1),
         ] {
             c.query_drop(&sql).await.unwrap();
-            let said: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-            assert_eq!(said, [], "{sql}");
+            let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+            assert_eq!(warnings, [], "{sql}");
         }
     }
     assert!(busy.try_join_next().is_none());
@@ -225,8 +225,8 @@ async fn the_catalog_follows_while_others_change_other_things() {
     cluster.stop();
 }
 
-/// A row that is written goes through the triggers; true of every place that it may have.
-async fn are_at_work(c: &mut Conn, id: u32) {
+/// Asserts that the triggers fire for new rows, using enough ids to reach every shard.
+async fn assert_triggers_fire(c: &mut Conn, id: u32) {
     for id in id..id + 6 {
         let sql = format!("INSERT INTO t (id, v) VALUES ({id}, 'a')");
         run(c, &[&sql]).await;
@@ -237,12 +237,12 @@ async fn are_at_work(c: &mut Conn, id: u32) {
     let sql = format!("INSERT INTO country (code) VALUES ('c{id}')");
     run(c, &[&sql]).await;
     let read = format!("SELECT COUNT(*) FROM country WHERE name = 'C{id}'");
-    let there: Option<u32> = c.query_first(read).await.unwrap();
-    assert_eq!(there, Some(1));
+    let count: Option<u32> = c.query_first(read).await.unwrap();
+    assert_eq!(count, Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn triggers_stay_with_tables_that_move() {
+async fn triggers_survive_resharding() {
     let cluster = Cluster::start("triggers", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -258,7 +258,7 @@ async fn triggers_stay_with_tables_that_move() {
         ],
     )
     .await;
-    are_at_work(&mut c, 100).await;
+    assert_triggers_fire(&mut c, 100).await;
     let all = on_shards(&cluster, 2, "tr").await;
     assert_eq!(all[0].len(), 3, "{all:?}");
     assert_eq!(all[0], all[1]);
@@ -283,19 +283,19 @@ async fn triggers_stay_with_tables_that_move() {
     refused(&cluster, &spread, "trigger sees");
     run(&mut c, &["DROP TRIGGER sees"]).await;
     assert_eq!(on_shards(&cluster, 3, "tr").await, vec![all[0].clone(); 3]);
-    are_at_work(&mut c, 200).await;
+    assert_triggers_fire(&mut c, 200).await;
 
     for what in [&["--spread"][..], &["--drain", "s1"]] {
-        fine(
+        ctl_ok(
             &cluster,
             &[&["reshard", "start", "--auto", "--wait"], what].concat(),
         );
-        are_at_work(&mut c, 300 + 100 * what.len() as u32).await;
+        assert_triggers_fire(&mut c, 300 + 100 * what.len() as u32).await;
         let now = on_shards(&cluster, 3, "tr").await;
         assert_eq!(now, vec![all[0].clone(); 3], "{what:?}");
         for job in json(&cluster, &["reshard", "status"]).as_array().unwrap() {
             let job = job["job"].to_string();
-            fine(&cluster, &["reshard", "finish", &job, "--yes"]);
+            ctl_ok(&cluster, &["reshard", "finish", &job, "--yes"]);
         }
         eventually("the resharding job is removed", async || {
             json(&cluster, &["reshard", "status"])
@@ -312,7 +312,7 @@ async fn triggers_stay_with_tables_that_move() {
     assert_eq!(
         rows,
         Some(24),
-        "rows that moved went through no trigger again"
+        "resharding must not fire triggers for the rows it moves"
     );
     run(&mut c, &["DROP TRIGGER names"]).await;
     assert_eq!(on_shards(&cluster, 3, "tr").await[2].len(), 2);

@@ -1,4 +1,4 @@
-//! Changes of structure beside each other, and those that no server can read.
+//! Concurrent schema changes, and DDL with syntax errors.
 
 use crate::cluster::{connect, database, error_of, shared};
 use crate::objects::run;
@@ -6,8 +6,8 @@ use crate::wait::within_deadline;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
-/// What each of several sessions gets that send a statement at once: 0 for OK.
-async fn at_once(db: &str, sql: &'static str, sessions: usize) -> Vec<u16> {
+/// Sends `sql` from several sessions at once. Returns their error codes, sorted, with 0 for success.
+async fn run_concurrently(db: &str, sql: &'static str, sessions: usize) -> Vec<u16> {
     let mut all = Vec::new();
     for _ in 0..sessions {
         let mut c = connect(shared().port).await;
@@ -30,19 +30,19 @@ async fn at_once(db: &str, sql: &'static str, sessions: usize) -> Vec<u16> {
     codes
 }
 
-/// Workers of an application begin together, and each makes the tables that it needs.
+/// Application workers often start together, and each creates the tables it needs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_same_change_by_many_is_made_once() {
+async fn identical_concurrent_ddl_is_applied_once() {
     let (mut c, db) = database().await;
     for _ in 0..6 {
-        let make = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
-        assert_eq!(at_once(&db, make, 4).await, [0, 1050, 1050, 1050]);
+        let create = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
+        assert_eq!(run_concurrently(&db, create, 4).await, [0, 1050, 1050, 1050]);
         let add = "ALTER TABLE t ADD COLUMN w INT";
-        assert_eq!(at_once(&db, add, 3).await, [0, 1060, 1060]);
+        assert_eq!(run_concurrently(&db, add, 3).await, [0, 1060, 1060]);
         run(&mut c, &["INSERT INTO t VALUES (1, 2, 3), (2, 3, 4)"]).await;
-        assert_eq!(at_once(&db, "DROP TABLE t", 3).await, [0, 1051, 1051]);
-        let make = "CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)";
-        assert_eq!(at_once(&db, make, 4).await, [0; 4]);
+        assert_eq!(run_concurrently(&db, "DROP TABLE t", 3).await, [0, 1051, 1051]);
+        let create = "CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)";
+        assert_eq!(run_concurrently(&db, create, 4).await, [0; 4]);
         run(&mut c, &["INSERT INTO t VALUES (1)", "DROP TABLE t"]).await;
     }
     let jobs: Vec<Row> = c.query("SHOW DDL JOBS").await.unwrap();
@@ -51,18 +51,18 @@ async fn the_same_change_by_many_is_made_once() {
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-/// Shards are sent some statements in the proxy's words: what stands behind them must be read all the same.
+/// The proxy regenerates some statements for the shards. Trailing tokens must still be parsed, not dropped.
 #[tokio::test]
-async fn nothing_is_left_out_of_a_statement() {
+async fn trailing_tokens_are_a_syntax_error() {
     let (mut c, db) = database().await;
-    let make = [
+    let create = [
         "CREATE TABLE s (id INT PRIMARY KEY)",
         "CREATE TABLE h (id INT PRIMARY KEY) SHARD BY HASH (id)",
         "CREATE VIEW v AS SELECT * FROM s",
         "INSERT INTO s VALUES (1), (2)",
         "INSERT INTO h VALUES (1), (2)",
     ];
-    run(&mut c, &make).await;
+    run(&mut c, &create).await;
     let drop_database = format!("DROP DATABASE {db} nonsense");
     for sql in [
         "TRUNCATE TABLE s WHERE id = 1",
@@ -84,10 +84,10 @@ async fn nothing_is_left_out_of_a_statement() {
 }
 
 #[tokio::test]
-async fn what_no_server_can_read_ends_no_transaction() {
+async fn ddl_with_a_syntax_error_does_not_commit_the_transaction() {
     let (mut c, db) = database().await;
-    let make = "CREATE TABLE h (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
-    run(&mut c, &[make]).await;
+    let create = "CREATE TABLE h (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
+    run(&mut c, &[create]).await;
     for (sql, code) in [
         ("ALTER TABLE h nonsense", 1064),
         ("CREATE TABLE x (a INT, b notype)", 4161),
@@ -107,7 +107,7 @@ async fn what_no_server_can_read_ends_no_transaction() {
         let rows: Option<u32> = c.query_first("SELECT COUNT(*) FROM h").await.unwrap();
         assert_eq!(rows, Some(0), "{sql}");
     }
-    // One that can be read commits, as on one server.
+    // DDL that parses causes an implicit commit, as on a single server.
     let change = ["BEGIN", "INSERT INTO h VALUES (1, 1), (2, 1)"];
     run(&mut c, &change).await;
     assert_eq!(
@@ -120,9 +120,9 @@ async fn what_no_server_can_read_ends_no_transaction() {
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-/// A job that stopped halfway is in the way at once: nobody works on it.
+/// An abandoned DDL job fails conflicting DDL immediately, because nobody is working on it.
 #[tokio::test]
-async fn a_job_that_was_left_is_not_waited_for() {
+async fn ddl_does_not_wait_for_an_abandoned_job() {
     let (mut c, db) = database().await;
     run(
         &mut c,
@@ -130,8 +130,8 @@ async fn a_job_that_was_left_is_not_waited_for() {
     )
     .await;
     let [_, mut second] = crate::objects::shards().await;
-    let behind = format!("ALTER TABLE {db}.h ADD COLUMN w INT");
-    run(&mut second, &[&behind]).await;
+    let direct_ddl = format!("ALTER TABLE {db}.h ADD COLUMN w INT");
+    run(&mut second, &[&direct_ddl]).await;
     let add = "ALTER TABLE h ADD COLUMN w INT";
     assert_eq!(error_of(&mut c, add).await.0, 1105);
     let alter = error_of(&mut c, "ALTER TABLE h ADD COLUMN z INT");
@@ -155,7 +155,7 @@ async fn a_job_that_was_left_is_not_waited_for() {
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 
-/// A view that is replaced leaves nothing on shards that it needs no more.
+/// A replaced view leaves nothing behind on the shards that it no longer needs.
 #[tokio::test]
 async fn steps_of_one_statement_do_not_wait_for_each_other() {
     let (mut c, db) = database().await;

@@ -48,7 +48,7 @@ async fn statements_on_undo_triggers_are_refused() {
     assert!(error.to_string().contains("1227"), "{error}");
 }
 
-/// The statements that fail or return rows.
+/// Returns the statements that fail or return rows, with their results.
 async fn leaking(c: &mut Conn, statements: &[&str]) -> Vec<String> {
     let mut leaks = Vec::new();
     for sql in statements {
@@ -61,7 +61,7 @@ async fn leaking(c: &mut Conn, statements: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn undo_triggers_are_in_no_listing() {
+async fn undo_triggers_are_hidden_from_listings() {
     // Tables of other tests would make some of these queries span shards.
     let (cluster, db) = (Cluster::start("undo-listing", 2, &[]), "d");
     let mut c = connect(cluster.port).await;

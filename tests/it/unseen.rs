@@ -1,12 +1,12 @@
-//! What a server does though the text of a statement hardly shows it: computing columns, running stored code,
-//! knowing a column by a second name, staying in a database.
+//! Server behavior that is implicit in a statement: generated columns, stored programs, column synonyms such
+//! as `_rowid`, and the current database.
 
 use crate::cluster::{connect, database, error_of, plain, shared};
 use crate::compare::Pair;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// A sharded table `t` of four rows, and a single table `o`.
+/// Creates a sharded table `t` with four rows and an unsharded table `o`.
 async fn tables() -> (Conn, String) {
     let (mut c, db) = database().await;
     let sql = "CREATE TABLE t (id INT PRIMARY KEY, a INT) SHARD BY HASH (id); \
@@ -17,7 +17,7 @@ async fn tables() -> (Conn, String) {
 }
 
 #[tokio::test]
-async fn answers_are_those_of_one_server() {
+async fn results_match_a_single_server() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "unseen").await;
     pair.corpus(include_str!("../compare/unseen.sql")).await;
@@ -25,7 +25,7 @@ async fn answers_are_those_of_one_server() {
 }
 
 #[tokio::test]
-async fn words_are_read_as_a_server_reads_them() {
+async fn tokens_are_parsed_as_on_a_server() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "misread").await;
     pair.corpus(include_str!("../compare/misread.sql")).await;
@@ -33,7 +33,7 @@ async fn words_are_read_as_a_server_reads_them() {
 }
 
 #[tokio::test]
-async fn no_statement_hides_behind_a_for_in_a_value() {
+async fn for_inside_a_set_statement_value_does_not_hide_the_statement() {
     let (mut c, _) = tables().await;
     let head =
         "SET STATEMENT max_statement_time = LENGTH(SUBSTRING('999999999' FROM 1 FOR (9))) FOR";
@@ -51,7 +51,7 @@ async fn no_statement_hides_behind_a_for_in_a_value() {
     }
     let grants: Vec<String> = c.query(format!("{head} SHOW GRANTS")).await.unwrap();
     assert!(!grants.concat().contains("shardwright_1"), "{grants:?}");
-    // The key would change where the row is.
+    // This upsert changes the sharding key, which must not happen in place.
     let upsert = "INSERT INTO t VALUES (1, 1) ON DUPLICATE KEY UPDATE a = t.returning, id = 101";
     c.query_drop("ALTER TABLE t ADD `returning` INT INVISIBLE")
         .await
@@ -64,10 +64,10 @@ async fn no_statement_hides_behind_a_for_in_a_value() {
 }
 
 #[tokio::test]
-async fn time_goes_on_for_who_sets_a_variable_to_it() {
+async fn set_from_the_current_time_is_not_cached() {
     let (mut c, _) = database().await;
     let mut seen = std::collections::BTreeSet::new();
-    // More often than there are workers, each of which remembers what a SET of constants comes to.
+    // Run more often than there are workers, because each caches the result of a SET of constants.
     for _ in 0..5 {
         let mut other = connect(shared().port).await;
         other
@@ -89,7 +89,7 @@ async fn time_goes_on_for_who_sets_a_variable_to_it() {
 }
 
 #[tokio::test]
-async fn what_would_misplace_rows_is_refused() {
+async fn statements_that_would_misplace_rows_are_refused() {
     let (mut c, _) = tables().await;
     let more = "CREATE TABLE r (id INT PRIMARY KEY, n INT) SHARD BY REFERENCE; \
                 CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN @v";
@@ -120,17 +120,17 @@ async fn what_would_misplace_rows_is_refused() {
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }
-    // None of them was done, or has left a job behind.
+    // None of the statements was applied or left a DDL job behind.
     let columns =
         "ALTER TABLE t ADD serial INT AFTER a, ADD x INT AFTER serial, ADD KEY serial (x)";
     c.query_drop(columns).await.unwrap();
-    let by_second_name = "UPDATE t SET a = 0 WHERE _rowid = 2";
-    c.query_drop(by_second_name).await.unwrap();
+    let by_rowid = "UPDATE t SET a = 0 WHERE _rowid = 2";
+    c.query_drop(by_rowid).await.unwrap();
     assert_eq!(c.affected_rows(), 1);
 }
 
 #[tokio::test]
-async fn what_is_explained_leaves_its_variables_to_its_own_session() {
+async fn variables_set_during_explain_stay_in_the_session() {
     let (mut c, _) = tables().await;
     let function = "CREATE FUNCTION f(x TEXT) RETURNS INT DETERMINISTIC \
                     BEGIN SELECT x INTO @explained; RETURN 1; END";
@@ -146,7 +146,7 @@ async fn what_is_explained_leaves_its_variables_to_its_own_session() {
 }
 
 #[tokio::test]
-async fn a_time_of_the_repeated_hour_is_stored_as_it_is_or_refused() {
+async fn ambiguous_dst_timestamp_is_stored_exactly_or_refused() {
     let (mut c, _) = database().await;
     let before = "CREATE TABLE o (id INT PRIMARY KEY, ts TIMESTAMP NULL); \
                   CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, n INT) SHARD BY HASH (id); \
@@ -168,7 +168,7 @@ async fn a_time_of_the_repeated_hour_is_stored_as_it_is_or_refused() {
 }
 
 #[tokio::test]
-async fn a_constant_of_a_view_decides_no_comparison() {
+async fn collation_of_a_view_constant_does_not_decide_a_comparison() {
     let (mut c, _) = tables().await;
     let more = "CREATE TABLE u (id INT PRIMARY KEY, s CHAR(1) COLLATE utf8mb4_unicode_ci) \
                 SHARD BY HASH (id); INSERT INTO u VALUES (1, 'x'), (2, 'X'); \
@@ -182,7 +182,7 @@ async fn a_constant_of_a_view_decides_no_comparison() {
 }
 
 #[tokio::test]
-async fn what_was_prepared_without_a_database_runs_in_any() {
+async fn statement_prepared_without_a_database_runs_in_any_database() {
     let (mut c, db) = tables().await;
     c.query_drop("CREATE PROCEDURE p() DO 1").await.unwrap();
     let mut c = connect(shared().port).await;
@@ -199,7 +199,7 @@ async fn what_was_prepared_without_a_database_runs_in_any() {
 }
 
 #[tokio::test]
-async fn a_session_without_a_database_is_in_no_earlier_one() {
+async fn session_without_a_database_does_not_inherit_an_earlier_one() {
     let (mut c, db) = tables().await;
     let sql = format!(
         "CREATE TEMPORARY TABLE pins (a INT); DO GET_LOCK('{db}', 0); \

@@ -1,22 +1,23 @@
-//! Users of the cluster: logins, and what each right lets through.
+//! Cluster users: logins, and what each privilege allows.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
-use crate::shardctl::{dba, fine, json, refused};
+use crate::shardctl::{ctl_cluster, ctl_ok, json, refused};
 use crate::wait::{eventually, processlist};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row};
 
-/// A user with a password, made by the command line.
+/// Creates a user with a password through shardctl.
 pub fn add(ctl: &Cluster, name: &str, password: &str) {
     let file = ctl.dir.join(format!("{name}.password"));
     std::fs::write(&file, format!("{password}\n")).unwrap();
     let file = file.to_str().unwrap();
-    fine(ctl, &["user", "add", name, "--password-file", file]);
+    ctl_ok(ctl, &["user", "add", name, "--password-file", file]);
 }
 
-/// Databases with a hash table and a single table each.
+/// Creates databases, each with a hash-sharded table `h` and an unsharded table `s`. Returns a root
+/// connection.
 pub async fn databases(names: &[&str]) -> Conn {
-    let mut root = connect(dba().port).await;
+    let mut root = connect(ctl_cluster().port).await;
     for db in names {
         for sql in [
             format!("CREATE DATABASE {db}"),
@@ -32,7 +33,7 @@ pub async fn databases(names: &[&str]) -> Conn {
 pub async fn log_in(user: &str, password: &str, database: &str) -> Result<Conn, u16> {
     let opts = OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")
-        .tcp_port(dba().port)
+        .tcp_port(ctl_cluster().port)
         .user(Some(user))
         .pass(Some(password))
         .db_name(Some(database))
@@ -50,8 +51,8 @@ pub async fn column(c: &mut Conn, sql: &str, n: usize) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn each_right_lets_through_what_it_names() {
-    let ctl = dba();
+async fn each_privilege_allows_only_its_statements() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["u_shop", "u_bank"]).await;
     add(ctl, "clerk", "one");
     assert_eq!(log_in("clerk", "two", "u_shop").await.err(), Some(1045));
@@ -66,8 +67,8 @@ async fn each_right_lets_through_what_it_names() {
     );
     assert_eq!(c.query_first("SELECT 1 + 1").await.unwrap(), Some(2));
 
-    // Rights count from the next statement on.
-    fine(ctl, &["user", "grant", "clerk", "u_shop", "read"]);
+    // Privileges apply from the next statement.
+    ctl_ok(ctl, &["user", "grant", "clerk", "u_shop", "read"]);
     c.query_drop("USE u_shop").await.unwrap();
     c.query_drop("SELECT * FROM h WHERE id = 1").await.unwrap();
     c.exec_drop("SELECT * FROM h WHERE id = ?", (1,))
@@ -97,29 +98,29 @@ async fn each_right_lets_through_what_it_names() {
         assert_eq!(error_of(&mut c, server).await.0, 1227, "{server}");
     }
 
-    fine(ctl, &["user", "grant", "clerk", "u_shop", "write,ddl"]);
+    ctl_ok(ctl, &["user", "grant", "clerk", "u_shop", "write,ddl"]);
     c.query_drop("INSERT INTO h VALUES (1, 1), (2, 2)")
         .await
         .unwrap();
     let create = "CREATE TABLE n (id INT PRIMARY KEY) SHARD BY HASH (id)";
     c.query_drop(create).await.unwrap();
-    fine(ctl, &["user", "revoke", "clerk", "u_shop", "write"]);
+    ctl_ok(ctl, &["user", "revoke", "clerk", "u_shop", "write"]);
     let update = "UPDATE h SET v = 2 WHERE id = 1";
     assert_eq!(error_of(&mut c, update).await.0, 1142);
     let v = "SELECT v FROM u_shop.h WHERE id = 1";
     assert_eq!(root.query_first(v).await.unwrap(), Some(1));
 
-    fine(ctl, &["user", "drop", "clerk", "--yes"]);
+    ctl_ok(ctl, &["user", "drop", "clerk", "--yes"]);
     assert_eq!(error_of(&mut c, "SELECT 1 FROM h").await.0, 1045);
     assert_eq!(log_in("clerk", "one", "u_shop").await.err(), Some(1045));
 }
 
 #[tokio::test]
-async fn what_a_user_sees_of_the_others() {
-    let ctl = dba();
+async fn users_cannot_see_other_databases_sessions_or_grants() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["v_mine", "v_theirs"]).await;
     add(ctl, "viewer", "p");
-    fine(ctl, &["user", "grant", "viewer", "v_mine", "read"]);
+    ctl_ok(ctl, &["user", "grant", "viewer", "v_mine", "read"]);
     let mut c = log_in("viewer", "p", "v_mine").await.unwrap();
     let seen = column(&mut c, "SHOW DATABASES", 0).await;
     assert_eq!(seen, ["information_schema", "v_mine"]);
@@ -127,8 +128,8 @@ async fn what_a_user_sees_of_the_others() {
     assert_eq!(seen, ["v_mine"]);
     let seen = column(&mut c, "SHOW DATABASES WHERE (`Database` LIKE 'v%');", 0).await;
     assert_eq!(seen, ["v_mine"]);
-    for way_out in ["WHERE 1) OR (1", "LIKE 'x' OR 1 = 1"] {
-        let sql = format!("SHOW DATABASES {way_out}");
+    for injection in ["WHERE 1) OR (1", "LIKE 'x' OR 1 = 1"] {
+        let sql = format!("SHOW DATABASES {injection}");
         assert_eq!(error_of(&mut c, &sql).await.0, 1064, "{sql}");
     }
     let all = column(&mut root, r"SHOW DATABASES LIKE 'v\_%'", 0).await;
@@ -155,17 +156,17 @@ async fn what_a_user_sees_of_the_others() {
     assert_eq!(error_of(&mut c, &kill).await.0, 1095);
     root.query_drop("SELECT 1").await.unwrap();
 
-    fine(ctl, &["user", "grant", "viewer", "*", "admin"]);
+    ctl_ok(ctl, &["user", "grant", "viewer", "*", "admin"]);
     c.query_drop("SHOW SHARDS").await.unwrap();
     c.query_drop("SELECT * FROM v_theirs.h").await.unwrap();
 }
 
 #[test]
-fn the_verbs_and_what_they_refuse() {
-    let ctl = dba();
+fn shardctl_user_commands_and_their_errors() {
+    let ctl = ctl_cluster();
     add(ctl, "teller", "p");
     for (args, why) in [
-        (&["add", "teller", "--generate"][..], "exists already"),
+        (&["add", "teller", "--generate"][..], "already exists"),
         (&["add", "other"], "--password-file or --generate"),
         (
             &["grant", "teller", "nowhere", "read"],
@@ -182,34 +183,34 @@ fn the_verbs_and_what_they_refuse() {
         refused(ctl, &[&["user"], args].concat(), why);
     }
     let grant = ["user", "grant", "teller", "*", "read,ddl"];
-    fine(ctl, &[&grant[..], &["--dry-run"]].concat());
+    ctl_ok(ctl, &[&grant[..], &["--dry-run"]].concat());
     let none = serde_json::json!([]);
     assert_eq!(json(ctl, &["user", "show", "teller"])[0]["grants"], none);
-    fine(ctl, &grant);
+    ctl_ok(ctl, &grant);
     let shown = json(ctl, &["user", "show", "teller"]);
-    assert_eq!(shown[0]["grants"][0]["rights"], "read,ddl");
-    assert!(fine(ctl, &["user", "list"]).contains("teller"));
-    let made = fine(ctl, &["user", "password", "teller", "--generate"]);
-    assert!(made.contains("the password is"));
-    let audit = fine(ctl, &["audit", "--limit", "100"]);
+    assert_eq!(shown[0]["grants"][0]["privileges"], "read,ddl");
+    assert!(ctl_ok(ctl, &["user", "list"]).contains("teller"));
+    let output = ctl_ok(ctl, &["user", "password", "teller", "--generate"]);
+    assert!(output.contains("Generated password: "));
+    let audit = ctl_ok(ctl, &["audit", "--limit", "100"]);
     assert!(
-        audit.contains("user teller has another password"),
+        audit.contains("changed the password of user teller"),
         "{audit}"
     );
     assert!(!audit.contains("$5$"), "{audit}");
 }
 
 #[tokio::test]
-async fn a_new_password_ends_the_old_one() {
-    let ctl = dba();
+async fn new_password_invalidates_the_old_one() {
+    let ctl = ctl_cluster();
     databases(&["p_one"]).await;
     add(ctl, "rotated", "old");
-    fine(ctl, &["user", "grant", "rotated", "p_one", "read"]);
+    ctl_ok(ctl, &["user", "grant", "rotated", "p_one", "read"]);
     log_in("rotated", "old", "p_one").await.unwrap();
     let file = ctl.dir.join("new.password");
     std::fs::write(&file, "new").unwrap();
     let file = file.to_str().unwrap();
-    fine(
+    ctl_ok(
         ctl,
         &["user", "password", "rotated", "--password-file", file],
     );
@@ -218,7 +219,7 @@ async fn a_new_password_ends_the_old_one() {
 }
 
 #[tokio::test]
-async fn an_immediate_text_is_routed_like_any_other() {
+async fn execute_immediate_is_routed_like_any_statement() {
     let mut c = databases(&["i_one"]).await;
     c.query_drop("USE i_one").await.unwrap();
     c.query_drop("INSERT INTO h VALUES (1, 1), (2, 2), (3, 3), (4, 4)")
@@ -248,8 +249,8 @@ async fn an_immediate_text_is_routed_like_any_other() {
 }
 
 #[tokio::test]
-async fn users_are_made_and_given_rights_in_sql() {
-    let ctl = dba();
+async fn users_and_privileges_are_managed_with_sql() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["q_shop", "q_other"]).await;
     for sql in [
         "CREATE USER 'sq1'@'%' IDENTIFIED BY 'it''s', sq2 IDENTIFIED BY 'two'",
@@ -267,7 +268,7 @@ async fn users_are_made_and_given_rights_in_sql() {
          `q_shop`.* TO `sq1`@`%`",
     ];
     assert_eq!(column(&mut c, "SHOW GRANTS", 0).await, expected);
-    // Others' passwords and rights are for who may do everything.
+    // Only superusers may change the passwords and privileges of other users.
     for sql in [
         "CREATE USER sq3 IDENTIFIED BY 'x'",
         "SET PASSWORD FOR sq2 = PASSWORD('x')",
@@ -328,9 +329,9 @@ async fn users_are_made_and_given_rights_in_sql() {
         .unwrap();
     assert_eq!(log_in("sq1", "new", "q_shop").await.err(), Some(1045));
 
-    // Nobody sees the password while the statement runs, nor later.
+    // Passwords are visible neither while the statement runs nor afterwards.
     process_lists_hide_passwords(&mut root, ctl.port).await;
-    let audit = fine(ctl, &["audit", "--limit", "100"]);
+    let audit = ctl_ok(ctl, &["audit", "--limit", "100"]);
     assert!(
         audit.contains("user sq2") && !audit.contains("it's"),
         "{audit}"
@@ -357,7 +358,7 @@ async fn process_lists_hide_passwords(root: &mut Conn, port: u16) {
     assert!(waits.await.unwrap().is_err());
 }
 
-/// Everybody may be in information_schema, whatever changes meanwhile.
+/// Every user may use `information_schema`, even while their privileges change.
 #[tokio::test]
 async fn a_user_stays_in_information_schema() {
     let (mut root, db) = crate::cluster::database().await;

@@ -1,10 +1,11 @@
-//! `?` in statements that no server prepares for the proxy: SET, CREATE TABLE ... SELECT, SET STATEMENT.
+//! Parameters in statements that the proxy does not prepare on a server: SET, CREATE TABLE ... SELECT and SET
+//! STATEMENT.
 
 use crate::cluster::{connect, plain, shared};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Row, Value};
 
-/// Rows of a statement, with parameters.
+/// Executes a prepared statement and returns its rows.
 async fn rows(c: &mut Conn, sql: &str, params: &Params) -> Vec<Vec<Value>> {
     let rows: Vec<Row> = c
         .exec(sql, params.clone())
@@ -14,7 +15,7 @@ async fn rows(c: &mut Conn, sql: &str, params: &Params) -> Vec<Vec<Value>> {
 }
 
 #[tokio::test]
-async fn values_take_their_places() {
+async fn parameters_are_substituted_as_on_a_single_server() {
     let mut both = Vec::new();
     for port in [shared().port, plain().shard_port] {
         let mut c = connect(port).await;
@@ -55,7 +56,7 @@ async fn values_take_their_places() {
             seen.push(rows(&mut c, "SELECT x, id FROM made ORDER BY id", &Params::Empty).await);
             c.query_drop("DROP TABLE made").await.unwrap();
         }
-        // What Connector/J makes of setMaxRows.
+        // Connector/J sends this for `setMaxRows`.
         let limited =
             "SET STATEMENT SQL_SELECT_LIMIT=1 FOR SELECT id, v FROM t WHERE id > ? ORDER BY id";
         for id in 0..3 {
@@ -68,6 +69,6 @@ async fn values_take_their_places() {
         unreachable!("two ports")
     };
     for (i, (a, b)) in ours.iter().zip(theirs).enumerate() {
-        assert_eq!(a, b, "answer {i}");
+        assert_eq!(a, b, "result {i}");
     }
 }

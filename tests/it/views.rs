@@ -1,8 +1,8 @@
-//! Views over tables with rows on several shards: made on all of them, read in parts or from copies, and
-//! changed where each shard can do that alone.
+//! Views on sharded tables. They are created on all shards, read per shard or through temporary tables, and
+//! updatable if each shard can apply the change on its own.
 
 use crate::cluster::{Cluster, connect, database, error_of};
-use crate::shardctl::{dba, fine};
+use crate::shardctl::{ctl_cluster, ctl_ok};
 use crate::users::{add, column, databases, log_in};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -35,7 +35,7 @@ async fn numbers(c: &mut Conn, sql: &str) -> Vec<i64> {
 }
 
 #[tokio::test]
-async fn a_view_is_read_where_its_key_says() {
+async fn view_query_is_routed_by_the_sharding_key() {
     let (mut c, _db) = database().await;
     tables(&mut c).await;
     run(
@@ -44,10 +44,10 @@ async fn a_view_is_read_where_its_key_says() {
     )
     .await;
     let plan = column(&mut c, "EXPLAIN SHARD SELECT x FROM w WHERE nr = 3", 1).await;
-    assert!(plan.iter().any(|l| l == "one shard"), "{plan:?}");
+    assert!(plan.iter().any(|l| l == "single shard"), "{plan:?}");
     assert_eq!(numbers(&mut c, "SELECT x FROM w WHERE nr = 3").await, [6]);
     assert_eq!(numbers(&mut c, "SELECT SUM(x) FROM w").await, [30]);
-    // Another query under the same name.
+    // Replace the view's query.
     run(
         &mut c,
         &["CREATE OR REPLACE VIEW w AS SELECT COUNT(*) AS x FROM t"],
@@ -91,18 +91,18 @@ async fn a_view_is_read_where_its_key_says() {
     );
 }
 
-/// Statements of which none may be refused.
+/// Writes through views, none of which may be refused.
 pub const THROUGH_VIEWS: &str = include_str!("../compare/through_views.sql");
 
 #[tokio::test]
-async fn changes_through_a_view_of_one_table_are_those_of_one_server() {
+async fn writes_through_single_table_views_match_a_single_server() {
     let mut pair = crate::compare::Pair::new("through_views").await;
     pair.corpus(THROUGH_VIEWS).await;
     pair.check(150);
 }
 
 #[tokio::test]
-async fn nothing_is_changed_through_a_view_that_needs_other_shards() {
+async fn writes_through_views_that_need_other_shards_are_refused() {
     let (mut c, db) = database().await;
     tables(&mut c).await;
     run(
@@ -179,7 +179,7 @@ async fn nothing_is_changed_through_a_view_that_needs_other_shards() {
 }
 
 #[tokio::test]
-async fn a_view_that_needs_rows_together_is_computed_in_any_statement() {
+async fn cross_shard_aggregate_view_works_in_any_statement() {
     let (mut c, _db) = database().await;
     tables(&mut c).await;
     run(
@@ -198,18 +198,18 @@ async fn a_view_that_needs_rows_together_is_computed_in_any_statement() {
     let join = "SELECT t.id FROM t JOIN odd ON t.v < odd.x AND odd.g = 0 \
                 JOIN above ON above.x > t.id ORDER BY t.id";
     assert_eq!(numbers(&mut c, join).await, [1, 2, 3, 4, 5]);
-    // Rows of the session's own transaction count.
+    // The view sees uncommitted rows of the session's own transaction.
     run(&mut c, &["BEGIN", "INSERT INTO t VALUES (6, 100)"]).await;
     assert_eq!(numbers(&mut c, "SELECT x FROM above").await, [106]);
     run(&mut c, &["ROLLBACK"]).await;
     assert_eq!(numbers(&mut c, "SELECT x FROM above").await, [9]);
     let plan = column(&mut c, "EXPLAIN SHARD SELECT x FROM above", 1).await;
-    assert!(plan.iter().any(|l| l.contains("the view")), "{plan:?}");
+    assert!(plan.iter().any(|l| l.starts_with("view ")), "{plan:?}");
 }
 
 #[tokio::test]
-async fn a_view_is_read_with_the_rights_of_who_made_it() {
-    let ctl = dba();
+async fn view_is_read_with_definer_privileges() {
+    let ctl = ctl_cluster();
     let mut root = databases(&["vw_mine", "vw_bank"]).await;
     run(
         &mut root,
@@ -222,7 +222,7 @@ async fn a_view_is_read_with_the_rights_of_who_made_it() {
     )
     .await;
     add(ctl, "reader", "p");
-    fine(
+    ctl_ok(
         ctl,
         &["user", "grant", "reader", "vw_mine", "read,write,ddl"],
     );
@@ -231,7 +231,7 @@ async fn a_view_is_read_with_the_rights_of_who_made_it() {
         numbers(&mut c, "SELECT id FROM seen ORDER BY id").await,
         [1, 2]
     );
-    // What it is computed from is copied with the reader's own rights.
+    // The view's base tables are gathered with the privileges of the reader.
     for sql in [
         "SELECT x FROM total",
         "SELECT id FROM vw_bank.many",
@@ -244,7 +244,7 @@ async fn a_view_is_read_with_the_rights_of_who_made_it() {
 }
 
 #[tokio::test]
-async fn connections_that_have_copied_a_view_are_used_again() {
+async fn connections_are_reused_after_gathering_a_view() {
     const ROUNDS: usize = 20;
     let cluster = Cluster::start("view-copies", 2, &["--workers", "1"]);
     let mut c = connect(cluster.port).await;

@@ -1,4 +1,4 @@
-//! Waiting for a state instead of for a time.
+//! Helpers that wait for a condition instead of sleeping for a fixed time.
 
 use crate::cluster::{Cluster, connect};
 use mysql_async::prelude::Queryable;

@@ -1,9 +1,10 @@
-//! Writes that run on copies and are applied to the shards: all or nothing, whatever stops them.
+//! Staged writes, which run on temporary tables and are then applied to the shards. They are atomic whatever
+//! interrupts them.
 
 use crate::cluster::{connect, connect_as, database, error_of, plain, shared};
 use crate::compare::see;
-use crate::configured::{Configured, servers_of};
-use crate::folder::Folder;
+use crate::configured::{ProxyProcess, servers_of};
+use crate::folder::TestDir;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Params, WhiteListFsHandler};
 use std::path::Path;
@@ -26,14 +27,14 @@ const TABLES: [&str; 3] = [
 ];
 
 #[tokio::test]
-async fn a_row_that_is_refused_takes_the_statement_back() {
+async fn rejected_row_rolls_back_the_whole_statement() {
     let (mut c, _db) = database().await;
     run(&mut c, &TABLES).await;
     run(&mut c, &["INSERT INTO t VALUES (6, 0)"]).await;
     let copy = "INSERT INTO t SELECT id, v FROM s";
     assert_eq!(error_of(&mut c, copy).await.0, 1062);
     assert_eq!(numbers(&mut c, "SELECT id FROM t").await, [6]);
-    // In a transaction what came before stays.
+    // In a transaction, the earlier statements are preserved.
     run(
         &mut c,
         &[
@@ -63,7 +64,7 @@ async fn a_row_that_is_refused_takes_the_statement_back() {
 }
 
 #[tokio::test]
-async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
+async fn unsupported_staged_writes_are_refused_before_any_change() {
     let (mut c, _db) = database().await;
     run(&mut c, &TABLES).await;
     run(
@@ -88,12 +89,12 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
             "UPDATE noted JOIN s USING (id) SET noted.v = 1, s.v = 1",
             "triggers",
         ),
-        ("INSERT INTO computed SELECT * FROM s", "computes"),
+        ("INSERT INTO computed SELECT * FROM s", "generated column"),
         (
             "REPLACE INTO computed (g, id) SELECT 9, id FROM s",
-            "computes",
+            "generated column",
         ),
-        ("UPDATE computed SET g = 5 ORDER BY id LIMIT 1", "computes"),
+        ("UPDATE computed SET g = 5 ORDER BY id LIMIT 1", "generated column"),
         (
             "INSERT INTO t SELECT id, 1 FROM s ON DUPLICATE KEY UPDATE v = s.v",
             "s.v",
@@ -127,7 +128,7 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
 }
 
 #[tokio::test]
-async fn parameters_stand_anywhere() {
+async fn parameters_work_in_every_clause() {
     let (mut c, _db) = database().await;
     run(&mut c, &TABLES).await;
     let copy =
@@ -153,8 +154,8 @@ async fn parameters_stand_anywhere() {
     assert_eq!(numbers(&mut c, "SELECT v FROM t WHERE id = 41").await, [3]);
 }
 
-/// A connection whose client sends a file.
-pub async fn sender(port: u16, file: &Path) -> Conn {
+/// Opens a connection that may send `file` for LOAD DATA LOCAL.
+pub async fn connect_with_infile(port: u16, file: &Path) -> Conn {
     let opts = OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")
         .tcp_port(port)
@@ -165,14 +166,14 @@ pub async fn sender(port: u16, file: &Path) -> Conn {
 }
 
 #[tokio::test]
-async fn files_are_loaded_as_on_one_server() {
-    let dir = Folder::new("loaded");
+async fn load_data_matches_a_single_server() {
+    let dir = TestDir::new("loaded");
     let file = dir.join("rows");
     let lines =
         "1,\"one, two\",5\n2,\\N,x\n3,long enough to be cut off here,1\n\n4,vier\n1,again,9\n";
     std::fs::write(&file, lines).unwrap();
-    let mut ours = sender(shared().port, &file).await;
-    let mut theirs = sender(plain().shard_port, &file).await;
+    let mut ours = connect_with_infile(shared().port, &file).await;
+    let mut theirs = connect_with_infile(plain().shard_port, &file).await;
     let options = "FIELDS TERMINATED BY ',' ENCLOSED BY '\"' LINES TERMINATED BY '\\n'";
     let load = |how: &str, what: &str| {
         let file = file.display();
@@ -225,10 +226,10 @@ async fn files_are_loaded_as_on_one_server() {
 }
 
 #[tokio::test]
-async fn a_forgotten_condition_is_refused_where_that_is_wanted() {
-    let settings = [("SHARDWRIGHT_PROXY__EVERY_ROW_WRITES", "false")];
+async fn writes_without_where_are_refused_if_configured() {
+    let settings = [("SHARDWRIGHT_PROXY__ALLOW_WRITES_WITHOUT_WHERE", "false")];
     let (servers, users) = (servers_of(shared(), 2), crate::logins::users());
-    let proxy = Configured::start_set("careful", &servers, &users, &settings);
+    let proxy = ProxyProcess::start_with_env("careful", &servers, &users, &settings);
     let mut c = connect_as(proxy.port, "native", crate::logins::PASSWORD).await;
     run(&mut c, &["CREATE DATABASE careful", "USE careful"]).await;
     run(&mut c, &TABLES).await;
@@ -248,17 +249,17 @@ async fn a_forgotten_condition_is_refused_where_that_is_wanted() {
         assert_eq!(error_of(&mut c, sql).await.0, 1175, "{sql}");
     }
     assert!(c.exec_drop("UPDATE s SET v = ?", (0,)).await.is_err());
-    let meant = [
+    let with_where = [
         "UPDATE s SET v = 9 WHERE TRUE",
         "DELETE FROM s WHERE id = 1",
     ];
-    run(&mut c, &meant).await;
+    run(&mut c, &with_where).await;
     assert_eq!(numbers(&mut c, "SELECT SUM(v) FROM s").await, [63]);
     run(&mut c, &["DROP DATABASE careful"]).await;
 }
 
 #[tokio::test]
-async fn errors_and_warnings_name_the_rows_of_the_statement() {
+async fn errors_and_warnings_use_the_row_numbers_of_the_statement() {
     let (mut ours, mut theirs) = (
         connect(shared().port).await,
         connect(plain().shard_port).await,
@@ -269,24 +270,24 @@ async fn errors_and_warnings_name_the_rows_of_the_statement() {
         let setup = ["CREATE DATABASE row_numbers", "USE row_numbers", &table];
         run(c, &setup).await;
         let values = "(1, 'a'), (2, 'a'), (3, 'y'), (4, 'a'), (5, 'a'), (6, 'z'), (7, 'x')";
-        let mut said = vec![
+        let mut messages = vec![
             error_of(c, &format!("INSERT INTO rn VALUES {values}"))
                 .await
                 .1,
         ];
         run(c, &[&format!("INSERT IGNORE INTO rn VALUES {values}")]).await;
         let warnings: Vec<(String, u32, String)> = c.query("SHOW WARNINGS").await.unwrap();
-        said.extend(warnings.into_iter().map(|w| w.2));
-        seen.push(said);
+        messages.extend(warnings.into_iter().map(|w| w.2));
+        seen.push(messages);
         run(c, &["DROP DATABASE row_numbers"]).await;
     }
     assert!(seen[1][0].contains("at row 3"), "{seen:?}");
     assert_eq!(seen[0], seen[1]);
 }
 
-/// How many rows one server has looked at before depends on its plan.
+/// Row numbers count examined rows, which on a single server depend on its plan.
 #[tokio::test]
-async fn rows_that_a_shard_counts_are_named_with_it() {
+async fn shard_local_row_numbers_are_reported_with_the_shard() {
     let (mut c, _db) = database().await;
     let setup = [
         "CREATE TABLE counted (k INT PRIMARY KEY, v INT, n TINYINT) SHARD BY HASH (k)",
@@ -300,9 +301,9 @@ async fn rows_that_a_shard_counts_are_named_with_it() {
         "INSERT INTO counted (k) SELECT k FROM counted c ON DUPLICATE KEY UPDATE n = counted.v",
         "ALTER TABLE counted MODIFY v TINYINT",
     ];
-    let mut said = Vec::new();
+    let mut messages = Vec::new();
     for sql in changes {
-        said.push(error_of(&mut c, sql).await.1);
+        messages.push(error_of(&mut c, sql).await.1);
     }
     let text = error_of(&mut c, "ALTER TABLE whole MODIFY v TINYINT")
         .await
@@ -312,15 +313,16 @@ async fn rows_that_a_shard_counts_are_named_with_it() {
     for sql in changes {
         run(&mut c, &[sql]).await;
         let warnings: Vec<(String, u32, String)> = c.query("SHOW WARNINGS").await.unwrap();
-        said.extend(warnings.into_iter().map(|w| w.2));
+        messages.extend(warnings.into_iter().map(|w| w.2));
     }
     let is_named = |text: &String| text.contains(" at row ") && text.contains(" of shard s");
-    assert!(said.len() == 6 && said.iter().all(is_named), "{said:?}");
+    assert!(messages.len() == 6 && messages.iter().all(is_named), "{messages:?}");
 }
 
-/// The ids of a single table are its server's, also where the rows come from other shards.
+/// The server of an unsharded table generates its AUTO_INCREMENT values, even if the rows come from other
+/// shards.
 #[tokio::test]
-async fn ids_of_single_tables_are_their_servers() {
+async fn unsharded_tables_use_the_auto_increment_of_their_server() {
     let (mut c, _db) = database().await;
     run(
         &mut c,
@@ -343,7 +345,7 @@ async fn ids_of_single_tables_are_their_servers() {
 }
 
 #[tokio::test]
-async fn the_last_id_is_known_whatever_the_answer_says() {
+async fn last_insert_id_is_tracked_with_returning() {
     let (mut c, _db) = database().await;
     run(
         &mut c,
@@ -361,7 +363,7 @@ async fn the_last_id_is_known_whatever_the_answer_says() {
         [12]
     );
     assert_eq!(numbers(&mut c, last).await, [12]);
-    // Nothing was generated.
+    // No id was generated.
     assert_eq!(
         numbers(&mut c, "INSERT INTO s VALUES (20, 2) RETURNING id").await,
         [20]
@@ -385,8 +387,8 @@ async fn a_delete_with_a_subquery_returns_its_rows_and_keeps_its_parameters() {
         .unwrap();
     let delete = "DELETE FROM t WHERE id > (SELECT MAX(id) - ? FROM t) AND id <> ? \
                   ORDER BY id LIMIT ? RETURNING id + ?";
-    let went: Vec<u32> = c.exec(delete, (5, 6, 3, 100)).await.unwrap();
-    assert_eq!(went, [105, 107, 108]);
+    let deleted: Vec<u32> = c.exec(delete, (5, 6, 3, 100)).await.unwrap();
+    assert_eq!(deleted, [105, 107, 108]);
     assert_eq!(
         numbers(&mut c, "SELECT id FROM t ORDER BY id").await,
         [1, 2, 3, 4, 6, 9]
@@ -395,25 +397,25 @@ async fn a_delete_with_a_subquery_returns_its_rows_and_keeps_its_parameters() {
     assert_eq!(error_of(&mut c, reads_again).await.0, 1235);
 }
 
-/// Such a table takes no savepoint, and the statement that needs one ends the transaction.
+/// An Aria table does not support savepoints, so a statement that needs one rolls back the transaction.
 #[tokio::test]
-async fn a_transaction_that_ended_says_so() {
+async fn transaction_rolled_back_for_a_missing_savepoint_reports_1213() {
     let (mut c, _db) = database().await;
     run(&mut c, &TABLES).await;
-    let begun = [
+    let setup = [
         "CREATE TABLE m (id INT PRIMARY KEY) ENGINE=Aria",
         "BEGIN",
         "SELECT COUNT(*) FROM m",
         "INSERT INTO t VALUES (10, 1)",
     ];
-    run(&mut c, &begun).await;
+    run(&mut c, &setup).await;
     if let (code @ 1.., text) = error_of(&mut c, "UPDATE t SET v = v + 1").await {
         assert_eq!(code, 1213, "{text}");
     }
 }
 
 #[tokio::test]
-async fn an_upsert_from_columns_of_its_query_is_refused_and_no_mistake() {
+async fn upsert_from_select_columns_is_refused_as_unsupported_not_as_unknown_column() {
     let (mut c, _db) = database().await;
     for sql in [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT, day INT) SHARD BY HASH (id)",
@@ -437,7 +439,7 @@ async fn an_upsert_from_columns_of_its_query_is_refused_and_no_mistake() {
 }
 
 #[tokio::test]
-async fn copies_of_tables_with_long_names_are_kept_apart() {
+async fn temporary_tables_for_long_table_names_do_not_collide() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compare/long_names.sql");
     let mut pair = crate::compare::Pair::new("long_names").await;
     pair.corpus(&std::fs::read_to_string(file).unwrap()).await;

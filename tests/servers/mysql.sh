@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# MySQL servers for the tests, from conda-forge, in a directory of their own; the system is left alone.
-#   mysql.sh get DIR VERSION                   installs one (needs micromamba)
-#   mysql.sh start DIR DATA PORT [OPTION...]   starts one (root without password, loopback), prints its pid
+# Manages MySQL servers for the tests. They come from conda-forge and are installed in DIR, not system-wide.
+#   mysql.sh get DIR VERSION                   installs a version (needs micromamba)
+#   mysql.sh start DIR DATA PORT [OPTION...]   starts a server (root without password, loopback), prints its pid
 #   mysql.sh client DIR PROGRAM [ARGUMENT...]  runs mysql or mysqldump
 set -euo pipefail
 
@@ -20,18 +20,18 @@ start() {
   local run=("$root/bin/mysqld" --no-defaults --user=root --innodb-redo-log-capacity=16M --secure-file-priv=
     "--tmpdir=$data.tmp")
   mkdir -p "$data.tmp"
-  # This one cannot be changed later.
+  # lower-case-table-names cannot be changed after initialization.
   local option new=$root/../new-server
   for option in "${@:4}"; do
     [[ $option != --lower-case-table-names=* ]] || { run+=("$option"); new+=$option; }
   done
-  # Making a server takes many seconds: it is done once, and copied.
+  # Initializing a data directory takes many seconds, so do it once and copy the result.
   [ -d "$data/mysql" ] || (
     flock 9
     if [ ! -d "$new" ]; then
       rm -rf "$new.part"
       "${run[@]}" "--datadir=$new.part" --initialize-insecure >"$data.init.log" 2>&1 || { cat "$data.init.log" >&2; exit 1; }
-      # Each server has its own UUID.
+      # Each server must generate its own UUID.
       rm "$new.part/auto.cnf"
       mv "$new.part" "$new"
     fi

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Networks for tests/it/atomic/network.rs. Namespaces belong to processes and have no names: they go with them.
+# Network namespaces for tests/it/atomic/network.rs. They are unnamed, so they disappear with their processes.
 #
-#   network.sh check              succeeds if all of this can be done here; else says why not
-#   network.sh apart COMMAND...   runs a command in a network of its own
-#   network.sh wire PID PORT...   from there: connects the network of a process, as FAR, by two links
+#   network.sh check              succeeds if this machine supports the commands below; otherwise prints why
+#   network.sh apart COMMAND...   runs a command in a new network namespace
+#   network.sh wire PID PORT...   from that namespace, connects the namespace of PID (address FAR) by two links
 #
-# The link `shards` carries what goes to and from the ports, the link `rest` all else. Servers of a quickstart
-# listen on 127.0.0.1 alone, so that address is routed: the far network does not have it.
+# The link `shards` carries the traffic of the given ports, and the link `rest` all other traffic. Quickstart servers
+# listen only on 127.0.0.1, so the far namespace routes that address instead of owning it.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 FAR=10.0.0.2
 
-# One end of both links: the address at the other, and whether the ports are `sport` or `dport` here.
+# Configures one end of both links. Arguments: the remote address, `sport` or `dport`, and the ports.
 end() {
   local other=$1 which=$2 link port
   shift 2
@@ -19,7 +19,7 @@ end() {
   for link in shards rest; do
     echo 0 >"/proc/sys/net/ipv4/conf/$link/rp_filter"
     echo 1 >"/proc/sys/net/ipv4/conf/$link/route_localnet"
-    # Without ARP, whose failure would be reported to the sender.
+    # Disable ARP, because its failure would be reported to the sender.
     ip link set dev "$link" address 02:00:00:00:00:01 arp off up
   done
   ip route add "$other" dev rest

@@ -1,13 +1,13 @@
-//! No file of the proxy imports itself by way of others, and no folder.
+//! The proxy has no import cycles, between files or between directories.
 
 use super::source::sources;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A module by its path in the package.
+/// A module's path within the crate.
 type Module = Vec<String>;
 type Imports = BTreeMap<Module, BTreeSet<Module>>;
 
-/// Every path of several names in a piece of code; `a::{b, c}` is two.
+/// Extracts every multi-segment path from `code`; `a::{b, c}` yields two.
 fn paths(code: &str) -> Vec<String> {
     let (mut out, mut outer, mut path) = (Vec::new(), Vec::<String>::new(), String::new());
     for c in code.replace("pub(in crate::", "pub(").chars() {
@@ -28,8 +28,8 @@ fn paths(code: &str) -> Vec<String> {
     out
 }
 
-/// The file that a path leads into, seen from a module.
-fn resolved(path: &str, from: &Module, files: &BTreeMap<Module, String>) -> Module {
+/// Resolves a path, as written in module `from`, to the file it refers to.
+fn resolve(path: &str, from: &Module, files: &BTreeMap<Module, String>) -> Module {
     let mut at = from.clone();
     for name in path.split("::") {
         let inner = [&at[..], &[name.to_string()]].concat();
@@ -44,14 +44,14 @@ fn resolved(path: &str, from: &Module, files: &BTreeMap<Module, String>) -> Modu
     at
 }
 
-/// What imports what, where modules count as one that agree in their first `depth` names.
+/// Builds the import graph, merging modules that share their first `depth` path segments.
 fn imports(files: &BTreeMap<Module, String>, depth: usize) -> Imports {
     let cut = |module: &Module| module.iter().take(depth).cloned().collect::<Module>();
     let mut out = Imports::new();
     for (module, code) in files {
         let used = paths(code)
             .into_iter()
-            .map(|p| cut(&resolved(&p, module, files)));
+            .map(|p| cut(&resolve(&p, module, files)));
         out.entry(cut(module))
             .or_default()
             .extend(used.filter(|m| *m != cut(module)));
@@ -59,21 +59,21 @@ fn imports(files: &BTreeMap<Module, String>, depth: usize) -> Imports {
     out
 }
 
-/// One circle, if there is any.
-fn circle(mut left: Imports) -> Option<Vec<String>> {
-    while let Some((leaf, _)) = left
+/// Finds one cycle, if there is any.
+fn find_cycle(mut graph: Imports) -> Option<Vec<String>> {
+    while let Some((leaf, _)) = graph
         .iter()
-        .find(|(_, used)| !used.iter().any(|m| left.contains_key(m)))
+        .find(|(_, used)| !used.iter().any(|m| graph.contains_key(m)))
     {
-        left.remove(&leaf.clone());
+        graph.remove(&leaf.clone());
     }
-    let mut way = vec![left.keys().next()?];
+    let mut trail = vec![graph.keys().next()?];
     loop {
-        let next = left[*way.last()?].iter().find(|m| left.contains_key(*m))?;
-        if let Some(first) = way.iter().position(|m| *m == next) {
-            return Some(way[first..].iter().map(|m| m.join("/")).collect());
+        let next = graph[*trail.last()?].iter().find(|m| graph.contains_key(*m))?;
+        if let Some(first) = trail.iter().position(|m| *m == next) {
+            return Some(trail[first..].iter().map(|m| m.join("/")).collect());
         }
-        way.push(next);
+        trail.push(next);
     }
 }
 
@@ -82,7 +82,7 @@ fn module(path: &str) -> Module {
 }
 
 #[test]
-fn the_proxy_has_no_import_circle() {
+fn the_proxy_has_no_import_cycle() {
     let mut files = BTreeMap::new();
     for source in sources() {
         if let Ok(path) = source.path.with_extension("").strip_prefix("proxy/src") {
@@ -91,12 +91,12 @@ fn the_proxy_has_no_import_circle() {
         }
     }
     assert!(imports(&files, 1)[&module("exec")].contains(&module("session")));
-    assert_eq!(circle(imports(&files, 1)), None, "folders");
-    assert_eq!(circle(imports(&files, usize::MAX)), None, "files");
+    assert_eq!(find_cycle(imports(&files, 1)), None, "directories");
+    assert_eq!(find_cycle(imports(&files, usize::MAX)), None, "files");
 }
 
 #[test]
-fn a_planted_circle_is_found() {
+fn a_planted_cycle_is_found() {
     let files = [
         ("a", "fn f() { b::g(); }"),
         ("a/b", "use crate::{d, c::{self, C}};"),
@@ -106,6 +106,6 @@ fn a_planted_circle_is_found() {
     let files = files
         .map(|(path, code)| (module(path), code.to_string()))
         .into();
-    assert_eq!(circle(imports(&files, 2)).unwrap(), ["a", "a/b", "c"]);
-    assert_eq!(circle(imports(&files, 1)).unwrap(), ["a", "c"]);
+    assert_eq!(find_cycle(imports(&files, 2)).unwrap(), ["a", "a/b", "c"]);
+    assert_eq!(find_cycle(imports(&files, 1)).unwrap(), ["a", "c"]);
 }

@@ -1,6 +1,7 @@
-//! The house rules that a compiler does not check: layers, sizes, names, where SQL is written.
+//! Project conventions that the compiler does not check: layers, import cycles, sizes, names, and where SQL
+//! is built.
 #![allow(clippy::unwrap_used, clippy::panic)]
-// Nothing of a test is public: here `pub` says that other files of it use something.
+// A test crate exports nothing; `pub` here marks items that its other files use.
 #![allow(unreachable_pub)]
 
 mod circles;

@@ -1,4 +1,4 @@
-//! Names of types and tests, and what stands at the beginning of a file.
+//! Conventions for type names, tests, unfinished code and module headers.
 
 use super::source::{Source, sources};
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ fn is_test(s: &Source) -> bool {
     part("tests") || part("benches") || part("fuzz") || s.path.ends_with("tests.rs")
 }
 
-/// The word after a keyword, wherever it stands.
+/// The identifier after each occurrence of `keyword`.
 fn words_after<'s>(code: &'s str, keyword: &'s str) -> impl Iterator<Item = &'s str> {
     let name = |rest: &'s str| {
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -19,36 +19,36 @@ fn words_after<'s>(code: &'s str, keyword: &'s str) -> impl Iterator<Item = &'s 
 }
 
 #[test]
-fn a_public_type_has_its_name_alone() {
-    let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
+fn public_type_names_are_unique() {
+    let mut locations: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for s in sources().iter().filter(|s| !is_test(s)) {
         for kind in ["struct", "enum", "trait", "union", "type"] {
-            // Associated types stand further to the right and have no `pub`.
+            // Associated types have no `pub` and so do not match.
             let keyword = format!("pub {kind} ");
             let names = words_after(&s.code, &keyword);
-            // Those of macros have none yet.
+            // Types in macro definitions have no literal name.
             for name in names.filter(|n| !n.is_empty()) {
-                let place = s.path.display().to_string();
-                places.entry(name.to_string()).or_default().push(place);
+                let location = s.path.display().to_string();
+                locations.entry(name.to_string()).or_default().push(location);
             }
         }
     }
-    assert!(places.len() > 100, "only {} types found", places.len());
-    places.retain(|_, p| p.len() > 1);
-    let shown: Vec<_> = places
+    assert!(locations.len() > 100, "only {} types found", locations.len());
+    locations.retain(|_, p| p.len() > 1);
+    let shown: Vec<_> = locations
         .iter()
         .map(|(n, p)| format!("{n}: {}", p.join(", ")))
         .collect();
     assert!(
         shown.is_empty(),
-        "one name, several public types:\n{}",
+        "public types share a name:\n{}",
         shown.join("\n")
     );
 }
 
-/// A function that others call is a helper: as a test it passes without saying anything.
+/// A function that other code calls is a helper; run as a test, it would pass without checking anything.
 #[test]
-fn what_others_use_is_no_test() {
+fn helpers_are_not_marked_as_tests() {
     for s in sources() {
         for (at, _) in s.code.match_indices("test]") {
             let Some(name) = words_after(&s.code[at..], "fn ").next() else {
@@ -56,7 +56,7 @@ fn what_others_use_is_no_test() {
             };
             let (call, path) = (format!(" {name}("), format!("::{name}\""));
             let calls = s.code.matches(&call).count();
-            // By name, as the test of a process that another one starts.
+            // Referenced by name, as the entry point of a child process.
             let named = s.text.matches(&path).count();
             let shown = s.path.display();
             assert!(
@@ -78,9 +78,9 @@ fn no_unfinished_code() {
 }
 
 #[test]
-fn every_file_begins_with_what_it_is() {
+fn every_file_has_a_module_header() {
     for s in sources() {
         let begins = s.text.starts_with("//!");
-        assert!(begins, "{} has no //! paragraph", s.path.display());
+        assert!(begins, "{} has no //! module header", s.path.display());
     }
 }

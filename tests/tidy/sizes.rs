@@ -1,17 +1,17 @@
-//! Sizes of files, lines and functions.
+//! Size limits for files, lines and functions.
 
 use super::source::{functions, sources};
 
-/// Longest file.
+/// Maximum file length.
 const FILE_LINES_MAX: usize = 600;
-/// Longest line.
+/// Maximum line length.
 const LINE_CHARS_MAX: usize = 110;
-/// Longest function, from `fn` to its last brace.
+/// Maximum function length, from `fn` to the closing brace.
 const FUNCTION_LINES_MAX: usize = 70;
-/// Longest function of tests, which tell a story from its beginning to its end.
+/// Maximum function length in tests, which spell out a whole scenario.
 const TEST_FUNCTION_LINES_MAX: usize = 100;
 
-/// All that is too large, so that one run shows everything.
+/// Collects all violations, so that one run reports everything.
 #[test]
 fn files_lines_and_functions_stay_small() {
     let mut large = Vec::new();

@@ -1,24 +1,25 @@
-//! Rust source as far as the house rules need it: where code is and where text is, and the functions.
+//! A minimal Rust scanner for the convention checks: separates code from comments and literals, and finds
+//! functions.
 
 use std::path::{Path, PathBuf};
 
-/// The repository.
+/// The repository root.
 pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// A source file.
 pub struct Source {
-    /// Its path in the repository.
+    /// Path relative to the repository root.
     pub path: PathBuf,
-    /// Its text.
+    /// File contents.
     pub text: String,
-    /// The text with blanks for comments, strings and characters.
+    /// The contents with comments, strings and character literals blanked out.
     pub code: String,
 }
 
 impl Source {
-    /// The line from which on there are only tests: they stand at the end of a file, or are all of it.
+    /// The line at which test code starts: 0 for test files, otherwise the trailing test module.
     pub fn tests_begin(&self) -> usize {
         let part = |name: &str| self.path.iter().any(|p| p == name);
         if part("tests") || part("benches") || part("fuzz") || self.path.ends_with("tests.rs") {
@@ -55,8 +56,8 @@ pub fn sources() -> Vec<Source> {
     out
 }
 
-/// Where a piece of text that is no code ends; `at` is where it may begin.
-fn text_ends(bytes: &[u8], at: usize) -> Option<usize> {
+/// The end of the comment or literal that starts at `at`; `None` if none starts there.
+fn non_code_end(bytes: &[u8], at: usize) -> Option<usize> {
     let rest = &bytes[at..];
     let line = |r: &[u8]| r.iter().position(|b| *b == b'\n').unwrap_or(r.len());
     if rest.starts_with(b"//") {
@@ -80,7 +81,7 @@ fn text_ends(bytes: &[u8], at: usize) -> Option<usize> {
             return Some(at + from + hashes + 1 + length);
         }
     }
-    // A character; a lifetime has no second quote near.
+    // A character literal; a lifetime has no closing quote nearby.
     if rest[0] == b'\'' {
         let escaped = rest.get(1) == Some(&b'\\');
         let near = rest.iter().skip(2).take(12).position(|b| *b == b'\'');
@@ -96,7 +97,7 @@ fn text_ends(bytes: &[u8], at: usize) -> Option<usize> {
     None
 }
 
-/// Comments nest.
+/// Length of a block comment, which may be nested.
 fn comment_length(bytes: &[u8]) -> usize {
     let (mut depth, mut at) = (0usize, 0);
     while at < bytes.len() {
@@ -112,7 +113,7 @@ fn comment_length(bytes: &[u8]) -> usize {
     at
 }
 
-/// Up to and with the closing quote.
+/// Length up to and including the closing quote.
 fn quoted_length(bytes: &[u8], quote: u8) -> usize {
     let mut at = 0;
     while at < bytes.len() {
@@ -125,13 +126,13 @@ fn quoted_length(bytes: &[u8], quote: u8) -> usize {
     bytes.len()
 }
 
-/// The text with blanks for what is no code; lines stay lines.
+/// Blanks out comments and literals, preserving line breaks.
 pub fn code_of(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
     let mut at = 0;
     while at < bytes.len() {
-        match text_ends(bytes, at) {
+        match non_code_end(bytes, at) {
             Some(end) => {
                 let end = end.min(bytes.len());
                 let blank = |b: &u8| if *b == b'\n' { b'\n' } else { b' ' };
@@ -151,11 +152,11 @@ pub fn code_of(text: &str) -> String {
     String::from_utf8(out).unwrap()
 }
 
-/// What stands between the quotes of each string, with the byte at which it begins.
+/// The contents of each string literal, with the literal's byte offset.
 pub fn strings(text: &str) -> Vec<(usize, &str)> {
     let (mut out, mut at) = (Vec::new(), 0);
     while at < text.len() {
-        let Some(end) = text_ends(text.as_bytes(), at) else {
+        let Some(end) = non_code_end(text.as_bytes(), at) else {
             at += 1;
             continue;
         };
@@ -169,7 +170,7 @@ pub fn strings(text: &str) -> Vec<(usize, &str)> {
     out
 }
 
-/// A function: its name, its first line and its last.
+/// A function's name and line range.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Function {
     pub name: String,
@@ -177,7 +178,7 @@ pub struct Function {
     pub last: usize,
 }
 
-/// The functions with a body.
+/// Finds all functions that have a body.
 pub fn functions(code: &str) -> Vec<Function> {
     let mut out = Vec::new();
     let bytes = code.as_bytes();
@@ -232,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_no_code() {
+    fn comments_and_literals_are_blanked() {
         let text = [
             r"let a = '{'; // }",
             r#"let b = "{\""; /* { /* } */ */ let c: &'a str;"#,
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_have_their_lines() {
+    fn finds_function_line_ranges() {
         let text = "\
 fn a() {
     if true {}

@@ -1,27 +1,27 @@
-//! The proxy and the binary write no statements for servers: those are verbs in `shard/src/verbs/`,
-//! definitions in `shard/schema/`, or follow from a plan in `router/`.
+//! The proxy and the binary build no SQL for servers. It belongs in the server commands (`shard/src/verbs/`),
+//! in `shard/schema/` for definitions, or in `router/` if it follows from a plan.
 
 use crate::source::{Source, sources, strings};
 
-/// Words that statements begin with.
+/// Keywords that start a statement.
 const FIRST_WORDS: &str = "ALTER ANALYZE BEGIN CALL CHECK CHECKSUM COMMIT CREATE DEALLOCATE DELETE \
     DESCRIBE DO DROP EXECUTE EXPLAIN FLUSH GRANT HANDLER INSERT KILL LOAD LOCK OPTIMIZE PREPARE RELEASE \
     RENAME REPAIR REPLACE RESET REVOKE ROLLBACK SAVEPOINT SELECT SET SHOW START TRUNCATE UNLOCK UPDATE \
     USE WITH XA";
 
-/// What sends a text as it is: any literal there is a statement, in whatever case.
+/// Methods that send SQL verbatim: any literal passed to them is a statement, regardless of case.
 const SENDERS: [&str; 3] = [".run(", ".query(", ".prepare("];
 
-/// Texts that read like statements: the file or folder, and how they begin.
+/// Exempt strings that look like statements: the file or directory, and the string's prefix.
 const ALLOWED: [(&str, &str); 17] = [
-    // Planned and admitted as the client's own statement, or as a part of it.
+    // Planned and admitted as the client's own statement, or as part of it.
     ("proxy/src/command.rs", "SHOW PROCESSLIST"),
     ("proxy/src/exec/beside_temporary.rs", "SELECT {nothing}"),
     ("proxy/src/exec/set/from_several.rs", "SELECT * "),
-    // Planned to see what it needs, and never sent.
+    // Planned only to find its requirements, and never sent.
     ("proxy/src/exec/set/on_server.rs", "SELECT "),
     ("proxy/src/statement/set_statement.rs", "SET SESSION {text}"),
-    // Names of statements in errors, in the log and in lists of sessions.
+    // Statement names in errors, logs and session lists.
     ("proxy/src/ddl/account.rs", "ALTER USER"),
     ("proxy/src/ddl/account.rs", "CREATE USER"),
     ("proxy/src/ddl/account.rs", "DROP USER"),
@@ -30,16 +30,16 @@ const ALLOWED: [(&str, &str); 17] = [
     ("proxy/src/session/branch.rs", "LOCK TABLES"),
     ("proxy/src/session/branch.rs", "SHOW STATUS"),
     ("proxy/src/statement/dynamic.rs", "DEALLOCATE PREPARE"),
-    // Rows that clients get.
+    // Values in result rows sent to clients.
     ("proxy/src/show/advice.rs", "ALTER TABLE {table} RESHARD"),
     ("proxy/src/show/grants.rs", "GRANT "),
-    // The quickstart is a client: its demo data, time zones, and examples that it prints.
+    // The quickstart is a client: its demo data, time zones, and printed examples.
     ("src/quickstart", ""),
     ("src/quickstart.rs", ""),
 ];
 
-/// A word alone is one that is looked for in a client's text.
-fn reads_like_statement(text: &str) -> bool {
+/// A single word does not count, since it is a keyword to match in a client's statement.
+fn looks_like_statement(text: &str) -> bool {
     let text = text.trim_start_matches([' ', '(']);
     text.split_once(' ').is_some_and(|(first, rest)| {
         let has_verb = first.starts_with('{') && rest.starts_with("INTO ");
@@ -47,7 +47,7 @@ fn reads_like_statement(text: &str) -> bool {
     })
 }
 
-/// Those of a file, each with its line.
+/// The SQL strings in a file's non-test code, each with its line number.
 fn statements(s: &Source) -> Vec<(usize, &str)> {
     let is_sent = |at: usize| {
         let before = s.code[..at].trim_end().trim_end_matches('b');
@@ -55,7 +55,7 @@ fn statements(s: &Source) -> Vec<(usize, &str)> {
         SENDERS.iter().any(|call| before.trim_end().ends_with(call))
     };
     let found = strings(&s.text).into_iter();
-    let found = found.filter(|(at, text)| reads_like_statement(text) || is_sent(*at));
+    let found = found.filter(|(at, text)| looks_like_statement(text) || is_sent(*at));
     let found = found.map(|(at, text)| (1 + s.code[..at].matches('\n').count(), text));
     found.filter(|(line, _)| *line <= s.tests_begin()).collect()
 }
@@ -76,10 +76,10 @@ fn statements_for_servers_are_written_below_the_proxy() {
     }
     assert!(
         wrong.is_empty(),
-        "make verbs of these, or functions of a plan:\n{}",
+        "move this SQL into a server command or a plan function:\n{}",
         wrong.join("\n")
     );
-    assert!(unused.is_empty(), "allowed, and not there: {unused:?}");
+    assert!(unused.is_empty(), "unused entries in ALLOWED: {unused:?}");
 }
 
 #[test]

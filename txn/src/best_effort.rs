@@ -1,40 +1,41 @@
-//! Mode `best_effort`: every branch has run its statements without an error and holds its locks; then all
-//! commit at once. It is *not* atomic under crashes: a shard that fails within that round leaves the others
-//! committed. The error then names the shards that did, did not, and may have committed.
+//! Transaction mode `best_effort`: once every branch has run its statements without an error and holds its
+//! locks, all branches commit in parallel. This is *not* atomic under crashes: a shard that fails during that
+//! round leaves the others committed. The error then lists the shards that committed, did not commit, and may
+//! have committed.
 
 use catalog::ShardId;
 
-/// What became of one branch's COMMIT.
+/// The result of one branch's COMMIT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BranchResult {
-    /// The shard said OK.
+    /// The shard returned OK.
     Committed,
-    /// The shard said no, with its words; the branch is rolled back.
+    /// The shard returned this error message; the branch is rolled back.
     Refused(String),
-    /// The answer was lost: it may have committed.
+    /// The response was lost, so the branch may have committed.
     Unknown(String),
 }
 
-/// What became of the transaction.
+/// The outcome of a best-effort commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Every branch committed.
     Committed,
-    /// No branch committed; the words of the first that refused.
+    /// No branch committed. Holds the first error message.
     RolledBack(String),
-    /// Some did and some did not, or it is not known.
+    /// Only some branches committed, or the result of a branch is unknown.
     PartiallyCommitted {
         /// Branches that committed.
         committed: Vec<ShardId>,
-        /// Branches that did not.
+        /// Branches that were rolled back.
         refused: Vec<ShardId>,
-        /// Branches whose answer was lost.
+        /// Branches whose response was lost.
         unknown: Vec<ShardId>,
     },
 }
 
-/// Judges a round of commits.
-pub fn judge(results: &[(ShardId, BranchResult)]) -> Outcome {
+/// Derives the transaction's outcome from the COMMIT results of its branches.
+pub fn evaluate(results: &[(ShardId, BranchResult)]) -> Outcome {
     let pick = |f: fn(&BranchResult) -> bool| -> Vec<ShardId> {
         results
             .iter()
@@ -49,11 +50,11 @@ pub fn judge(results: &[(ShardId, BranchResult)]) -> Outcome {
         return Outcome::Committed;
     }
     if committed.is_empty() && unknown.is_empty() {
-        let words = results.iter().find_map(|(_, r)| match r {
+        let message = results.iter().find_map(|(_, r)| match r {
             BranchResult::Refused(w) => Some(w.clone()),
             _ => None,
         });
-        return Outcome::RolledBack(words.unwrap_or_default());
+        return Outcome::RolledBack(message.unwrap_or_default());
     }
     Outcome::PartiallyCommitted {
         committed,
@@ -68,13 +69,13 @@ mod tests {
     use BranchResult::*;
 
     #[test]
-    fn only_a_clean_round_is_a_commit() {
+    fn committed_only_if_every_branch_commits() {
         let r = |list: &[BranchResult]| {
             let with_ids = list
                 .iter()
                 .enumerate()
                 .map(|(i, r)| (ShardId(i as u32), r.clone()));
-            judge(&with_ids.collect::<Vec<_>>())
+            evaluate(&with_ids.collect::<Vec<_>>())
         };
         assert_eq!(r(&[Committed, Committed]), Outcome::Committed);
         assert_eq!(

@@ -1,142 +1,143 @@
-//! COMMIT over several shards, as a state machine: it says what is sent, and is given the answers.
+//! Two-phase commit as a pure state machine: it returns the next request and consumes the responses.
 
 use catalog::ShardId;
 
-/// A branch when COMMIT comes.
+/// The state of a transaction branch at COMMIT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Branch {
-    /// Where it is.
+    /// The branch's shard.
     pub shard: ShardId,
-    /// It may have changed rows. One that has not need not be prepared.
+    /// True if the branch may have changed rows. A read-only branch is not prepared.
     pub wrote: bool,
 }
 
-/// What is sent next; the answers of all go to [`Commit::next`] together.
+/// The next request of the commit protocol. Pass all of its responses to [`Commit::next`] together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommitStep {
-    /// All commit, without a decision: at most one of them has changed anything.
-    CommitAlone(Vec<ShardId>),
-    /// These prepare, all at once.
+    /// Commit these branches in one phase, without a decision record: at most one of them has written.
+    CommitOnePhase(Vec<ShardId>),
+    /// Prepare these participants in parallel.
     Prepare(Vec<ShardId>),
-    /// Home commits, and the decision with it.
+    /// Commit the coordinator's branch together with the decision record.
     Decide,
-    /// Home's answer did not come: the decision is looked up, or made, over another connection.
-    Ask,
-    /// These commit what they have prepared, or have not changed; all at once.
+    /// The coordinator's response was lost. Read the decision, or record an abort, over another connection.
+    QueryDecision,
+    /// Commit these prepared or read-only participants in parallel.
     Commit(Vec<ShardId>),
-    /// These roll back, all at once.
+    /// Roll back these branches in parallel.
     RollBack(Vec<ShardId>),
-    /// It is over.
+    /// The protocol has finished.
     Done(CommitVerdict),
 }
 
-/// What a branch answered.
+/// A branch's response to a [`CommitStep`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum BranchAnswer {
-    /// Done.
+pub enum BranchResponse {
+    /// The request succeeded.
     Done,
-    /// The server refused, and nothing of the branch is committed by that.
+    /// The server returned an error; the request committed nothing.
     Refused(String),
-    /// No answer came, or one that says nothing for sure.
+    /// The response was lost or is inconclusive.
     Lost(String),
-    /// To [`CommitStep::Ask`]: home has committed.
+    /// For [`CommitStep::QueryDecision`]: the coordinator has committed.
     Committed,
-    /// To [`CommitStep::Ask`]: home has not, and cannot any more.
+    /// For [`CommitStep::QueryDecision`]: the coordinator has not committed and no longer can.
     Aborted,
 }
 
-/// What became of the transaction.
+/// The outcome of a distributed COMMIT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommitVerdict {
-    /// It is committed. Branches named here have not said so yet: recovery commits them.
+    /// The transaction is committed.
     Committed {
-        /// Their shards.
+        /// Shards that have not confirmed the commit yet. Recovery commits their branches.
         late: Vec<ShardId>,
     },
-    /// Nothing of it stays; why.
+    /// The transaction is rolled back, for this reason.
     RolledBack(String),
-    /// Home did not say; recovery ends it either way, on all shards alike.
+    /// The coordinator's decision is unknown. Recovery will commit or roll back all branches alike.
     InDoubt(String),
-    /// The only shard that was changed did not say: it is there or not, and nothing of it is elsewhere.
+    /// The only shard that was written did not respond, so it may or may not have committed. No other shard
+    /// has changes.
     Unknown {
-        /// The shard.
+        /// The shard that did not respond.
         shard: ShardId,
-        /// What happened.
+        /// The error message.
         why: String,
     },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum State {
-    /// Which has changed something.
-    Alone(Option<ShardId>),
+    /// One-phase commit, with the shard that has written, if any.
+    OnePhase(Option<ShardId>),
     Preparing,
     Deciding,
-    Asking(String),
+    QueryingDecision(String),
     Committing,
     RollingBack(String),
 }
 
-/// A COMMIT that is on its way.
+/// The state machine of one distributed COMMIT.
 #[derive(Debug, Clone)]
 pub struct Commit {
-    home: ShardId,
-    /// Branches beside home.
-    others: Vec<Branch>,
+    coordinator: ShardId,
+    /// All branches except the coordinator's.
+    participants: Vec<Branch>,
     state: State,
 }
 
 impl Commit {
-    /// Begins; what is sent first.
-    pub fn begin(home: Branch, others: Vec<Branch>) -> (Self, CommitStep) {
-        let changed = others.iter().filter(|b| b.wrote).map(|b| b.shard);
+    /// Starts a commit and returns the state machine with its first step.
+    pub fn begin(coordinator: Branch, participants: Vec<Branch>) -> (Self, CommitStep) {
+        let changed = participants.iter().filter(|b| b.wrote).map(|b| b.shard);
         let changed: Vec<ShardId> = changed.collect();
-        let (state, step) = match (&changed[..], home.wrote) {
-            (&[], wrote) => (State::Alone(wrote.then_some(home.shard)), None),
-            (&[alone], false) => (State::Alone(Some(alone)), None),
+        let (state, step) = match (&changed[..], coordinator.wrote) {
+            (&[], wrote) => (State::OnePhase(wrote.then_some(coordinator.shard)), None),
+            (&[writer], false) => (State::OnePhase(Some(writer)), None),
             _ => (State::Preparing, Some(CommitStep::Prepare(changed))),
         };
-        let all = || others.iter().chain([&home]).map(|b| b.shard).collect();
-        let step = step.unwrap_or_else(|| CommitStep::CommitAlone(all()));
+        let all = || participants.iter().chain([&coordinator]).map(|b| b.shard).collect();
+        let step = step.unwrap_or_else(|| CommitStep::CommitOnePhase(all()));
         let commit = Self {
-            home: home.shard,
-            others,
+            coordinator: coordinator.shard,
+            participants,
             state,
         };
         (commit, step)
     }
 
-    /// Takes the answers to the last step.
-    pub fn next(&mut self, answers: &[(ShardId, BranchAnswer)]) -> CommitStep {
-        let failed = answers.iter().find_map(|(_, answer)| match answer {
-            BranchAnswer::Refused(why) | BranchAnswer::Lost(why) => Some(why.clone()),
+    /// Consumes the responses to the previous step and returns the next step.
+    pub fn next(&mut self, responses: &[(ShardId, BranchResponse)]) -> CommitStep {
+        let failed = responses.iter().find_map(|(_, response)| match response {
+            BranchResponse::Refused(why) | BranchResponse::Lost(why) => Some(why.clone()),
             _ => None,
         });
         match (self.state.clone(), failed) {
-            (State::Alone(changed), _) => CommitStep::Done(alone(changed, answers)),
+            (State::OnePhase(changed), _) => CommitStep::Done(one_phase_verdict(changed, responses)),
             (State::Preparing, None) => {
                 self.state = State::Deciding;
                 CommitStep::Decide
             }
-            // Whatever was prepared by now, home has no decision and is rolled back.
+            // Some participants may be prepared, but the coordinator has no decision and rolls back.
             (State::Preparing, Some(why)) => self.roll_back(why, true),
             (State::Deciding, None) => self.commit(),
             (State::Deciding, Some(why)) => {
                 let refused =
-                    |(_, a): &(ShardId, BranchAnswer)| matches!(a, BranchAnswer::Refused(_));
-                if answers.iter().all(refused) {
+                    |(_, a): &(ShardId, BranchResponse)| matches!(a, BranchResponse::Refused(_));
+                if responses.iter().all(refused) {
                     return self.roll_back(why, true);
                 }
-                self.state = State::Asking(why);
-                CommitStep::Ask
+                self.state = State::QueryingDecision(why);
+                CommitStep::QueryDecision
             }
-            (State::Asking(why), _) => match answers.first().map(|(_, answer)| answer) {
-                Some(BranchAnswer::Committed) => self.commit(),
-                Some(BranchAnswer::Aborted) => self.roll_back(why, false),
+            (State::QueryingDecision(why), _) => match responses.first().map(|(_, response)| response) {
+                Some(BranchResponse::Committed) => self.commit(),
+                Some(BranchResponse::Aborted) => self.roll_back(why, false),
                 _ => CommitStep::Done(CommitVerdict::InDoubt(why)),
             },
             (State::Committing, _) => {
-                let late = answers.iter().filter(|(_, a)| *a != BranchAnswer::Done);
+                let late = responses.iter().filter(|(_, a)| *a != BranchResponse::Done);
                 let late = late.map(|(shard, _)| *shard).collect();
                 CommitStep::Done(CommitVerdict::Committed { late })
             }
@@ -146,28 +147,28 @@ impl Commit {
 
     fn commit(&mut self) -> CommitStep {
         self.state = State::Committing;
-        match self.others.is_empty() {
+        match self.participants.is_empty() {
             true => CommitStep::Done(CommitVerdict::Committed { late: Vec::new() }),
-            false => CommitStep::Commit(self.others.iter().map(|b| b.shard).collect()),
+            false => CommitStep::Commit(self.participants.iter().map(|b| b.shard).collect()),
         }
     }
 
-    fn roll_back(&mut self, why: String, home_too: bool) -> CommitStep {
+    fn roll_back(&mut self, why: String, include_coordinator: bool) -> CommitStep {
         self.state = State::RollingBack(why);
-        let mut all: Vec<ShardId> = self.others.iter().map(|b| b.shard).collect();
-        if home_too {
-            all.push(self.home);
+        let mut all: Vec<ShardId> = self.participants.iter().map(|b| b.shard).collect();
+        if include_coordinator {
+            all.push(self.coordinator);
         }
         CommitStep::RollBack(all)
     }
 }
 
-/// What became of a transaction that changed one shard at most: what that one says.
-fn alone(changed: Option<ShardId>, answers: &[(ShardId, BranchAnswer)]) -> CommitVerdict {
-    let said = answers.iter().find(|(shard, _)| Some(*shard) == changed);
-    match said {
-        Some((_, BranchAnswer::Refused(why))) => CommitVerdict::RolledBack(why.clone()),
-        Some((shard, BranchAnswer::Lost(why))) => CommitVerdict::Unknown {
+/// Returns the outcome of a one-phase commit, which is that of the only shard that has written.
+fn one_phase_verdict(changed: Option<ShardId>, responses: &[(ShardId, BranchResponse)]) -> CommitVerdict {
+    let response = responses.iter().find(|(shard, _)| Some(*shard) == changed);
+    match response {
+        Some((_, BranchResponse::Refused(why))) => CommitVerdict::RolledBack(why.clone()),
+        Some((shard, BranchResponse::Lost(why))) => CommitVerdict::Unknown {
             shard: *shard,
             why: why.clone(),
         },
@@ -178,31 +179,31 @@ fn alone(changed: Option<ShardId>, answers: &[(ShardId, BranchAnswer)]) -> Commi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use BranchAnswer::*;
+    use BranchResponse::*;
 
-    const HOME: ShardId = ShardId(1);
+    const COORDINATOR: ShardId = ShardId(1);
     const READ: ShardId = ShardId(2);
     const WROTE: ShardId = ShardId(3);
 
     fn begin() -> (Commit, CommitStep) {
-        Commit::begin(of(HOME, true), vec![of(READ, false), of(WROTE, true)])
+        Commit::begin(of(COORDINATOR, true), vec![of(READ, false), of(WROTE, true)])
     }
 
     fn of(shard: ShardId, wrote: bool) -> Branch {
         Branch { shard, wrote }
     }
 
-    fn lost() -> BranchAnswer {
+    fn lost() -> BranchResponse {
         Lost("gone".to_string())
     }
 
     #[test]
-    fn home_decides_after_the_others_are_prepared() {
+    fn coordinator_decides_after_participants_are_prepared() {
         let (mut commit, step) = begin();
         assert_eq!(step, CommitStep::Prepare(vec![WROTE]));
         assert_eq!(commit.next(&[(WROTE, Done)]), CommitStep::Decide);
         assert_eq!(
-            commit.next(&[(HOME, Done)]),
+            commit.next(&[(COORDINATOR, Done)]),
             CommitStep::Commit(vec![READ, WROTE])
         );
         let done = commit.next(&[(READ, Done), (WROTE, lost())]);
@@ -211,12 +212,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_stays_if_one_cannot_prepare() {
+    fn failed_prepare_rolls_back_all_branches() {
         let (mut commit, _) = begin();
-        let all = vec![READ, WROTE, HOME];
+        let all = vec![READ, WROTE, COORDINATOR];
         assert_eq!(commit.next(&[(WROTE, lost())]), CommitStep::RollBack(all));
-        assert!(!matches!(commit.state, State::Deciding | State::Asking(_)));
-        let done = commit.next(&[(READ, Done), (WROTE, lost()), (HOME, Done)]);
+        assert!(!matches!(commit.state, State::Deciding | State::QueryingDecision(_)));
+        let done = commit.next(&[(READ, Done), (WROTE, lost()), (COORDINATOR, Done)]);
         assert_eq!(
             done,
             CommitStep::Done(CommitVerdict::RolledBack("gone".to_string()))
@@ -224,8 +225,8 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_know_asks_home() {
-        for (answer, expected) in [
+    fn lost_response_queries_the_decision() {
+        for (response, expected) in [
             (Committed, CommitStep::Commit(vec![READ, WROTE])),
             (Aborted, CommitStep::RollBack(vec![READ, WROTE])),
             (
@@ -235,18 +236,18 @@ mod tests {
         ] {
             let (mut commit, _) = begin();
             commit.next(&[(WROTE, Done)]);
-            assert_eq!(commit.next(&[(HOME, lost())]), CommitStep::Ask);
-            assert_eq!(commit.next(&[(HOME, answer)]), expected);
+            assert_eq!(commit.next(&[(COORDINATOR, lost())]), CommitStep::QueryDecision);
+            assert_eq!(commit.next(&[(COORDINATOR, response)]), expected);
         }
     }
 
     #[test]
-    fn one_that_changed_alone_needs_no_decision() {
+    fn single_writer_commits_in_one_phase() {
         let why = || "gone".to_string();
-        for (home, other) in [(true, false), (false, true), (false, false)] {
-            let (commit, step) = Commit::begin(of(HOME, home), vec![of(WROTE, other)]);
-            assert_eq!(step, CommitStep::CommitAlone(vec![WROTE, HOME]));
-            let lost = commit.clone().next(&[(WROTE, lost()), (HOME, Done)]);
+        for (coordinator, other) in [(true, false), (false, true), (false, false)] {
+            let (commit, step) = Commit::begin(of(COORDINATOR, coordinator), vec![of(WROTE, other)]);
+            assert_eq!(step, CommitStep::CommitOnePhase(vec![WROTE, COORDINATOR]));
+            let lost = commit.clone().next(&[(WROTE, lost()), (COORDINATOR, Done)]);
             let shard = WROTE;
             let expected = match other {
                 true => CommitVerdict::Unknown { shard, why: why() },
@@ -255,8 +256,8 @@ mod tests {
             assert_eq!(lost, CommitStep::Done(expected));
             let refused = commit
                 .clone()
-                .next(&[(WROTE, Done), (HOME, Refused(why()))]);
-            let expected = match home {
+                .next(&[(WROTE, Done), (COORDINATOR, Refused(why()))]);
+            let expected = match coordinator {
                 true => CommitVerdict::RolledBack(why()),
                 false => CommitVerdict::Committed { late: vec![] },
             };
@@ -265,10 +266,10 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_by_home_needs_no_question() {
+    fn coordinator_error_rolls_back_without_a_query() {
         let (mut commit, _) = begin();
         commit.next(&[(WROTE, Done)]);
-        let step = commit.next(&[(HOME, Refused("full".to_string()))]);
-        assert_eq!(step, CommitStep::RollBack(vec![READ, WROTE, HOME]));
+        let step = commit.next(&[(COORDINATOR, Refused("full".to_string()))]);
+        assert_eq!(step, CommitStep::RollBack(vec![READ, WROTE, COORDINATOR]));
     }
 }

@@ -1,41 +1,45 @@
-//! `[transactions]` of the configuration.
+//! The `[transactions]` section of the configuration.
 
 use crate::TransactionMode;
 use serde::Deserialize;
 use std::time::Duration;
 
-/// Shorter times would have triggers made and dropped all the time.
-const IMAGES_KEPT_S_MIN: u64 = 20;
-/// With less, a proxy that has lost the answer of home could never ask for it.
-const DECISIONS_KEPT_S_MIN: u64 = 2;
+/// Minimum undo log retention. With less, triggers would be created and dropped constantly.
+const UNDO_LOG_RETENTION_S_MIN: u64 = 20;
+/// Minimum decision retention. With less, a proxy that lost the coordinator's response could never query the
+/// decision.
+const DECISION_RETENTION_S_MIN: u64 = 2;
 
-/// `[transactions]`: those over several shards.
+/// The `[transactions]` section: settings for distributed transactions.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TransactionConfig {
-    /// How they end, unless a session has chosen otherwise.
+    /// Transaction mode of sessions that do not set their own.
     pub mode: TransactionMode,
-    /// Mode `xa` also on MariaDB servers with replicas, which may stop after a crash of their server
-    /// (MDEV-32020).
+    /// Allows mode `xa` on MariaDB servers with replicas, although replication may stop after a crash of the
+    /// primary (MDEV-32020).
     pub xa_with_replicas: bool,
-    /// How long COMMIT waits for a home shard that was lost before it said whether it has committed.
+    /// How long COMMIT waits for the decision after losing the connection to the coordinator shard.
     pub decision_wait_ms: u64,
-    /// For how long a consistent snapshot may hold up commits over several shards.
+    /// Maximum time for which a consistent snapshot may block distributed commits.
     pub snapshot_hold_ms: u64,
-    /// How often the shards are searched for prepared branches without a proxy.
+    /// Interval at which recovery scans the shards for in-doubt branches.
     pub recovery_interval_ms: u64,
-    /// A branch that has been prepared for so long is taken for one without a proxy.
-    pub recovery_patience_ms: u64,
-    /// How long decisions are kept, for those who ask what became of a transaction.
-    pub decisions_kept_s: u64,
-    /// For how long after the last transaction that needed them a shard keeps images of a table's rows (mode
-    /// `compensating`).
-    pub images_kept_s: u64,
-    /// Mode `compensating`: with more changed rows, a transaction takes no further changes beside its home.
+    /// Time after which recovery treats a prepared branch as abandoned by its proxy.
+    pub recovery_delay_ms: u64,
+    /// How long decision records are retained, so that a transaction's outcome can be queried.
+    pub decision_retention_s: u64,
+    /// Mode `compensating`: how long a table's undo table and triggers are retained after the last
+    /// transaction that needed them.
+    pub undo_log_retention_s: u64,
+    /// Mode `compensating`: a transaction that has changed more rows than this cannot write to participants
+    /// any more.
     pub undo_rows_max: u64,
-    /// The same for the bytes of their images, by the average length of a table's rows.
+    /// Mode `compensating`: like `undo_rows_max`, but limits the undo log in bytes, estimated from each
+    /// table's average row length.
     pub undo_bytes_max: u64,
-    /// The same for the seconds since it came to a second shard.
+    /// Mode `compensating`: like `undo_rows_max`, but limits the seconds since the transaction first used a
+    /// second shard.
     pub undo_open_s_max: u64,
 }
 
@@ -47,9 +51,9 @@ impl Default for TransactionConfig {
             decision_wait_ms: 5_000,
             snapshot_hold_ms: 500,
             recovery_interval_ms: 1_000,
-            recovery_patience_ms: 2_000,
-            decisions_kept_s: 600,
-            images_kept_s: 600,
+            recovery_delay_ms: 2_000,
+            decision_retention_s: 600,
+            undo_log_retention_s: 600,
             undo_rows_max: 10_000_000,
             undo_bytes_max: 16 << 30,
             undo_open_s_max: 3_600,
@@ -62,32 +66,33 @@ impl TransactionConfig {
         Duration::from_millis(self.recovery_interval_ms.max(10))
     }
 
-    pub(crate) fn recovery_patience(&self) -> Duration {
-        Duration::from_millis(self.recovery_patience_ms)
+    pub(crate) fn recovery_delay(&self) -> Duration {
+        Duration::from_millis(self.recovery_delay_ms)
     }
 
-    /// How long it is known what became of a transaction.
-    pub fn decisions_kept(&self) -> Duration {
-        Duration::from_secs(self.decisions_kept_s.max(DECISIONS_KEPT_S_MIN))
+    /// How long a transaction's outcome can be queried.
+    pub fn decision_retention(&self) -> Duration {
+        Duration::from_secs(self.decision_retention_s.max(DECISION_RETENTION_S_MIN))
     }
 
-    /// For how long after a COMMIT it means "not committed" that home has no decision. The rest of the time
-    /// for which decisions are kept is for clocks that are set.
-    pub fn decisions_relied_on(&self) -> Duration {
-        self.decisions_kept() / 2
+    /// How long after COMMIT a missing decision record proves that the transaction did not commit. The rest
+    /// of the retention period is a margin for clock adjustments.
+    pub fn decision_trust_period(&self) -> Duration {
+        self.decision_retention() / 2
     }
 
-    /// For how long images are kept that nobody needs. No proxy relies on less than some seconds.
-    pub fn images_kept(&self) -> Duration {
-        Duration::from_secs(self.images_kept_s.max(IMAGES_KEPT_S_MIN))
+    /// How long unused undo tables and triggers are retained. The minimum lets a proxy rely on them for at
+    /// least a few seconds.
+    pub fn undo_log_retention(&self) -> Duration {
+        Duration::from_secs(self.undo_log_retention_s.max(UNDO_LOG_RETENTION_S_MIN))
     }
 
-    /// For how long a snapshot may hold up commits.
-    pub fn snapshot_time(&self) -> Duration {
+    /// Maximum time for which a consistent snapshot may block commits.
+    pub fn snapshot_hold(&self) -> Duration {
         Duration::from_millis(self.snapshot_hold_ms)
     }
 
-    /// How long COMMIT waits for a decision.
+    /// How long COMMIT waits for the coordinator's decision.
     pub fn decision_wait(&self) -> Duration {
         Duration::from_millis(self.decision_wait_ms)
     }

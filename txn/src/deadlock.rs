@@ -1,9 +1,9 @@
-//! Deadlocks over several servers: who waits for whom, and who gives way.
+//! Cross-shard deadlock detection: builds the global wait-for graph and chooses victims.
 //!
-//! A server sees the waits for its own rows and ends a circle of them by itself. A transaction with branches
-//! on several servers can join such waits to a circle that no server sees. Here they are put together, from
-//! what the servers say of locks and the proxies of their sessions. Servers and proxies are asked one after
-//! the other, so that one look may show a circle that never was: only what two looks have in common counts.
+//! A server sees only the waits for its own rows, and resolves cycles among them itself. Distributed
+//! transactions can join such waits into a cycle that no single server sees. The graph combines the servers'
+//! lock waits with the proxies' sessions. Servers and proxies are polled one after another, so one snapshot
+//! may show a cycle that never existed: only waits common to two snapshots count.
 
 #[cfg(test)]
 mod tests;
@@ -13,28 +13,28 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// A connection to a server.
+/// Identifies a connection to a server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Thread {
     /// Address of the server.
     pub server: Arc<str>,
-    /// The thread there.
+    /// The connection's thread id on that server.
     pub id: u64,
 }
 
-/// A statement, by the same name at every proxy.
+/// A cluster-wide statement id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StatementId {
-    /// Incarnation of its proxy.
+    /// Incarnation of the proxy that runs the statement.
     pub proxy: u64,
-    /// Its number there; none is used twice.
+    /// Sequence number within that proxy; never reused.
     pub number: u64,
 }
 
-/// A statement that runs while its transaction has branches on several servers.
+/// A running statement whose transaction has branches on several servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BranchedStatement {
-    /// Its name.
+pub struct DistributedStatement {
+    /// The statement's id.
     pub id: StatementId,
     /// Rows that the transaction had changed when the statement began.
     pub changed: u64,
@@ -42,50 +42,52 @@ pub struct BranchedStatement {
     pub connections: Vec<Thread>,
 }
 
-/// A transaction that is in the way of another.
+/// A transaction that blocks another.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Holder {
-    /// Its connection.
+pub struct LockHolder {
+    /// The blocking transaction's connection.
     pub thread: Thread,
-    /// What the server calls it, so that a later one on the same connection is another.
+    /// The server's transaction id, which distinguishes successive transactions on one connection.
     pub transaction: String,
 }
 
-/// A request for a lock that waits; one for each.
+/// A waiting lock request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockWait {
-    /// Whose it is.
+    /// The waiting connection.
     pub thread: Thread,
-    /// What the server calls it.
+    /// The server's id for the request.
     pub request: String,
-    /// It waits for each of these.
-    pub all_of: Vec<Holder>,
-    /// And, unless there is none, for at least one of these: the server does not say which.
-    pub one_of: Vec<Holder>,
+    /// Transactions that are all known to block the request.
+    pub all_of: Vec<LockHolder>,
+    /// Possible blockers. Unless the list is empty, at least one of them blocks the request, but the server
+    /// does not report which.
+    pub one_of: Vec<LockHolder>,
 }
 
-/// What proxies and servers said.
+/// The statements and lock waits collected in one poll of the proxies and servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Look {
-    /// Of every proxy that answered.
-    pub statements: Vec<BranchedStatement>,
-    /// Of every server that answered.
+pub struct WaitSnapshot {
+    /// Statements of every proxy that replied.
+    pub statements: Vec<DistributedStatement>,
+    /// Lock waits of every server that responded.
     pub waits: Vec<LockWait>,
 }
 
-impl Look {
-    /// What stood at an earlier look already. A request that waits twice has waited all the time, and so have
-    /// those in its way held their locks: at the moment between both looks all of this was true at once.
-    pub fn standing_since(&self, before: &Look) -> Look {
+impl WaitSnapshot {
+    /// Returns the statements and waits that were already present in `before`. A request seen in both
+    /// snapshots has waited throughout, and its blockers have held their locks throughout, so the result was
+    /// true as a whole at a moment between the two.
+    pub fn unchanged_since(&self, before: &WaitSnapshot) -> WaitSnapshot {
         let statements: HashMap<_, _> = before.statements.iter().map(|s| (s.id, s)).collect();
         let request = |w: &LockWait| (w.thread.clone(), w.request.clone());
         let waits: HashMap<_, _> = before.waits.iter().map(|w| (request(w), w)).collect();
-        let stood = |s: &&BranchedStatement| statements.get(&s.id) == Some(s);
-        let common = |now: &[Holder], then: &[Holder]| {
+        let is_unchanged = |s: &&DistributedStatement| statements.get(&s.id) == Some(s);
+        let common = |now: &[LockHolder], then: &[LockHolder]| {
             let stay = now.iter().filter(|h| then.contains(h));
             stay.cloned().collect::<Vec<_>>()
         };
-        let standing = |now: &LockWait| {
+        let persistent_wait = |now: &LockWait| {
             let then = waits.get(&request(now))?;
             Some(LockWait {
                 all_of: common(&now.all_of, &then.all_of),
@@ -93,37 +95,38 @@ impl Look {
                 ..now.clone()
             })
         };
-        Look {
-            statements: self.statements.iter().filter(stood).cloned().collect(),
-            waits: self.waits.iter().filter_map(standing).collect(),
+        WaitSnapshot {
+            statements: self.statements.iter().filter(is_unchanged).cloned().collect(),
+            waits: self.waits.iter().filter_map(persistent_wait).collect(),
         }
     }
 
-    /// The statements that give way, so that no circle stays; each is part of one. Of a circle it is the
-    /// statement whose transaction has changed least, as InnoDB chooses; whoever looks at the same circle
-    /// chooses the same one.
+    /// Returns the deadlock victims, whose rollback breaks all cycles; each is part of a cycle. Like InnoDB,
+    /// it picks the transaction that has changed the fewest rows. Every proxy picks the same victim for the
+    /// same cycle.
     pub fn victims(&self) -> Vec<StatementId> {
-        let graph = Graph::of(self);
+        let graph = WaitForGraph::of(self);
         let mut order: Vec<usize> = (0..self.statements.len()).collect();
         order.sort_by_key(|n| (self.statements[*n].changed, Reverse(self.statements[*n].id)));
-        let mut gone = vec![false; graph.blocks.len()];
+        let mut aborted = vec![false; graph.blocks.len()];
         for &n in &order {
-            gone[n] = graph.waits_for_itself(n, &gone);
+            aborted[n] = graph.is_deadlocked(n, &aborted);
         }
-        let victims = order.into_iter().filter(|n| gone[*n]);
+        let victims = order.into_iter().filter(|n| aborted[*n]);
         victims.map(|n| self.statements[n].id).collect()
     }
 }
 
-/// The waits as numbers. The first nodes are the statements; each other connection is a node of its own.
-struct Graph {
-    /// Who waits, and of how many nodes one at least is in the way.
+/// The wait-for graph, by node index. The first nodes are the statements; every other connection is a node of
+/// its own.
+struct WaitForGraph {
+    /// For each wait: the waiting node and the number of possible blockers, at least one of which blocks it.
     waits: Vec<(usize, usize)>,
-    /// In which of the waits a node may be in the way.
+    /// For each node: the indexes of the waits that it may block.
     blocks: Vec<Vec<usize>>,
 }
 
-/// Numbers in the order of the first use.
+/// Assigns node indexes to connections in order of first use.
 struct Nodes<'a> {
     by_thread: HashMap<&'a Thread, usize>,
     count: usize,
@@ -138,17 +141,17 @@ impl<'a> Nodes<'a> {
     }
 }
 
-impl Graph {
-    fn of(look: &Look) -> Self {
-        let of_statements = look.statements.iter().enumerate();
+impl WaitForGraph {
+    fn of(snapshot: &WaitSnapshot) -> Self {
+        let of_statements = snapshot.statements.iter().enumerate();
         let mut nodes = Nodes {
             by_thread: of_statements
                 .flat_map(|(n, s)| s.connections.iter().map(move |c| (c, n)))
                 .collect(),
-            count: look.statements.len(),
+            count: snapshot.statements.len(),
         };
         let (mut waits, mut blocks) = (Vec::new(), Vec::<Vec<usize>>::new());
-        for wait in &look.waits {
+        for wait in &snapshot.waits {
             let waiter = nodes.number(&wait.thread);
             let each = wait.all_of.iter().map(std::slice::from_ref);
             for holders in each.chain([&wait.one_of[..]]) {
@@ -167,9 +170,9 @@ impl Graph {
         Self { waits, blocks }
     }
 
-    /// True if a node cannot go on before it has ended itself: everybody who may be in its way waits for it,
-    /// directly or not. Those that are `gone` hold nobody up.
-    fn waits_for_itself(&self, start: usize, gone: &[bool]) -> bool {
+    /// Returns true if `start` is deadlocked: all possible blockers of one of its waits wait for it, directly
+    /// or transitively. Nodes flagged in `aborted` block nobody.
+    fn is_deadlocked(&self, start: usize, aborted: &[bool]) -> bool {
         let mut free: Vec<usize> = self.waits.iter().map(|(_, holders)| *holders).collect();
         let mut seen = vec![false; self.blocks.len()];
         let mut todo = vec![start];
@@ -177,7 +180,7 @@ impl Graph {
             for &wait in &self.blocks[node] {
                 free[wait] -= 1;
                 let waiter = self.waits[wait].0;
-                if free[wait] > 0 || gone[waiter] || seen[waiter] {
+                if free[wait] > 0 || aborted[waiter] || seen[waiter] {
                     continue;
                 }
                 if waiter == start {

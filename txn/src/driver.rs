@@ -1,16 +1,16 @@
-//! Recovery on real servers: a task that looks for prepared branches without a proxy, asks their home, and
-//! ends them as it says. Every proxy runs one; nothing depends on there being only one.
+//! Transaction recovery on real servers: a background task that scans for in-doubt branches, queries their
+//! coordinator shard, and commits or rolls them back. Every proxy runs the task; concurrent runs are safe.
 
-use crate::orphans::{self, OwnCommits, SUSPECT_AFTER};
+use crate::orphans::{self, LocalCommits, SUSPECT_AFTER};
 use crate::recovery::{Decision, Recovery};
-use crate::undo::finish::FinishedBranches;
+use crate::undo::finish::PurgeQueue;
 use crate::undo::recovery::{self, ProvisionalBranches};
 use crate::{Gid, TransactionConfig, Xid};
 use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
 use meta_client::MetaService;
 use peers::Peers;
-use shard::{Answers, ConnClass, ServerConn, ShardDirectory, ShardError};
+use shard::{HealthStatus, ConnClass, ServerConn, ShardDirectory, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,95 +18,97 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
 
-/// How often old decisions are removed, at least.
-const FORGET_EVERY: Duration = Duration::from_secs(30);
-/// Decisions removed by one statement.
-const FORGET_AT_ONCE: u32 = 5_000;
-/// Transactions to be ended at once; what is not among them is found by the search.
-const HURRIED_MAX: usize = 10_000;
-/// How often a shard is looked after that was lost in the middle of a COMMIT.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// How long a server that was away may take to let recovery in.
-const KNOCK: Duration = Duration::from_millis(200);
-/// How long one is remembered whose shard does not answer.
-const HURRIED_FOR: Duration = Duration::from_secs(60);
-/// Decisions that abort are kept longer: a proxy that was frozen for long must still find them.
-const ABORTED_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Maximum interval between purges of old decision records.
+const PURGE_INTERVAL: Duration = Duration::from_secs(30);
+/// Decision records deleted by one statement.
+const PURGE_BATCH_SIZE: u32 = 5_000;
+/// Maximum number of transactions queued for immediate recovery. The regular scan finds the rest.
+const EXPEDITED_MAX: usize = 10_000;
+/// Scan interval while a shard that was lost during a COMMIT is being polled.
+const EXPEDITED_SCAN_INTERVAL: Duration = Duration::from_millis(100);
+/// Connect timeout for a server that was unavailable.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long a transaction stays queued for immediate recovery while a shard is unreachable.
+const EXPEDITED_TTL: Duration = Duration::from_secs(60);
+/// Abort records are retained longer, because a proxy that was frozen for a long time must still find them.
+const ABORT_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// What sessions and recovery say to each other, and what metrics read.
+/// State shared by sessions, the recovery task and metrics.
 #[derive(Debug, Default)]
-pub struct RecoveryBoard {
-    hurried: Mutex<BTreeMap<Gid, Instant>>,
-    asked: Notify,
-    /// Prepared branches of all shards, as of the last search.
+pub struct RecoveryState {
+    expedited: Mutex<BTreeMap<Gid, Instant>>,
+    wakeup: Notify,
+    /// Number of prepared branches on all shards, as of the last scan.
     prepared: AtomicU64,
-    /// For how long the oldest of them has been prepared that is not blocked.
+    /// Age of the oldest prepared branch that is not blocked.
     oldest_ms: AtomicU64,
-    /// Branches ended so far.
+    /// Number of branches recovered so far.
     recovered: AtomicU64,
-    /// Branches that wait for a person's decision, as of the last search.
+    /// Number of branches that need manual resolution, as of the last scan.
     blocked: AtomicU64,
-    /// Branches whose images are not needed any more.
-    pub finished: FinishedBranches,
-    /// Transactions whose branches wait for this proxy.
-    pub own: Arc<OwnCommits>,
+    /// Committed branches whose undo log can be purged.
+    pub purge_queue: PurgeQueue,
+    /// Transactions that this proxy is committing.
+    pub local: Arc<LocalCommits>,
 }
 
-impl RecoveryBoard {
-    fn hurried(&self) -> MutexGuard<'_, BTreeMap<Gid, Instant>> {
-        self.hurried.lock().unwrap_or_else(PoisonError::into_inner)
+impl RecoveryState {
+    fn expedited(&self) -> MutexGuard<'_, BTreeMap<Gid, Instant>> {
+        self.expedited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The branches of this transaction have no connection any more: nobody needs to be patient.
-    pub fn hurry(&self, gid: Gid) {
-        let mut hurried = self.hurried();
-        if hurried.len() < HURRIED_MAX {
-            hurried.insert(gid, Instant::now());
+    /// Queues a transaction whose branches have lost their connections for immediate recovery, without the
+    /// usual delay.
+    pub fn expedite(&self, gid: Gid) {
+        let mut expedited = self.expedited();
+        if expedited.len() < EXPEDITED_MAX {
+            expedited.insert(gid, Instant::now());
         }
-        drop(hurried);
-        self.asked.notify_one();
+        drop(expedited);
+        self.wakeup.notify_one();
     }
 
-    fn is_hurried(&self) -> bool {
-        !self.hurried().is_empty()
+    fn has_expedited(&self) -> bool {
+        !self.expedited().is_empty()
     }
 
-    /// Prepared branches, and for how many milliseconds the oldest has been that is not blocked.
+    /// Returns the number of prepared branches and the age, in milliseconds, of the oldest that is not
+    /// blocked.
     pub fn in_doubt(&self) -> (u64, u64) {
         let read = |n: &AtomicU64| n.load(Ordering::Relaxed);
         (read(&self.prepared), read(&self.oldest_ms))
     }
 
-    /// Branches that somebody else's change keeps from being undone.
+    /// Returns the number of branches that cannot be undone because of a conflicting change.
     pub fn blocked(&self) -> u64 {
         self.blocked.load(Ordering::Relaxed)
     }
 
-    /// Branches that were ended for a proxy that could not.
+    /// Returns the number of branches that recovery has committed or rolled back.
     pub fn recovered(&self) -> u64 {
         self.recovered.load(Ordering::Relaxed)
     }
 }
 
-/// What recovery works with.
-pub struct Recovering {
-    /// The shards.
+/// The recovery task and its dependencies.
+pub struct RecoveryService {
+    /// Logins and health of the shards.
     pub shards: Arc<ShardDirectory>,
-    /// Which shard has which number.
+    /// Source of the catalog, which maps shard ids to names.
     pub meta: Arc<dyn MetaService>,
-    /// How often, and how patiently.
+    /// Scan interval, recovery delay and retention periods.
     pub config: TransactionConfig,
-    /// Where others look.
-    pub board: Arc<RecoveryBoard>,
-    /// Who may be committing what is found.
+    /// State shared with sessions and metrics.
+    pub state: Arc<RecoveryState>,
+    /// The other proxies, which may still be committing a branch that a scan finds.
     pub peers: Peers,
 }
 
-/// One connection a shard, which stays until it fails.
+/// One connection per shard, reused until it fails, and the provisional branches found so far.
 #[derive(Default)]
 struct Conns(BTreeMap<ShardId, ServerConn>, ProvisionalBranches);
 
-impl Recovering {
+impl RecoveryService {
     /// Starts the background tasks that resolve in-doubt transactions and purge undo logs.
     pub fn start(self) {
         let this = Rc::new(self);
@@ -115,10 +117,10 @@ impl Recovering {
             recovery.recover().await
         });
         supervisor::spawn_local("undo_log_purge", async move || {
-            let kept = this.config.images_kept();
-            this.board
-                .finished
-                .run(&this.shards, &*this.meta, kept)
+            let retention = this.config.undo_log_retention();
+            this.state
+                .purge_queue
+                .run(&this.shards, &*this.meta, retention)
                 .await;
         });
     }
@@ -126,60 +128,60 @@ impl Recovering {
     async fn recover(&self) {
         let (began, mut recovery, mut conns) =
             (Instant::now(), Recovery::default(), Conns::default());
-        let (mut forgot, mut looks_twice) = (Instant::now(), false);
+        let (mut last_purge, mut rescan) = (Instant::now(), false);
         loop {
-            let asked = self.board.asked.notified();
-            let interval = match self.board.is_hurried() {
-                true => LOOK_AGAIN,
-                false if looks_twice => SUSPECT_AFTER,
+            let wakeup = self.state.wakeup.notified();
+            let interval = match self.state.has_expedited() {
+                true => EXPEDITED_SCAN_INTERVAL,
+                false if rescan => SUSPECT_AFTER,
                 false => Duration::MAX,
             };
             let interval = interval.min(self.config.recovery_interval());
-            let _ = tokio::time::timeout(interval, asked).await;
+            let _ = tokio::time::timeout(interval, wakeup).await;
             let catalog = self.meta.watch().borrow().clone();
-            let forgets = forgot.elapsed() > FORGET_EVERY.min(self.config.decisions_kept());
-            let mut clocks = match forgets {
+            let should_purge = last_purge.elapsed() > PURGE_INTERVAL.min(self.config.decision_retention());
+            let mut clocks = match should_purge {
                 true => self.clocks(&catalog, &mut conns).await,
                 false => None,
             };
             if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
-                (clocks, forgot) = (None, Instant::now());
+                (clocks, last_purge) = (None, Instant::now());
             }
             let all_listed = self
-                .search(&catalog, &mut conns, &mut recovery, began)
+                .scan(&catalog, &mut conns, &mut recovery, began)
                 .await;
-            // Under load every search finds some, and nearly all are over at the second look.
-            looks_twice = !looks_twice && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
-            self.hurry_orphans(&recovery, began.elapsed()).await;
-            self.end_due(&catalog, &mut conns, &recovery, began.elapsed())
+            // Under load every scan finds branches, and nearly all are gone by the second scan.
+            rescan = !rescan && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
+            self.expedite_orphans(&recovery, began.elapsed()).await;
+            self.resolve_due(&catalog, &mut conns, &recovery, began.elapsed())
                 .await;
             conns.1.end_round().await;
             let blocked = conns.1.blocked() as u64;
-            self.board.blocked.store(blocked, Ordering::Relaxed);
-            self.board
+            self.state.blocked.store(blocked, Ordering::Relaxed);
+            self.state
                 .prepared
                 .store(recovery.len() as u64, Ordering::Relaxed);
-            // The home of a blocked branch has decided: it waits for a person, not for a shard.
+            // A blocked branch has a decision: it waits for an operator, not for a shard.
             let in_doubt = recovery.without(|xid| conns.1.is_blocked(xid));
             let oldest = in_doubt.oldest(began.elapsed());
             let oldest = oldest.as_millis() as u64;
-            self.board.oldest_ms.store(oldest, Ordering::Relaxed);
+            self.state.oldest_ms.store(oldest, Ordering::Relaxed);
             if all_listed {
                 supervisor::succeeded();
             }
             if let Some(clocks) = clocks.filter(|_| all_listed) {
-                self.forget(&catalog, &mut conns, &in_doubt, clocks).await;
-                forgot = Instant::now();
+                self.purge_decisions(&catalog, &mut conns, &in_doubt, clocks).await;
+                last_purge = Instant::now();
             }
         }
     }
 
-    async fn hurry_orphans(&self, recovery: &Recovery, now: Duration) {
-        let due = recovery.due(now, self.config.recovery_patience());
+    async fn expedite_orphans(&self, recovery: &Recovery, now: Duration) {
+        let due = recovery.due(now, self.config.recovery_delay());
         let suspects = recovery.due(now, SUSPECT_AFTER).into_keys();
         let suspects = suspects.filter(|gid| !due.contains_key(gid)).collect();
-        for gid in orphans::among(&self.peers, suspects).await {
-            self.board.hurry(gid);
+        for gid in orphans::find_orphans(&self.peers, suspects).await {
+            self.state.expedite(gid);
         }
     }
 
@@ -193,27 +195,27 @@ impl Recovering {
         if !conns.0.get(&shard).is_some_and(usable) {
             conns.0.remove(&shard);
             let handle = self.shards.all().get(catalog.shard_name(shard)).cloned()?;
-            // One that is frozen must not hold up the others. One that starts again shows its rows before it
-            // is checked the next time, and should not show them without what its branches have changed.
-            let knock = match handle.health.answers() {
-                Answers::Yes => None,
-                _ if self.board.is_hurried() => Some(KNOCK),
+            // A frozen shard must not delay the others. But a restarted one serves reads before its next
+            // health check, and should not serve them without its branches' changes.
+            let probe_timeout = match handle.health.status() {
+                HealthStatus::Up => None,
+                _ if self.state.has_expedited() => Some(PROBE_TIMEOUT),
                 _ => return None,
             };
-            if handle.manager.is_none() && knock.is_none() {
-                // Nobody else does it for a shard that was away when the proxy started.
+            if handle.manager.is_none() && probe_timeout.is_none() {
+                // Nothing else does this for a shard that was down when the proxy started.
                 shard::account::prepare_system(&handle.login).await.ok()?;
             }
             let class = ConnClass::default();
             let connect = ServerConn::connect(&handle.login, class, Rc::default(), 1);
-            let connected = match knock {
+            let connected = match probe_timeout {
                 None => connect.await,
                 Some(wait) => tokio::time::timeout(wait, connect).await.ok()?,
             };
             match connected {
                 Ok(conn) => conns.0.insert(shard, conn),
                 Err(error) => {
-                    tracing::debug!(%error, "a shard cannot be searched for prepared branches");
+                    tracing::debug!(%error, "cannot connect to a shard to scan for in-doubt branches");
                     return None;
                 }
             };
@@ -221,8 +223,8 @@ impl Recovering {
         conns.0.get_mut(&shard)
     }
 
-    /// Lists the prepared branches of every shard; false if one could not be asked.
-    async fn search(
+    /// Lists the in-doubt branches of every shard. Returns false if a shard could not be queried.
+    async fn scan(
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
@@ -246,14 +248,14 @@ impl Recovering {
                 }
                 Err(error) => {
                     all = false;
-                    tracing::warn!(%error, "a shard does not list its prepared branches");
+                    tracing::warn!(%error, "cannot list the in-doubt branches of a shard");
                 }
             }
         }
         all
     }
 
-    /// The branches that are not left to their proxy any longer, by transaction.
+    /// Returns the branches that recovery takes over from their proxy, grouped by transaction.
     fn due(
         &self,
         catalog: &Catalog,
@@ -261,21 +263,21 @@ impl Recovering {
         recovery: &Recovery,
         now: Duration,
     ) -> BTreeMap<Gid, Vec<Xid>> {
-        let mut due = recovery.due(now, self.config.recovery_patience());
-        let mut hurried = self.board.hurried();
+        let mut due = recovery.due(now, self.config.recovery_delay());
+        let mut expedited = self.state.expedited();
         for (gid, branches) in recovery.due(now, Duration::ZERO) {
-            if hurried.contains_key(&gid) {
+            if expedited.contains_key(&gid) {
                 due.insert(gid, branches);
             }
         }
-        // A shard that is down shows its branches when it is back.
-        let all_answer = catalog.shard_ids().iter().all(|s| conns.0.contains_key(s));
-        hurried.retain(|_, since| !all_answer && since.elapsed() < HURRIED_FOR);
+        // Keep the queue while a shard is down: its branches appear when it returns.
+        let all_reachable = catalog.shard_ids().iter().all(|s| conns.0.contains_key(s));
+        expedited.retain(|_, since| !all_reachable && since.elapsed() < EXPEDITED_TTL);
         due
     }
 
-    /// Ends the branches whose proxy does not.
-    async fn end_due(
+    /// Commits or rolls back the branches that are due for recovery.
+    async fn resolve_due(
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
@@ -283,21 +285,21 @@ impl Recovering {
         now: Duration,
     ) {
         let due = self.due(catalog, conns, recovery, now);
-        // A shard that takes a request and does not answer costs each pass one wait, not one for each branch.
+        // An unresponsive shard costs one timeout per pass, not one per branch.
         let mut stuck = BTreeSet::new();
         for (gid, branches) in due {
-            let home = match stuck.contains(&gid.home()) {
+            let coordinator = match stuck.contains(&gid.coordinator()) {
                 true => None,
-                false => self.conn(catalog, conns, gid.home()).await,
+                false => self.conn(catalog, conns, gid.coordinator()).await,
             };
-            let decision = match home {
-                Some(conn) => ask(conn, gid).await.map_err(|error| {
-                    tracing::warn!(%gid, %error, "the home of a transaction does not decide");
+            let decision = match coordinator {
+                Some(conn) => force_decision(conn, gid).await.map_err(|error| {
+                    tracing::warn!(%gid, %error, "cannot get the decision from the coordinator shard");
                 }),
                 None => Err(()),
             };
             let Ok(decision) = decision else {
-                stuck.insert(gid.home());
+                stuck.insert(gid.coordinator());
                 self.hold(catalog, conns, &branches).await;
                 continue;
             };
@@ -315,20 +317,20 @@ impl Recovering {
                     continue;
                 }
                 if is_provisional {
-                    self.end_provisional(catalog, conns, xid, decision).await;
+                    self.resolve_provisional(catalog, conns, xid, decision).await;
                     continue;
                 }
                 let commit = decision == Decision::Committed;
                 match conn.end_prepared(&xid.to_string(), commit).await {
                     Ok(true) => {
-                        self.board.recovered.fetch_add(1, Ordering::Relaxed);
+                        self.state.recovered.fetch_add(1, Ordering::Relaxed);
                         let shard = catalog.shard_name(xid.shard);
-                        tracing::info!(%gid, %shard, ?decision, "ended a branch whose proxy did not");
+                        tracing::info!(%gid, %shard, ?decision, "recovered an in-doubt branch");
                     }
-                    // Its connection is there still, or another proxy was faster.
+                    // The branch's connection is still open, or another proxy was faster.
                     Ok(false) => {}
                     Err(error) => {
-                        tracing::warn!(%gid, %error, "a prepared branch was not ended");
+                        tracing::warn!(%gid, %error, "cannot resolve a prepared branch");
                         stuck.insert(xid.shard);
                     }
                 }
@@ -336,7 +338,8 @@ impl Recovering {
         }
     }
 
-    /// Locks the rows of provisional branches until their home answers; those of prepared ones are.
+    /// Locks the rows of provisional branches until their coordinator responds. Prepared branches hold their
+    /// locks anyway.
     async fn hold(&self, catalog: &Catalog, conns: &mut Conns, branches: &[Xid]) {
         let shards = self.shards.all();
         for xid in branches
@@ -346,13 +349,13 @@ impl Recovering {
             .collect::<Vec<_>>()
         {
             let handle = shards.get(catalog.shard_name(xid.shard));
-            if let Some(handle) = handle.filter(|h| h.health.answers() == Answers::Yes) {
-                conns.1.hold(handle.strongest(), xid).await;
+            if let Some(handle) = handle.filter(|h| h.health.status() == HealthStatus::Up) {
+                conns.1.hold(handle.privileged_login(), xid).await;
             }
         }
     }
 
-    async fn end_provisional(
+    async fn resolve_provisional(
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
@@ -365,21 +368,22 @@ impl Recovering {
         let Some(handle) = handle.filter(|h| !h.health.is_down()) else {
             return;
         };
-        match conns.1.end(handle.strongest(), xid, decision).await {
+        match conns.1.end(handle.privileged_login(), xid, decision).await {
             Ok(true) => {
-                self.board.recovered.fetch_add(1, Ordering::Relaxed);
+                self.state.recovered.fetch_add(1, Ordering::Relaxed);
                 let shard = &handle.login.shard;
-                tracing::info!(%gid, %shard, ?decision, "ended a branch whose proxy did not");
+                tracing::info!(%gid, %shard, ?decision, "recovered an in-doubt branch");
             }
             Ok(false) => {}
-            Err(error) => tracing::warn!(%gid, %error, "a provisional branch was not ended"),
+            Err(error) => tracing::warn!(%gid, %error, "cannot resolve a provisional branch"),
         }
     }
 
-    /// True if a shard may have a prepared branch that it does not list, and that will need its decision.
-    /// MariaDB loses the name of one that is ended while its connection closes, until the next start.
+    /// Returns true if a shard may have a prepared branch that XA RECOVER does not list and that still needs
+    /// its decision record. Until its next restart, MariaDB loses the XID of a branch that is resolved while
+    /// its connection is closing.
     async fn may_hide_branches(&self, catalog: &Catalog, conns: &mut Conns) -> bool {
-        let age_s = self.config.decisions_relied_on().as_secs();
+        let age_s = self.config.decision_trust_period().as_secs();
         for shard in catalog.shard_ids() {
             let Some(conn) = self.conn(catalog, conns, shard).await else {
                 return true;
@@ -388,17 +392,17 @@ impl Recovering {
                 Ok(false) => continue,
                 Ok(true) => tracing::error!(
                     shard = catalog.shard_name(shard),
-                    "a transaction without a connection keeps its locks, and no decision is forgotten \
-                     meanwhile: end it if XA RECOVER lists it on the shard, else restart that server"
+                    "a detached transaction holds locks and prevents purging decision records: commit or \
+                     roll it back if XA RECOVER lists it on the shard, otherwise restart that server"
                 ),
-                Err(error) => tracing::debug!(%error, "old decisions stay"),
+                Err(error) => tracing::debug!(%error, "cannot purge old decision records"),
             }
             return true;
         }
         false
     }
 
-    /// The time of each shard, in seconds since 1970; `None` if one cannot be asked.
+    /// Returns each shard's clock in Unix seconds, or `None` if a shard cannot be queried.
     async fn clocks(&self, catalog: &Catalog, conns: &mut Conns) -> Option<Vec<(ShardId, u64)>> {
         let mut clocks = Vec::new();
         for shard in catalog.shard_ids() {
@@ -408,10 +412,11 @@ impl Recovering {
         Some(clocks)
     }
 
-    /// Removes old decisions. None that commits goes while a branch of that age is prepared anywhere, since
-    /// that one would be undone. Their age is by `clocks`, which were read before the search: of branches
-    /// that were prepared later `recovery` has none, however long ago that is by now.
-    async fn forget(
+    /// Deletes old decision records. A commit record is retained while a branch at least as old is prepared
+    /// on any shard, because that branch would be rolled back without it. Age is measured by `clocks`, which
+    /// were read before the scan: `recovery` knows nothing of branches prepared after that, however long ago
+    /// the scan was.
+    async fn purge_decisions(
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
@@ -420,36 +425,36 @@ impl Recovering {
     ) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.unwrap_or_default();
-        let before = |kept| Gid::first_after(now.saturating_sub(kept));
-        let mut committed = before(self.config.decisions_kept());
+        let before = |retention| Gid::first_after(now.saturating_sub(retention));
+        let mut committed = before(self.config.decision_retention());
         if let Some(gid) = recovery.due(Duration::MAX, Duration::ZERO).keys().next() {
             committed = committed.min(*gid);
         }
         for (shard, clock_s) in clocks {
-            for (before, is_commit, kept) in [
-                (committed, true, self.config.decisions_kept()),
-                (before(ABORTED_KEPT), false, ABORTED_KEPT),
+            for (before, is_commit, retention) in [
+                (committed, true, self.config.decision_retention()),
+                (before(ABORT_RETENTION), false, ABORT_RETENTION),
             ] {
                 let Some(conn) = self.conn(catalog, conns, shard).await else {
                     continue;
                 };
                 let (before, decided_s) =
-                    (before.to_string(), clock_s.saturating_sub(kept.as_secs()));
-                let mut forgotten = Ok(u64::from(FORGET_AT_ONCE));
-                while matches!(forgotten, Ok(n) if n >= u64::from(FORGET_AT_ONCE)) {
-                    forgotten = conn
-                        .forget_decisions(&before, (is_commit, decided_s), FORGET_AT_ONCE)
+                    (before.to_string(), clock_s.saturating_sub(retention.as_secs()));
+                let mut purged = Ok(u64::from(PURGE_BATCH_SIZE));
+                while matches!(purged, Ok(n) if n >= u64::from(PURGE_BATCH_SIZE)) {
+                    purged = conn
+                        .forget_decisions(&before, (is_commit, decided_s), PURGE_BATCH_SIZE)
                         .await;
                 }
-                if let Err(error) = forgotten {
-                    tracing::debug!(%error, "old decisions stay");
+                if let Err(error) = purged {
+                    tracing::debug!(%error, "cannot purge old decision records");
                 }
             }
         }
     }
 }
 
-/// Branches that wait for their home: prepared ones, and those that have committed provisionally.
+/// Lists a shard's in-doubt branches: the prepared ones and the provisionally committed ones.
 pub(crate) async fn list(
     conn: &mut ServerConn,
     shard: ShardId,
@@ -470,40 +475,43 @@ pub(crate) fn check_term(coordinator: &ServerConn, gid: Gid) -> Result<(), Shard
         return Ok(());
     }
     let shard = coordinator.shard.to_string();
-    let why = "it has a new primary, whose address this proxy does not know yet".to_string();
+    let why = "it has a new primary whose address this proxy does not know yet".to_string();
     Err(AvailabilityError::Unreachable { shard, why }.into())
 }
 
-/// Asks home what it has decided; what it has not is aborted by that.
-pub async fn ask(home: &mut ServerConn, gid: Gid) -> Result<Decision, ShardError> {
-    check_term(home, gid)?;
-    Ok(match home.abort_unless_committed(&gid.to_string()).await? {
+/// Returns the coordinator's decision. If there is none, records an abort, so that the transaction can no
+/// longer commit.
+pub async fn force_decision(coordinator: &mut ServerConn, gid: Gid) -> Result<Decision, ShardError> {
+    check_term(coordinator, gid)?;
+    Ok(match coordinator.abort_unless_committed(&gid.to_string()).await? {
         true => Decision::Committed,
         false => Decision::Aborted,
     })
 }
 
-/// Ends a prepared branch of a committed transaction; false while its first connection still has it.
+/// Commits a prepared branch of a committed transaction. Returns false while the branch is still attached to
+/// its original connection.
 pub async fn commit_prepared(conn: &mut ServerConn, xid: Xid) -> Result<bool, ShardError> {
-    // The server's answer is the same for a branch that is over and for one that is in use.
+    // The server returns the same error for a finished branch and for one that is still attached.
     let is_ended = conn.end_prepared(&xid.to_string(), true).await?;
     Ok(is_ended || !prepared(conn).await?.contains(&xid))
 }
 
-/// A number that nobody else has; `None` if the system has no random numbers.
+/// Returns a cryptographically random number, or `None` if the system's generator fails.
 pub fn random() -> Option<u64> {
     let mut random = [0; 8];
     aws_lc_rs::rand::fill(&mut random).ok()?;
     Some(u64::from_ne_bytes(random))
 }
 
-/// A name for a transaction that begins now; `None` if the system has no random numbers.
-pub fn new_gid(catalog: &Catalog, home: ShardId) -> Option<Gid> {
+/// Generates the id of a transaction that begins now. Returns `None` if the system's random generator fails
+/// or the shard id exceeds 16 bits.
+pub fn new_gid(catalog: &Catalog, coordinator: ShardId) -> Option<Gid> {
     // A gid has 16 bits for the shard.
-    u16::try_from(home.0).ok()?;
-    let term = catalog.shards.get(&home).map_or(0, |shard| shard.term);
+    u16::try_from(coordinator.0).ok()?;
+    let term = catalog.shards.get(&coordinator).map_or(0, |shard| shard.term);
     let mut random = [0; 6];
     aws_lc_rs::rand::fill(&mut random).ok()?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    Some(Gid::new(now.unwrap_or_default(), home, random).in_term(term))
+    Some(Gid::new(now.unwrap_or_default(), coordinator, random).in_term(term))
 }

@@ -1,13 +1,12 @@
-//! Holds up commits over several shards for a moment, so that snapshots of all shards can be taken between
-//! them.
+//! Briefly blocks distributed commits, so that a consistent snapshot of all shards can be taken between them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// The gate of one proxy. Whoever holds it must say for how long, so that a holder that dies holds nothing up
-/// for ever.
+/// The commit gate of one proxy. Every hold has a deadline, so that a dead holder cannot block commits
+/// forever.
 #[derive(Debug, Default)]
 pub struct CommitGate {
     state: Mutex<State>,
@@ -16,15 +15,15 @@ pub struct CommitGate {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Who holds it, and until when.
+    /// Deadline of each holder, by holder id.
     holders: BTreeMap<u64, Instant>,
-    /// Commits that are on their way.
-    passing: usize,
-    /// Commits that wait for holders. No new one comes before them, or they might wait for ever.
+    /// Number of commits in flight.
+    in_flight: usize,
+    /// Number of commits that wait for holders. New holders queue behind them, or they could starve.
     waiting: usize,
 }
 
-/// A commit that waits, until this is dropped: it may be given up.
+/// Counts a commit as waiting until dropped, which also covers cancellation.
 struct Waiting<'a>(&'a CommitGate);
 
 impl Drop for Waiting<'_> {
@@ -34,13 +33,13 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// A commit that is on its way, until this is dropped.
+/// Counts a commit as in flight until dropped.
 #[derive(Debug)]
-pub struct Passing(Arc<CommitGate>);
+pub struct CommitPermit(Arc<CommitGate>);
 
-impl Drop for Passing {
+impl Drop for CommitPermit {
     fn drop(&mut self) {
-        self.0.state().passing -= 1;
+        self.0.state().in_flight -= 1;
         self.0.changed.notify_waiters();
     }
 }
@@ -50,8 +49,8 @@ impl CommitGate {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits while somebody holds the gate.
-    pub async fn pass(self: &Arc<Self>) -> Passing {
+    /// Waits until nobody holds the gate, then admits a commit.
+    pub async fn pass(self: &Arc<Self>) -> CommitPermit {
         let mut waiting = None;
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
@@ -66,8 +65,8 @@ impl CommitGate {
                         until
                     }
                     None => {
-                        state.passing += 1;
-                        return Passing(self.clone());
+                        state.in_flight += 1;
+                        return CommitPermit(self.clone());
                     }
                 }
             };
@@ -78,7 +77,7 @@ impl CommitGate {
         }
     }
 
-    /// Holds the gate for `time` at most. True once no commit is on its way; false if some take longer.
+    /// Holds the gate for at most `time`. Returns true once no commit is in flight, or false on timeout.
     pub async fn hold(&self, holder: u64, time: Duration) -> bool {
         let until = Instant::now() + time;
         loop {
@@ -90,7 +89,7 @@ impl CommitGate {
                 if !holds && state.waiting == 0 {
                     state.holders.insert(holder, until);
                 }
-                if state.passing == 0 && state.holders.contains_key(&holder) {
+                if state.in_flight == 0 && state.holders.contains_key(&holder) {
                     return true;
                 }
             }
@@ -103,7 +102,7 @@ impl CommitGate {
         }
     }
 
-    /// Lets commits pass, as far as this holder is concerned.
+    /// Releases this holder's hold on the gate.
     pub fn release(&self, holder: u64) {
         self.state().holders.remove(&holder);
         self.changed.notify_waiters();
@@ -120,16 +119,16 @@ mod tests {
     #[tokio::test]
     async fn holders_wait_for_commits_and_commits_for_holders() {
         let gate = Arc::<CommitGate>::default();
-        let passing = gate.pass().await;
-        assert!(!gate.hold(1, SHORT).await, "one is on its way");
-        drop(passing);
+        let in_flight = gate.pass().await;
+        assert!(!gate.hold(1, SHORT).await, "a commit is in flight");
+        drop(in_flight);
         assert!(gate.hold(1, LONG).await && gate.hold(2, LONG).await);
         assert!(tokio::time::timeout(SHORT, gate.pass()).await.is_err());
         gate.release(1);
         assert!(tokio::time::timeout(SHORT, gate.pass()).await.is_err());
         gate.release(2);
         gate.pass().await;
-        // A commit that waits is before the next holder.
+        // A waiting commit goes before the next holder.
         assert!(gate.hold(4, LONG).await);
         let (own, waits) = (gate.clone(), Duration::from_millis(5));
         let commit = tokio::spawn(async move { own.pass().await });
@@ -137,7 +136,7 @@ mod tests {
         assert!(!gate.hold(5, SHORT).await);
         gate.release(4);
         drop(commit.await.unwrap());
-        // Nobody released this one.
+        // A hold that is never released expires.
         assert!(gate.hold(3, SHORT).await);
         gate.pass().await;
     }

@@ -1,21 +1,21 @@
-//! The name of a transaction over several shards.
+//! The global id of a distributed transaction.
 
 use catalog::ShardId;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Names a transaction over several shards. Ascends with the time it was made, says which shard has the
-/// decision, and cannot be guessed.
+/// The global id of a distributed transaction, written as 32 hexadecimal digits. Ids sort by creation time,
+/// encode the coordinator shard, and cannot be guessed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Gid([u8; 16]);
 
 impl Gid {
-    /// Made `since_epoch` after 1970, with its decision on `home`.
-    pub fn new(since_epoch: Duration, home: ShardId, random: [u8; 6]) -> Self {
+    /// Builds an id from the creation time (since the Unix epoch), the coordinator shard and random bytes.
+    pub fn new(since_epoch: Duration, coordinator: ShardId, random: [u8; 6]) -> Self {
         let mut bytes = [0; 16];
         let ms = since_epoch.as_millis() as u64;
         bytes[..6].copy_from_slice(&ms.to_be_bytes()[2..]);
-        bytes[8..10].copy_from_slice(&home.0.to_be_bytes()[2..]);
+        bytes[8..10].copy_from_slice(&coordinator.0.to_be_bytes()[2..]);
         bytes[10..].copy_from_slice(&random);
         Self(bytes)
     }
@@ -31,22 +31,22 @@ impl Gid {
         u16::from_be_bytes([self.0[6], self.0[7]])
     }
 
-    /// The smallest of those made later than `since_epoch` after 1970.
+    /// Returns a lower bound for the ids created after the Unix time `since_epoch`.
     pub(crate) fn first_after(since_epoch: Duration) -> Self {
         Self::new(since_epoch, ShardId(0), [0; 6])
     }
 
-    /// Its bytes.
+    /// Returns the id in binary form.
     pub fn bytes(&self) -> [u8; 16] {
         self.0
     }
 
-    /// The shard with the decision.
-    pub fn home(&self) -> ShardId {
+    /// Returns the coordinator shard, which stores the decision.
+    pub fn coordinator(&self) -> ShardId {
         ShardId(u16::from_be_bytes([self.0[8], self.0[9]]).into())
     }
 
-    /// How long after 1970 it was made, by the clock of its proxy.
+    /// Returns the creation time since the Unix epoch, by the clock of the creating proxy.
     pub(crate) fn since_epoch(&self) -> Duration {
         let [a, b, c, d, e, f, ..] = self.0;
         Duration::from_millis(u64::from_be_bytes([0, 0, a, b, c, d, e, f]))
@@ -55,7 +55,7 @@ impl Gid {
 
 impl std::fmt::Display for Gid {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // It is written several times in each transaction over several shards.
+        // Encoded by hand for speed: each distributed transaction formats its id several times.
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [0; 32];
         for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
@@ -74,23 +74,23 @@ impl std::fmt::Debug for Gid {
     }
 }
 
-/// The text is not 32 hexadecimal digits.
+/// The error for a transaction id that is not 32 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the name of a transaction has 32 hexadecimal digits")]
-pub struct NotAGid;
+#[error("a transaction id must be 32 hexadecimal digits")]
+pub struct ParseGidError;
 
 impl FromStr for Gid {
-    type Err = NotAGid;
+    type Err = ParseGidError;
 
-    fn from_str(text: &str) -> Result<Self, NotAGid> {
+    fn from_str(text: &str) -> Result<Self, ParseGidError> {
         let digits = text.as_bytes();
         if digits.len() != 32 || !digits.iter().all(u8::is_ascii_hexdigit) {
-            return Err(NotAGid);
+            return Err(ParseGidError);
         }
         let mut bytes = [0; 16];
         for (byte, pair) in bytes.iter_mut().zip(digits.chunks(2)) {
-            let pair = std::str::from_utf8(pair).map_err(|_| NotAGid)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| NotAGid)?;
+            let pair = std::str::from_utf8(pair).map_err(|_| ParseGidError)?;
+            *byte = u8::from_str_radix(pair, 16).map_err(|_| ParseGidError)?;
         }
         Ok(Self(bytes))
     }
@@ -101,17 +101,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn says_when_and_where() {
+    fn encodes_time_coordinator_and_term() {
         let at = Duration::from_millis(1_797_000_000_123);
         let gid = Gid::new(at, ShardId(60_000), [1, 2, 3, 4, 5, 6]).in_term(300);
         assert_eq!(gid.term(), 300);
-        assert_eq!((gid.since_epoch(), gid.home()), (at, ShardId(60_000)));
+        assert_eq!((gid.since_epoch(), gid.coordinator()), (at, ShardId(60_000)));
         assert_eq!(gid.to_string().parse(), Ok(gid));
         assert!(
             gid > Gid::first_after(at) && gid < Gid::first_after(at + Duration::from_millis(1))
         );
         for bad in ["", "12", &"g".repeat(32), &"é".repeat(16), &"0".repeat(33)] {
-            assert_eq!(bad.parse::<Gid>(), Err(NotAGid), "{bad}");
+            assert_eq!(bad.parse::<Gid>(), Err(ParseGidError), "{bad}");
         }
     }
 }

@@ -1,114 +1,116 @@
-//! What a proxy knows of commits that move rows between shards (decision 51). A statement that reads its
-//! shards on both sides of one may miss a row, so it begins while none is open, and must meet none.
+//! Tracks *key moves*: commits that move rows between shards by changing their sharding key (decision 51). A
+//! statement that reads one shard before such a commit and another after it may miss a row. It therefore
+//! starts only while no move is open, and must not overlap with one.
 
 use catalog::ShardId;
 use peers::call::{KeyMove, TableBits};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Open moves that are remembered. Beyond that, proxies and shards are asked anew, as after a start.
+/// Maximum number of open moves tracked. Beyond it, the proxies and shards are queried again, as after a
+/// restart.
 const OPEN_MAX: usize = 10_000;
 
-/// A shard has a decision under this name from before its first move is announced. No transaction has the
-/// name, and as it is later than all, the decision is never forgotten.
-pub const MARK: &str = "ffffffffffffffffffffffffffffffff";
+/// The gid of a marker decision record, which a shard gets before its first move is announced. No transaction
+/// has this gid, and since it sorts after all others the record is never purged.
+pub const MARKER_GID: &str = "ffffffffffffffffffffffffffffffff";
 
-/// The moves that one proxy knows of.
+/// The key moves known to one proxy.
 #[derive(Debug, Default)]
 pub struct KeyMoves {
-    known: Mutex<Known>,
-    /// Held while shards are asked: that takes connections beside the pools, which many would exhaust.
-    pub asking: tokio::sync::Mutex<()>,
+    tracked: Mutex<TrackedMoves>,
+    /// Serializes queries to the shards, which use connections outside the pools and could exhaust them.
+    pub query_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
-    /// The registration under which announcements came.
+struct TrackedMoves {
+    /// The incarnation of this proxy under which the announcements arrived.
     incarnation: u64,
-    /// Counts announcements, and the times that some may have been missed.
+    /// Logical clock. Advances with each announcement and whenever announcements may have been missed.
     clock: u64,
-    /// When some may have been missed last.
+    /// The clock value at which announcements may last have been missed.
     since: u64,
-    /// Shards that were searched since then, after the proxies were asked.
-    searched: BTreeSet<ShardId>,
-    /// Shards that had no [`MARK`] since then: all their moves are heard of.
+    /// Shards that were scanned after `since`, and after the proxies were queried.
+    scanned: BTreeSet<ShardId>,
+    /// Shards found without [`MARKER_GID`] after `since`. All of their moves are announced to this proxy.
     unmarked: BTreeSet<ShardId>,
-    /// Shards that have it.
+    /// Shards that have the marker.
     marked: BTreeSet<ShardId>,
-    /// The last announcement for each place of [`TableBits`].
+    /// Clock value of the last announcement, for each bit of [`TableBits`].
     last: Vec<u64>,
     open: Vec<OpenMove>,
-    /// Those that sessions here are committing, one for each at most.
-    own: Vec<KeyMove>,
+    /// Moves that this proxy's sessions are committing, at most one per session.
+    local: Vec<KeyMove>,
 }
 
-/// A commit that is not known to have ended.
+/// A key move that is not known to have finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenMove {
-    /// Its proxy has said so.
+    /// A move that its proxy has announced.
     Announced(KeyMove),
-    /// A branch that waited on a shard when that was searched: it may move rows of any table.
+    /// An in-doubt branch found by scanning a shard. It may move rows of any table.
     Found {
-        /// The name of its transaction.
+        /// The id of the branch's transaction.
         gid: String,
-        /// Where it waited.
+        /// The shard on which the branch was found.
         shard: ShardId,
     },
 }
 
-/// A moment in what a proxy knows.
+/// A value of the logical clock of [`KeyMoves`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MoveClock(u64);
 
-/// Whether a statement may begin.
+/// Tells whether a statement may start.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Outlook {
-    /// No move of its tables is open at this moment.
+pub enum MoveStatus {
+    /// No move on the statement's tables is open at this clock value.
     Quiet(MoveClock),
-    /// Moves that began before this proxy heard of any may be open.
+    /// Moves may be open whose announcement this proxy has missed.
     Unknown(MoveClock),
-    /// These are open.
+    /// These moves are open.
     Open(Vec<OpenMove>),
 }
 
-/// A move that a session here is committing, until this is dropped.
+/// Registers a move that a local session is committing, until dropped.
 #[derive(Debug)]
-pub struct OwnMove(Arc<KeyMoves>, String);
+pub struct LocalMove(Arc<KeyMoves>, String);
 
-impl Drop for OwnMove {
+impl Drop for LocalMove {
     fn drop(&mut self) {
-        self.0.known().own.retain(|m| m.gid != self.1);
+        self.0.tracked().local.retain(|m| m.gid != self.1);
     }
 }
 
-impl Known {
-    fn forget(&mut self) {
+impl TrackedMoves {
+    fn invalidate(&mut self) {
         self.clock += 1;
         self.since = self.clock;
-        self.searched.clear();
+        self.scanned.clear();
         self.unmarked.clear();
     }
 
-    /// Those between which a row may be moving unheard of. That takes two.
-    fn doubtful(&self, shards: &[ShardId]) -> Vec<ShardId> {
+    /// Returns the shards between which a row may be moving unannounced. That takes at least two.
+    fn unverified_shards(&self, shards: &[ShardId]) -> Vec<ShardId> {
         let rest = shards.iter().filter(|s| !self.unmarked.contains(s));
-        match rest.clone().count() < 2 || rest.clone().all(|s| self.searched.contains(s)) {
+        match rest.clone().count() < 2 || rest.clone().all(|s| self.scanned.contains(s)) {
             true => Vec::new(),
             false => rest.copied().collect(),
         }
     }
 
-    /// A proxy that was fenced has not been called meanwhile.
-    fn follow(&mut self, incarnation: u64) {
+    /// Resets the state on a new incarnation, because a fenced proxy receives no announcements.
+    fn set_incarnation(&mut self, incarnation: u64) {
         if std::mem::replace(&mut self.incarnation, incarnation) != incarnation {
-            self.forget();
+            self.invalidate();
         }
     }
 
     fn add(&mut self, open: OpenMove) {
         if self.open.len() >= OPEN_MAX {
             self.open.clear();
-            self.forget();
+            self.invalidate();
         }
         if !self.open.contains(&open) {
             self.open.push(open);
@@ -117,103 +119,103 @@ impl Known {
 }
 
 impl KeyMoves {
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn tracked(&self) -> MutexGuard<'_, TrackedMoves> {
+        self.tracked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Before a session here announces one.
-    pub fn commit(self: &Arc<Self>, one: KeyMove) -> OwnMove {
-        let gid = one.gid.clone();
-        self.known().own.push(one);
-        OwnMove(self.clone(), gid)
+    /// Registers a local session's move. Call this before announcing the move.
+    pub fn commit(self: &Arc<Self>, key_move: KeyMove) -> LocalMove {
+        let gid = key_move.gid.clone();
+        self.tracked().local.push(key_move);
+        LocalMove(self.clone(), gid)
     }
 
-    /// Those that sessions here are committing.
-    pub fn own(&self) -> Vec<KeyMove> {
-        self.known().own.clone()
+    /// Returns the moves that local sessions are committing.
+    pub fn local(&self) -> Vec<KeyMove> {
+        self.tracked().local.clone()
     }
 
-    /// One is announced.
-    pub fn begin(&self, one: KeyMove) {
-        let known = &mut *self.known();
-        known.clock += 1;
-        known.last.resize(TableBits::COUNT, 0);
-        for place in one.tables.places() {
-            known.last[place] = known.clock;
+    /// Records an announced move.
+    pub fn begin(&self, key_move: KeyMove) {
+        let tracked = &mut *self.tracked();
+        tracked.clock += 1;
+        tracked.last.resize(TableBits::COUNT, 0);
+        for bit in key_move.tables.bits() {
+            tracked.last[bit] = tracked.clock;
         }
-        known.add(OpenMove::Announced(one));
+        tracked.add(OpenMove::Announced(key_move));
     }
 
-    /// Its proxy says that it has ended.
+    /// Removes a move whose proxy has announced its end.
     pub fn end(&self, gid: &str) {
         let is_it = |m: &OpenMove| matches!(m, OpenMove::Announced(m) if m.gid == gid);
-        self.known().open.retain(|m| !is_it(m));
+        self.tracked().open.retain(|m| !is_it(m));
     }
 
-    /// It was found to have ended.
-    pub fn settle(&self, ended: &OpenMove) {
-        self.known().open.retain(|m| m != ended);
+    /// Removes a move that was found to have finished.
+    pub fn remove(&self, ended: &OpenMove) {
+        self.tracked().open.retain(|m| m != ended);
     }
 
-    /// True if the shard is known to have the [`MARK`].
+    /// Returns true if the shard is known to have the [`MARKER_GID`] record.
     pub fn is_marked(&self, shard: ShardId) -> bool {
-        self.known().marked.contains(&shard)
+        self.tracked().marked.contains(&shard)
     }
 
-    /// It has.
+    /// Records that the shard has the marker.
     pub fn note_marked(&self, shard: ShardId) {
-        self.known().marked.insert(shard);
+        self.tracked().marked.insert(shard);
     }
 
-    /// It had none after `asked`.
+    /// Records that a query sent after `asked` found no marker on the shard.
     pub fn note_unmarked(&self, asked: MoveClock, shard: ShardId) {
-        let mut known = self.known();
-        if known.since <= asked.0 {
-            known.unmarked.insert(shard);
+        let mut tracked = self.tracked();
+        if tracked.since <= asked.0 {
+            tracked.unmarked.insert(shard);
         }
     }
 
-    /// Those of a statement's shards that make its outlook unknown.
-    pub fn doubtful(&self, shards: &[ShardId]) -> Vec<ShardId> {
-        self.known().doubtful(shards)
+    /// Returns those of a statement's shards that make its status [`MoveStatus::Unknown`].
+    pub fn unverified_shards(&self, shards: &[ShardId]) -> Vec<ShardId> {
+        self.tracked().unverified_shards(shards)
     }
 
-    /// What the proxies and these shards had open, asked after `asked`.
+    /// Records the open moves that the proxies and `shards` reported to queries sent after `asked`.
     pub fn catch_up(&self, asked: MoveClock, shards: &[ShardId], open: Vec<OpenMove>) {
-        let mut known = self.known();
-        open.into_iter().for_each(|one| known.add(one));
-        if known.since <= asked.0 {
-            known.searched.extend(shards);
+        let mut tracked = self.tracked();
+        open.into_iter().for_each(|one| tracked.add(one));
+        if tracked.since <= asked.0 {
+            tracked.scanned.extend(shards);
         }
     }
 
-    /// For a statement on these tables and shards.
-    pub fn outlook(&self, incarnation: u64, tables: TableBits, shards: &[ShardId]) -> Outlook {
-        let mut known = self.known();
-        known.follow(incarnation);
-        let now = MoveClock(known.clock);
-        if !known.doubtful(shards).is_empty() {
-            return Outlook::Unknown(now);
+    /// Returns the move status for a statement on these tables and shards.
+    pub fn status(&self, incarnation: u64, tables: TableBits, shards: &[ShardId]) -> MoveStatus {
+        let mut tracked = self.tracked();
+        tracked.set_incarnation(incarnation);
+        let now = MoveClock(tracked.clock);
+        if !tracked.unverified_shards(shards).is_empty() {
+            return MoveStatus::Unknown(now);
         }
         let matters = |m: &&OpenMove| match m {
-            OpenMove::Announced(m) => m.tables.meets(tables),
+            OpenMove::Announced(m) => m.tables.intersects(tables),
             OpenMove::Found { shard, .. } => shards.contains(shard),
         };
-        let open: Vec<_> = known.open.iter().filter(matters).cloned().collect();
+        let open: Vec<_> = tracked.open.iter().filter(matters).cloned().collect();
         match open.is_empty() {
-            true => Outlook::Quiet(now),
-            false => Outlook::Open(open),
+            true => MoveStatus::Quiet(now),
+            false => MoveStatus::Open(open),
         }
     }
 
-    /// True if no move of these tables has begun since a quiet moment.
+    /// Returns true if no move on these tables has begun since the quiet moment `then`.
     pub fn is_quiet_since(&self, incarnation: u64, tables: TableBits, then: MoveClock) -> bool {
-        let mut known = self.known();
-        known.follow(incarnation);
-        let mut last = tables.places().filter_map(|n| known.last.get(n));
-        // Where no move was ever seen, a new registration is no reason to fail.
-        let has_seen_none = known.last.is_empty() && known.marked.is_empty();
-        (has_seen_none || known.since <= then.0) && last.all(|at| *at <= then.0)
+        let mut tracked = self.tracked();
+        tracked.set_incarnation(incarnation);
+        let mut last = tables.bits().filter_map(|n| tracked.last.get(n));
+        // If no move was ever seen, a new incarnation is no reason to fail.
+        let has_seen_none = tracked.last.is_empty() && tracked.marked.is_empty();
+        (has_seen_none || tracked.since <= then.0) && last.all(|at| *at <= then.0)
     }
 }
 
@@ -232,9 +234,9 @@ mod tests {
 
     fn quiet(moves: &KeyMoves, incarnation: u64) -> MoveClock {
         loop {
-            match moves.outlook(incarnation, table(1), &SHARDS) {
-                Outlook::Quiet(now) => return now,
-                Outlook::Unknown(now) => moves.catch_up(now, &SHARDS, Vec::new()),
+            match moves.status(incarnation, table(1), &SHARDS) {
+                MoveStatus::Quiet(now) => return now,
+                MoveStatus::Unknown(now) => moves.catch_up(now, &SHARDS, Vec::new()),
                 open => panic!("{open:?}"),
             }
         }
@@ -249,9 +251,9 @@ mod tests {
             tables: table(1),
             shards: SHARDS.to_vec(),
         });
-        let outlook = |id| moves.outlook(1, table(id), &SHARDS);
-        assert!(matches!(outlook(1), Outlook::Open(_)));
-        assert!(matches!(outlook(2), Outlook::Quiet(_)));
+        let status = |id| moves.status(1, table(id), &SHARDS);
+        assert!(matches!(status(1), MoveStatus::Open(_)));
+        assert!(matches!(status(2), MoveStatus::Quiet(_)));
         moves.end("a");
         assert!(!moves.is_quiet_since(1, table(1), before));
         assert!(moves.is_quiet_since(1, table(2), before));
@@ -259,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_that_was_fenced_relies_on_nothing_of_before() {
+    fn fencing_invalidates_earlier_state() {
         let moves = KeyMoves::default();
         let before = quiet(&moves, 1);
         assert!(moves.is_quiet_since(2, table(1), before), "no move so far");
@@ -267,7 +269,7 @@ mod tests {
         assert!(!moves.is_quiet_since(2, table(1), before));
         moves.catch_up(before, &SHARDS, Vec::new());
         moves.note_unmarked(before, SHARDS[1]);
-        let outlook = moves.outlook(2, table(1), &SHARDS);
-        assert!(matches!(outlook, Outlook::Unknown(_)));
+        let status = moves.status(2, table(1), &SHARDS);
+        assert!(matches!(status, MoveStatus::Unknown(_)));
     }
 }

@@ -1,14 +1,14 @@
-//! Transactions over several shards: complete or completely undone.
+//! Distributed transactions: atomic commit, recovery, compensation and cross-shard deadlock detection.
 //!
-//! Layer 2. The protocol is pure: [`commit`] says what is sent to which branch and judges the answers,
-//! [`recovery`] says what becomes of branches whose proxy is gone; whoever drives them does the I/O. A seeded
-//! simulation (`tests/simulation.rs`) runs both against model shards that die at every step.
+//! Layer 2. The protocol does no I/O: [`commit`] returns the requests for each branch and evaluates the
+//! responses, and [`recovery`] tracks branches whose proxy is gone. A seeded simulation
+//! (`tests/simulation.rs`) runs both against model shards that can crash at every step.
 //!
-//! The first branch that a transaction opens is its *home*. It is a plain transaction, so that one shard
-//! alone pays nothing. The others are XA transactions: they are prepared, then home commits together with a
-//! row in `shardwright_sys.branch`, which is the decision, and then they commit. Whoever finds a prepared
-//! branch later asks home by writing the opposite decision under the same key: if that succeeds, home never
-//! committed and never will.
+//! The shard of a transaction's first branch is its *coordinator*. That branch is a plain transaction, so
+//! single-shard transactions have no overhead. The other branches, the *participants*, are XA transactions.
+//! At COMMIT they are prepared, the coordinator commits together with a decision record in
+//! `shardwright_sys.branch`, and then they commit. A proxy that later finds a prepared branch tries to insert
+//! an abort record under the same key. If that succeeds, the coordinator has not committed and never will.
 
 pub mod best_effort;
 pub mod commit;

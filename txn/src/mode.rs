@@ -1,28 +1,28 @@
-//! How a transaction over several shards ends.
+//! Transaction modes: the commit protocols for distributed transactions.
 
 use serde::Deserialize;
 
-/// How a transaction over several shards ends. `SET shardwright_transaction_mode` chooses it for a session,
-/// `[transactions] mode` for those that do not.
+/// The commit protocol of a distributed transaction. `SET shardwright_transaction_mode` selects it for a
+/// session; `[transactions] mode` is the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransactionMode {
-    /// `xa`, unless a server has replicas that may stop after a crash because of it; then `compensating`.
+    /// `xa`, or `compensating` if a server has replicas that XA could stop after a crash.
     #[default]
     Auto,
-    /// All branches commit or none does, whatever dies: they are prepared first.
+    /// Two-phase commit with XA: all branches commit or none does, even across crashes.
     Xa,
-    /// The same without XA: all but the first commit so that they can be undone, and are undone if the
-    /// first does not commit.
+    /// Atomic commit without XA: the participants commit provisionally, and are undone if the coordinator
+    /// does not commit.
     Compensating,
-    /// A transaction stays on one shard: a second one is refused.
+    /// Single-shard transactions only: using a second shard is refused.
     Single,
-    /// All branches commit at once; a crash in that moment leaves some committed.
+    /// All branches commit in parallel. A crash at that moment can leave only some committed.
     BestEffort,
 }
 
 impl TransactionMode {
-    /// All of them by name.
+    /// All modes with their names.
     pub const ALL: [(&'static str, TransactionMode); 5] = [
         ("auto", TransactionMode::Auto),
         ("xa", TransactionMode::Xa),
@@ -31,13 +31,13 @@ impl TransactionMode {
         ("best_effort", TransactionMode::BestEffort),
     ];
 
-    /// Its name.
+    /// Returns the mode's name, as written in SQL and in the configuration.
     pub fn name(self) -> &'static str {
         let named = Self::ALL.iter().find(|(_, mode)| *mode == self);
         named.map_or("auto", |(name, _)| name)
     }
 
-    /// The mode of a name, in any case.
+    /// Looks up a mode by name, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         let named = Self::ALL.iter().find(|(n, _)| n.eq_ignore_ascii_case(name));
         named.map(|(_, mode)| *mode)

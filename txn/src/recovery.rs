@@ -1,28 +1,29 @@
-//! What becomes of branches whose proxy is gone: who has been prepared for long is asked about at home.
+//! Recovery state machine: tracks prepared branches and selects those old enough to be resolved by querying
+//! their coordinator.
 
 use crate::{Gid, Xid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What home says of a transaction.
+/// The coordinator's decision on a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
-    /// It has committed.
+    /// The coordinator has committed.
     Committed,
-    /// It has not, and cannot any more.
+    /// The coordinator has not committed and no longer can.
     Aborted,
 }
 
-/// Prepared branches, as XA RECOVER lists them, and since when this process has seen each. No clock is
-/// compared with another machine's.
+/// The prepared branches that XA RECOVER lists, each with the time this process first saw it. Clocks of
+/// different machines are never compared.
 #[derive(Debug, Default)]
 pub struct Recovery {
     seen: BTreeMap<Xid, Duration>,
 }
 
 impl Recovery {
-    /// Takes what a shard lists at a time `now` of the process; what was listed there before and is not any
-    /// more is over.
+    /// Records the branches that a shard lists at process time `now`. Branches that it no longer lists have
+    /// finished.
     pub fn note(&mut self, shard: catalog::ShardId, listed: &[Xid], now: Duration) {
         let listed: BTreeSet<&Xid> = listed.iter().filter(|x| x.shard == shard).collect();
         self.seen
@@ -32,42 +33,42 @@ impl Recovery {
         }
     }
 
-    /// Branches that have been prepared for `patience`, by transaction. A commit that is on its way takes
-    /// milliseconds; one that takes longer than this is undone, which is safe, but a pity.
-    pub fn due(&self, now: Duration, patience: Duration) -> BTreeMap<Gid, Vec<Xid>> {
+    /// Returns the branches that have been prepared for at least `delay`, grouped by transaction. A commit in
+    /// flight takes milliseconds. One that exceeds the delay is rolled back, which is safe but wasteful.
+    pub fn due(&self, now: Duration, delay: Duration) -> BTreeMap<Gid, Vec<Xid>> {
         let mut out: BTreeMap<Gid, Vec<Xid>> = BTreeMap::new();
         for (xid, since) in &self.seen {
-            if now.saturating_sub(*since) >= patience {
+            if now.saturating_sub(*since) >= delay {
                 out.entry(xid.gid).or_default().push(*xid);
             }
         }
         out
     }
 
-    /// True if a branch has been prepared for less than `age`.
+    /// Returns true if a branch has been prepared for less than `age`.
     pub fn has_newer(&self, now: Duration, age: Duration) -> bool {
         let mut since = self.seen.values();
         since.any(|since| now.saturating_sub(*since) < age)
     }
 
-    /// The same without some branches.
+    /// Returns a copy without the branches that match the predicate.
     pub fn without(&self, is_left_out: impl Fn(&Xid) -> bool) -> Recovery {
         let mut seen = self.seen.clone();
         seen.retain(|xid, _| !is_left_out(xid));
         Recovery { seen }
     }
 
-    /// How many are prepared.
+    /// Returns the number of prepared branches.
     pub fn len(&self) -> usize {
         self.seen.len()
     }
 
-    /// True if none is.
+    /// Returns true if no branch is prepared.
     pub fn is_empty(&self) -> bool {
         self.seen.is_empty()
     }
 
-    /// For how long the oldest has been prepared.
+    /// Returns the age of the oldest prepared branch.
     pub fn oldest(&self, now: Duration) -> Duration {
         let first = self.seen.values().min();
         first.map_or(Duration::ZERO, |since| now.saturating_sub(*since))
@@ -80,7 +81,7 @@ mod tests {
     use catalog::ShardId;
 
     #[test]
-    fn only_what_stays_prepared_is_due() {
+    fn only_long_prepared_branches_are_due() {
         let s = Duration::from_secs;
         let gid = |n| Gid::new(s(n), ShardId(1), [0; 6]);
         let xid = |n, shard| Xid {

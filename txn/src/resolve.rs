@@ -1,150 +1,155 @@
-//! RESOLVE TRANSACTION: a person ends the branches of a transaction that the shards cannot end by themselves.
+//! RESOLVE TRANSACTION: an operator commits or rolls back branches that recovery cannot resolve.
 //!
-//! Home decides for as long as it can be asked. A person does where it is lost for good: nobody else can know
-//! what it had decided, so that all other shards must be ended alike.
+//! The coordinator decides as long as it is reachable. If it is lost permanently, so is its decision. The
+//! operator then decides, and all participants must be resolved the same way.
 
 use crate::Gid;
-use crate::driver::ask;
+use crate::driver::force_decision;
 use crate::recovery::Decision;
 use crate::undo::recovery::resolve;
-use crate::unfinished::{BranchState, HomeSays, Servers, Waiting, home_of, list};
+use crate::unfinished::{BranchState, CoordinatorState, ShardConnections, InDoubtBranch, coordinator_state, list};
 use errors::TransactionError;
 
-/// A transaction that a person may end this way.
+/// A validated request to resolve a transaction manually.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolution {
     gid: Gid,
     decision: Decision,
-    branches: Vec<Waiting>,
-    home: HomeSays,
+    branches: Vec<InDoubtBranch>,
+    coordinator: CoordinatorState,
 }
 
-/// What came of it.
+/// The result of a manual resolution.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Resolved {
-    /// Branches that were ended.
+    /// Number of branches resolved.
     pub ended: u64,
-    /// What the person should know.
+    /// Warnings for the operator.
     pub notes: Vec<String>,
 }
 
-/// Looks whether the decision is a person's to take. Changes nothing.
-pub async fn examine(
-    servers: &mut Servers<'_>,
+/// Checks that an operator may resolve the transaction with `decision`. Changes nothing. Fails if a
+/// participant may be on an unreachable shard, no branch is in doubt, or the coordinator contradicts
+/// `decision`.
+pub async fn validate(
+    servers: &mut ShardConnections<'_>,
     gid: Gid,
     decision: Decision,
 ) -> Result<Resolution, TransactionError> {
     let all = list(servers).await;
-    // What comes back later would wait for ever, or be ended otherwise.
-    if let Some((shard, why)) = all.silent.iter().find(|(s, _)| *s != gid.home()) {
+    // A branch on a shard that returns later would wait forever, or be resolved differently.
+    if let Some((shard, why)) = all.unreachable.iter().find(|(s, _)| *s != gid.coordinator()) {
         let shard = servers.catalog.shard_name(*shard).to_string();
-        return Err(TransactionError::SilentShard {
+        return Err(TransactionError::ParticipantUnreachable {
             shard,
             why: why.clone(),
         });
     }
     let all = all.branches.into_iter();
-    let branches: Vec<Waiting> = all.filter(|w| w.xid.gid == gid).collect();
+    let branches: Vec<InDoubtBranch> = all.filter(|w| w.xid.gid == gid).collect();
     if branches.is_empty() {
         let gid = gid.to_string();
-        return Err(TransactionError::NothingWaits { gid });
+        return Err(TransactionError::NothingToResolve { gid });
     }
-    let home = home_of(servers, gid).await;
-    // Home has decided, and cannot be followed.
+    let coordinator = coordinator_state(servers, gid).await;
+    // For a blocked branch the coordinator has decided, but its decision cannot be applied.
     let blocked = branches.iter().any(|b| b.obstacle().is_some());
-    match against(&home, decision).filter(|_| !blocked) {
-        Some(said) => Err(decided(servers, gid, said)),
+    match contradiction(&coordinator, decision).filter(|_| !blocked) {
+        Some(outcome) => Err(already_decided(servers, gid, outcome)),
         None => Ok(Resolution {
             gid,
             decision,
             branches,
-            home,
+            coordinator,
         }),
     }
 }
 
-fn decided(servers: &Servers<'_>, gid: Gid, said: &'static str) -> TransactionError {
-    TransactionError::HomeDecides {
+fn already_decided(servers: &ShardConnections<'_>, gid: Gid, outcome: &'static str) -> TransactionError {
+    TransactionError::CoordinatorReachable {
         gid: gid.to_string(),
-        home: servers.catalog.shard_name(gid.home()).to_string(),
-        said,
+        coordinator: servers.catalog.shard_name(gid.coordinator()).to_string(),
+        outcome,
     }
 }
 
-/// What home has done that stands against a decision.
-fn against(home: &HomeSays, wanted: Decision) -> Option<&'static str> {
-    match (home, wanted) {
-        (HomeSays::Decided(Decision::Committed), Decision::Aborted) => Some("has committed"),
-        (HomeSays::Decided(Decision::Aborted), Decision::Committed) => Some("has rolled back"),
-        (HomeSays::Nothing, Decision::Committed) => Some("has not committed"),
+/// Describes the coordinator's state if it contradicts `wanted`, as a fragment of the error message.
+fn contradiction(coordinator: &CoordinatorState, wanted: Decision) -> Option<&'static str> {
+    match (coordinator, wanted) {
+        (CoordinatorState::Decided(Decision::Committed), Decision::Aborted) => Some("has committed"),
+        (CoordinatorState::Decided(Decision::Aborted), Decision::Committed) => Some("has rolled back"),
+        (CoordinatorState::Undecided, Decision::Committed) => Some("has not committed"),
         _ => None,
     }
 }
 
 impl Resolution {
-    /// What the person should know before.
-    pub fn notes(&self, servers: &Servers<'_>) -> Vec<String> {
-        let home = servers.catalog.shards.get(&self.gid.home());
-        let home = home.map_or("its home shard", |s| s.name.as_str());
-        let note = match (&self.home, self.decision) {
-            (HomeSays::Silent(_), _) => format!(
-                "{home} could not be asked what it has decided: if it comes back, compare what it has of the \
-                 transaction"
+    /// Returns the warnings to show before the resolution is applied.
+    pub fn notes(&self, servers: &ShardConnections<'_>) -> Vec<String> {
+        let coordinator = servers.catalog.shards.get(&self.gid.coordinator());
+        let coordinator = coordinator.map_or("the coordinator shard", |s| s.name.as_str());
+        let note = match (&self.coordinator, self.decision) {
+            (CoordinatorState::Unreachable(_), _) => format!(
+                "{coordinator} is unreachable, so its decision is unknown: if it comes back, check whether it \
+                 committed the transaction"
             ),
-            (HomeSays::Decided(Decision::Aborted), Decision::Committed) => {
-                format!("{home} has nothing of the transaction")
+            (CoordinatorState::Decided(Decision::Aborted), Decision::Committed) => {
+                format!("{coordinator} has rolled back its part of the transaction")
             }
             _ => return Vec::new(),
         };
         vec![note]
     }
 
-    /// Ends the branches.
-    pub async fn carry_out(self, servers: &mut Servers<'_>) -> Result<Resolved, TransactionError> {
+    /// Commits or rolls back the branches. Fails if the coordinator now contradicts the decision; failures of
+    /// single branches become notes.
+    pub async fn apply(self, servers: &mut ShardConnections<'_>) -> Result<Resolved, TransactionError> {
         let mut notes = self.notes(servers);
-        // It may be back by now.
-        let home = home_of(servers, self.gid).await;
-        if home != self.home
-            && let Some(said) = against(&home, self.decision)
+        // The coordinator may have come back since validation.
+        let coordinator = coordinator_state(servers, self.gid).await;
+        if coordinator != self.coordinator
+            && let Some(outcome) = contradiction(&coordinator, self.decision)
         {
-            return Err(decided(servers, self.gid, said));
+            return Err(already_decided(servers, self.gid, outcome));
         }
-        if !matches!(home, HomeSays::Silent(_)) && self.decision == Decision::Aborted {
-            // Its COMMIT may have come through in the meantime.
-            let home = servers.conn(self.gid.home()).await;
-            let said = match home {
-                Ok(home) => ask(home, self.gid).await.map_err(|e| e.to_string()),
+        if !matches!(coordinator, CoordinatorState::Unreachable(_)) && self.decision == Decision::Aborted {
+            // The coordinator's COMMIT may have completed in the meantime.
+            let coordinator = servers.conn(self.gid.coordinator()).await;
+            let outcome = match coordinator {
+                Ok(coordinator) => force_decision(coordinator, self.gid).await.map_err(|e| e.to_string()),
                 Err(why) => Err(why),
             };
-            match said {
+            match outcome {
                 Ok(Decision::Aborted) => {}
-                Ok(Decision::Committed) => return Err(decided(servers, self.gid, "has committed")),
+                Ok(Decision::Committed) => return Err(already_decided(servers, self.gid, "has committed")),
                 Err(why) => {
-                    tracing::warn!(gid = %self.gid, why, "home could not be asked for its decision");
-                    return Err(decided(servers, self.gid, "has not said what became of"));
+                    tracing::warn!(gid = %self.gid, why, "cannot get the decision from the coordinator \
+                        shard");
+                    return Err(already_decided(servers, self.gid, "has not reported the outcome of"));
                 }
             }
         }
         let mut ended = 0;
         for branch in &self.branches {
-            let done = end(servers, branch, self.decision).await;
+            let done = resolve_branch(servers, branch, self.decision).await;
             let shard = servers.catalog.shard_name(branch.xid.shard);
             match done {
                 Ok(true) => ended += 1,
                 Ok(false) => notes.push(format!(
-                    "the branch on {shard} was ended by somebody else, or its connection is still open"
+                    "the branch on {shard} was already resolved, or its connection is still open"
                 )),
-                Err(why) => notes.push(format!("the branch on {shard} still waits: {why}")),
+                Err(why) => notes.push(format!("the branch on {shard} is still in doubt: {why}")),
             }
         }
         Ok(Resolved { ended, notes })
     }
 }
 
-/// Ends a branch; false if it cannot be, or was by somebody else.
-async fn end(
-    servers: &mut Servers<'_>,
-    branch: &Waiting,
+/// Commits or rolls back a branch. Returns false if it is still attached to its connection or was already
+/// resolved.
+async fn resolve_branch(
+    servers: &mut ShardConnections<'_>,
+    branch: &InDoubtBranch,
     decision: Decision,
 ) -> Result<bool, String> {
     let (xid, commit) = (branch.xid, decision == Decision::Committed);
@@ -155,7 +160,7 @@ async fn end(
             done.map_err(|e| e.to_string())
         }
         BranchState::Provisional { .. } => {
-            let login = servers.strongest(xid.shard)?;
+            let login = servers.privileged_login(xid.shard)?;
             let done = resolve(&login, xid.gid, decision).await;
             done.map_err(|e| e.to_string())?.map(|()| true)
         }
@@ -167,17 +172,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn home_decides_while_it_can_be_asked() {
+    fn reachable_coordinator_cannot_be_overruled() {
         use Decision::*;
-        let silent = HomeSays::Silent("gone".to_string());
-        for (home, kept, undone) in [
-            (silent, true, true),
-            (HomeSays::Decided(Committed), true, false),
-            (HomeSays::Decided(Aborted), false, true),
-            (HomeSays::Nothing, false, true),
+        let lost = CoordinatorState::Unreachable("gone".to_string());
+        for (coordinator, may_commit, may_abort) in [
+            (lost, true, true),
+            (CoordinatorState::Decided(Committed), true, false),
+            (CoordinatorState::Decided(Aborted), false, true),
+            (CoordinatorState::Undecided, false, true),
         ] {
-            assert_eq!(against(&home, Committed).is_none(), kept, "{home:?}");
-            assert_eq!(against(&home, Aborted).is_none(), undone, "{home:?}");
+            assert_eq!(contradiction(&coordinator, Committed).is_none(), may_commit, "{coordinator:?}");
+            assert_eq!(contradiction(&coordinator, Aborted).is_none(), may_abort, "{coordinator:?}");
         }
     }
 }

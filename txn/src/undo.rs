@@ -1,13 +1,13 @@
-//! Undoes the committed part of a transaction on one shard, from images that the shard itself has kept.
+//! Compensation: undoes a participant's provisional commit from an undo log on the shard itself.
 //!
-//! A table that a transaction writes on a shard that is not its home has an *undo table* beside it and three
-//! triggers that copy what changes: the row before, the row after, in the order in which it happened. They do
-//! so only while the connection has the variable `@shardwright_gid`; so whatever the statement was, an
-//! upsert, a LOAD DATA, a DELETE with a subquery, its exact effect is there, with the values that NOW() and
-//! UUID() had. The same triggers keep other writers away from rows that may be undone yet.
+//! A table that a participant writes has an *undo table* and three triggers that record the before and after
+//! image of each changed row, in order. The triggers log only while the connection has `@shardwright_gid`
+//! set. The log therefore holds the exact effect of any statement (an upsert, a LOAD DATA, a DELETE with a
+//! subquery), including the values of NOW() and UUID(). The same triggers enforce *global row locks*, which
+//! keep other writers away from rows that may still be undone.
 //!
-//! Most of it is text and decisions: [`UndoTable`] writes the definitions, [`Compensation`] says what to
-//! run next and reads the answers; [`setup`] and [`driver`] do the I/O.
+//! Most of the module does no I/O: [`UndoTable`] generates the DDL, and [`Compensation`] returns the next
+//! statement and consumes its response. [`setup`] and [`driver`] do the I/O.
 
 mod all_clear;
 mod assigned;
@@ -38,22 +38,22 @@ mod triggers;
 mod unchecked;
 mod walk;
 
-pub use compensation::{Compensation, Others, UndoAnswer, UndoStep, Undone};
-pub use guard::is_killed_by_guard;
-pub use imaged::Imaged;
-pub use name::is_of_undo;
+pub use compensation::{Compensation, ConflictPolicy, UndoResponse, UndoStep, UndoOutcome};
+pub use guard::is_killed_by_lock_check;
+pub use imaged::LoggedTables;
+pub use name::is_undo_trigger;
 pub use obstacle::NotUndoable;
-pub use related::IsAtRest;
-pub use table::{Cascade, Surroundings, UndoTable};
+pub use related::IsStable;
+pub use table::{Cascade, UndoMetadata, UndoTable};
 
-/// Settings of a connection that defines undo tables and triggers, or undoes: every value that a column can
-/// hold passes unchanged, and none is shortened in silence or changed by a trigger of its table.
+/// Session settings for connections that create undo tables and triggers or apply the undo log. Every value
+/// that a column can hold passes unchanged: none is silently truncated or altered by a trigger of its table.
 pub const SESSION: [&str; 3] = [
     "SET SESSION sql_mode = 'STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', \
      time_zone = '+00:00', foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 2, \
      wait_timeout = 10, sql_big_selects = 1, sql_safe_updates = 0, \
      sql_select_limit = 18446744073709551615, @shardwright_undoing = 1",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-    // Servers want one where a DELETE names an alias.
+    // A DELETE with a table alias needs a default database.
     "USE shardwright_sys",
 ];

@@ -1,22 +1,23 @@
-//! Transactions over several shards that are not ended everywhere, and what their home says of them.
+//! Lists in-doubt transaction branches with their coordinator's decision, and reports the status of a
+//! transaction.
 
 use crate::recovery::Decision;
 use crate::{Gid, Xid, driver};
 use catalog::{Catalog, ShardId};
-use shard::{Answers, ConnClass, Login, ServerConn, ShardDirectory, ShardHandle};
+use shard::{HealthStatus, ConnClass, Login, ServerConn, ShardDirectory, ShardHandle};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The shards' servers, each asked over one connection.
-pub struct Servers<'a> {
+/// Connections to the shards, one per shard, opened on first use.
+pub struct ShardConnections<'a> {
     directory: &'a ShardDirectory,
     pub(crate) catalog: &'a Catalog,
     conns: BTreeMap<ShardId, ServerConn>,
 }
 
-impl<'a> Servers<'a> {
-    /// Those of a catalog.
+impl<'a> ShardConnections<'a> {
+    /// Creates the set for the shards of `catalog`, without connecting.
     pub fn new(directory: &'a ShardDirectory, catalog: &'a Catalog) -> Self {
         Self {
             directory,
@@ -27,22 +28,22 @@ impl<'a> Servers<'a> {
 
     fn handle(&self, shard: ShardId) -> Result<ShardHandle, String> {
         let known = self.catalog.shards.get(&shard);
-        let name = &known.ok_or("it is no shard any more")?.name;
+        let name = &known.ok_or("it has been removed from the cluster")?.name;
         let handle = self.directory.all().get(name).cloned();
         let handle = handle.ok_or("this proxy has no account for it")?;
-        // One that is frozen must not hold up the others.
-        match handle.health.answers() {
-            Answers::Yes => Ok(handle),
-            _ => Err("it does not answer".to_string()),
+        // A frozen shard must not delay the others.
+        match handle.health.status() {
+            HealthStatus::Up => Ok(handle),
+            _ => Err("it is not responding".to_string()),
         }
     }
 
-    /// The account that may do most on a shard.
-    pub(crate) fn strongest(&self, shard: ShardId) -> Result<Login, String> {
-        self.handle(shard).map(|h| h.strongest().clone())
+    /// Returns the most privileged login for a shard.
+    pub(crate) fn privileged_login(&self, shard: ShardId) -> Result<Login, String> {
+        self.handle(shard).map(|h| h.privileged_login().clone())
     }
 
-    /// A connection to a shard, or why there is none.
+    /// Returns a connection to a shard, or the reason why there is none.
     pub(crate) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, String> {
         let usable = |c: &ServerConn| !c.dirty && !c.is_stale();
         if !self.conns.get(&shard).is_some_and(usable) {
@@ -52,58 +53,58 @@ impl<'a> Servers<'a> {
             self.conns.insert(shard, conn);
         }
         let conn = self.conns.get_mut(&shard);
-        conn.ok_or_else(|| "it does not answer".to_string())
+        conn.ok_or_else(|| "it is not responding".to_string())
     }
 }
 
-/// What the home shard of a transaction has decided.
+/// The state of a transaction on its coordinator shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum HomeSays {
-    /// This.
+pub enum CoordinatorState {
+    /// The coordinator has recorded this decision.
     Decided(Decision),
-    /// Nothing yet: its COMMIT is on its way, or its proxy is gone.
-    Nothing,
-    /// It cannot be asked; why.
-    Silent(String),
+    /// There is no decision yet: the COMMIT is in flight, or its proxy is gone.
+    Undecided,
+    /// The coordinator cannot be queried, for this reason.
+    Unreachable(String),
 }
 
-impl HomeSays {
-    /// In words, for a table.
+impl CoordinatorState {
+    /// Returns a short label for listings.
     pub fn text(&self) -> &'static str {
         match self {
-            HomeSays::Decided(Decision::Committed) => "commit",
-            HomeSays::Decided(Decision::Aborted) => "abort",
-            HomeSays::Nothing => "none yet",
-            HomeSays::Silent(_) => "home does not answer",
+            CoordinatorState::Decided(Decision::Committed) => "commit",
+            CoordinatorState::Decided(Decision::Aborted) => "abort",
+            CoordinatorState::Undecided => "undecided",
+            CoordinatorState::Unreachable(_) => "coordinator unreachable",
         }
     }
 }
 
-/// How a branch waits for its home.
+/// The state in which a branch waits for its coordinator's decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BranchState {
-    /// It is prepared, and its rows are locked.
+    /// The branch is prepared, and its rows are locked.
     Prepared,
-    /// It has committed, and is undone if home has not.
+    /// The branch has committed provisionally, and is undone unless the coordinator has committed.
     Provisional {
-        /// Somebody else's change, in the way of undoing it.
+        /// The conflict that blocks the undo, if any.
         obstacle: Option<String>,
     },
 }
 
-/// A branch that waits for the decision of its home.
+/// A branch that waits for its coordinator's decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Waiting {
-    /// Which.
+pub struct InDoubtBranch {
+    /// The branch's transaction and shard.
     pub xid: Xid,
-    /// How.
+    /// Whether the branch is prepared or provisionally committed.
     pub state: BranchState,
-    /// The decision, if there is one: the proxies are about to follow it.
-    pub home: HomeSays,
+    /// The coordinator's state. If it has decided, the proxies are about to apply the decision.
+    pub coordinator: CoordinatorState,
 }
 
-impl Waiting {
-    /// What is in the way of undoing it.
+impl InDoubtBranch {
+    /// Returns the conflict that blocks the branch's undo, if any.
     pub fn obstacle(&self) -> Option<&str> {
         match &self.state {
             BranchState::Provisional { obstacle } => obstacle.as_deref(),
@@ -111,51 +112,51 @@ impl Waiting {
         }
     }
 
-    /// What is about to happen to it, for a table.
+    /// Returns the decision and any conflict, as a label for listings.
     pub fn text(&self) -> String {
         match self.obstacle() {
-            Some(obstacle) => format!("{}, but {obstacle}", self.home.text()),
-            None => self.home.text().to_string(),
+            Some(obstacle) => format!("{}, but {obstacle}", self.coordinator.text()),
+            None => self.coordinator.text().to_string(),
         }
     }
 }
 
-/// The branches that wait, as far as shards could be asked.
+/// The in-doubt branches of all reachable shards.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Unfinished {
-    /// Those that were found.
-    pub branches: Vec<Waiting>,
-    /// Shards that may have more, and why nobody knows.
-    pub silent: Vec<(ShardId, String)>,
+pub struct InDoubtList {
+    /// The branches found.
+    pub branches: Vec<InDoubtBranch>,
+    /// Shards that could not be queried and may have more, each with the reason.
+    pub unreachable: Vec<(ShardId, String)>,
 }
 
-/// All branches that wait: a moment each, unless their proxy or home is gone.
-pub async fn list(servers: &mut Servers<'_>) -> Unfinished {
-    let (mut branches, mut silent) = (Vec::new(), Vec::new());
+/// Lists all in-doubt branches. A branch is in doubt only briefly, unless its proxy or coordinator is gone.
+pub async fn list(servers: &mut ShardConnections<'_>) -> InDoubtList {
+    let (mut branches, mut unreachable) = (Vec::new(), Vec::new());
     for shard in servers.catalog.shard_ids() {
         match branches_on(servers, shard).await {
             Ok(found) => branches.extend(found),
-            Err(why) => silent.push((shard, why)),
+            Err(why) => unreachable.push((shard, why)),
         }
     }
-    let mut said: BTreeMap<Gid, HomeSays> = BTreeMap::new();
+    let mut states: BTreeMap<Gid, CoordinatorState> = BTreeMap::new();
     let mut waiting = Vec::new();
     for (xid, state) in branches {
-        let home = match said.get(&xid.gid) {
-            Some(home) => home.clone(),
-            None => home_of(servers, xid.gid).await,
+        let coordinator = match states.get(&xid.gid) {
+            Some(coordinator) => coordinator.clone(),
+            None => coordinator_state(servers, xid.gid).await,
         };
-        said.insert(xid.gid, home.clone());
-        waiting.push(Waiting { xid, state, home });
+        states.insert(xid.gid, coordinator.clone());
+        waiting.push(InDoubtBranch { xid, state, coordinator });
     }
-    Unfinished {
+    InDoubtList {
         branches: waiting,
-        silent,
+        unreachable,
     }
 }
 
 async fn branches_on(
-    servers: &mut Servers<'_>,
+    servers: &mut ShardConnections<'_>,
     shard: ShardId,
 ) -> Result<Vec<(Xid, BranchState)>, String> {
     let conn = servers.conn(shard).await?;
@@ -167,49 +168,49 @@ async fn branches_on(
     Ok(prepared.chain(provisional).collect())
 }
 
-/// What the home of a transaction says, without making it decide.
-pub async fn home_of(servers: &mut Servers<'_>, gid: Gid) -> HomeSays {
-    let home = match servers.conn(gid.home()).await {
-        Ok(home) => home,
-        Err(why) => return HomeSays::Silent(why),
+/// Reads a transaction's state from its coordinator, without forcing a decision.
+pub async fn coordinator_state(servers: &mut ShardConnections<'_>, gid: Gid) -> CoordinatorState {
+    let coordinator = match servers.conn(gid.coordinator()).await {
+        Ok(coordinator) => coordinator,
+        Err(why) => return CoordinatorState::Unreachable(why),
     };
-    if let Err(error) = crate::driver::check_term(home, gid) {
-        return HomeSays::Silent(error.to_string());
+    if let Err(error) = crate::driver::check_term(coordinator, gid) {
+        return CoordinatorState::Unreachable(error.to_string());
     }
-    match home.decision(&gid.to_string()).await {
-        Ok(Some(true)) => HomeSays::Decided(Decision::Committed),
-        Ok(Some(false)) => HomeSays::Decided(Decision::Aborted),
-        Ok(None) => HomeSays::Nothing,
-        Err(why) => HomeSays::Silent(why.to_string()),
+    match coordinator.decision(&gid.to_string()).await {
+        Ok(Some(true)) => CoordinatorState::Decided(Decision::Committed),
+        Ok(Some(false)) => CoordinatorState::Decided(Decision::Aborted),
+        Ok(None) => CoordinatorState::Undecided,
+        Err(why) => CoordinatorState::Unreachable(why.to_string()),
     }
 }
 
-/// How long ago a transaction was named, by this machine's clock.
+/// Returns the time since the gid was generated, by this machine's clock.
 pub fn age(gid: Gid) -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     now.unwrap_or_default().saturating_sub(gid.since_epoch())
 }
 
-/// What became of a transaction whose home says this, in a word, and what that means. Decisions are kept
-/// for so long.
-pub fn status(gid: Gid, home: &HomeSays, kept: Duration) -> (&'static str, &'static str) {
-    match home {
-        HomeSays::Decided(Decision::Committed) => {
-            ("COMMITTED", "it is there on every shard that it changed")
+/// Returns a transaction's status keyword and its explanation. `retention` is how long decision records are
+/// retained.
+pub fn status(gid: Gid, coordinator: &CoordinatorState, retention: Duration) -> (&'static str, &'static str) {
+    match coordinator {
+        CoordinatorState::Decided(Decision::Committed) => {
+            ("COMMITTED", "committed on every shard that it changed")
         }
-        HomeSays::Decided(Decision::Aborted) => ("ABORTED", "nothing of it is there"),
-        HomeSays::Silent(_) => (
+        CoordinatorState::Decided(Decision::Aborted) => ("ABORTED", "rolled back on all shards"),
+        CoordinatorState::Unreachable(_) => (
             "IN DOUBT",
-            "its home shard does not answer, and nobody else knows",
+            "the coordinator shard is unreachable, and no other shard knows the outcome",
         ),
-        HomeSays::Nothing if age(gid) > kept => (
+        CoordinatorState::Undecided if age(gid) > retention => (
             "EXPIRED",
-            "it is too old: its decision is forgotten (transactions.decisions_kept_s)",
+            "older than transactions.decision_retention_s, so any decision record has been purged",
         ),
-        HomeSays::Nothing => (
+        CoordinatorState::Undecided => (
             "UNDECIDED",
-            "it has not committed on several shards: it still runs, or was rolled back, or changed one \
-             shard alone",
+            "no distributed commit is recorded: the transaction is still running, was rolled back, or \
+             changed only one shard",
         ),
     }
 }

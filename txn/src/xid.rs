@@ -1,19 +1,19 @@
-//! The name of a branch as a server's XA knows it.
+//! The XA identifier (XID) of a transaction branch.
 
 use crate::Gid;
 use catalog::ShardId;
 
-/// What the names of this product's branches have as formatID; others are left alone.
+/// The formatID of Shardwright's XIDs. Branches with any other are left alone.
 const FORMAT: u32 = 0x5368_7277;
-/// Length of a gid as text.
+/// Length of a gid as a string.
 const GID_LEN: usize = 32;
 
-/// The branch of a transaction on a shard, as XA names it. Its text is what XA statements take.
+/// The XA identifier of a transaction's branch on one shard. `Display` writes it as XA statements expect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Xid {
     /// The transaction.
     pub gid: Gid,
-    /// Where the branch is.
+    /// The branch's shard.
     pub shard: ShardId,
 }
 
@@ -24,8 +24,8 @@ impl std::fmt::Display for Xid {
 }
 
 impl Xid {
-    /// Reads a row of XA RECOVER: formatID, the length of the first part, and both parts. `None` if it is
-    /// somebody else's.
+    /// Parses a row of XA RECOVER: `formatID`, `gtrid_length` and `data`. Returns `None` for another
+    /// application's branch.
     pub fn read(format: &str, gid_length: &str, data: &str) -> Option<Self> {
         if format.parse() != Ok(FORMAT) || gid_length.parse() != Ok(GID_LEN) {
             return None;

@@ -1,25 +1,25 @@
-//! Commits over model shards that lose requests and answers, die and come back, while proxies die and others
-//! recover. `SHARDWRIGHT_SEEDS=10000 cargo test -p shardwright-txn` runs more; a seed that fails is printed,
-//! and `SHARDWRIGHT_SEED=n` runs it alone.
+//! Simulates commits on model shards that lose requests and responses, crash and restart, while proxies die
+//! and others run recovery. `SHARDWRIGHT_SEEDS=10000 cargo test -p shardwright-txn` runs more seeds. A
+//! failing seed is printed, and `SHARDWRIGHT_SEED=n` runs it alone.
 
 mod model;
 
 use catalog::ShardId;
-use model::{Bug, Fate, Mode, Random, Shards};
+use model::{Bug, Delivery, Mode, Random, Shards};
 use std::time::Duration;
-use txn::commit::{Branch, BranchAnswer, Commit, CommitStep, CommitVerdict};
+use txn::commit::{Branch, BranchResponse, Commit, CommitStep, CommitVerdict};
 use txn::recovery::{Decision, Recovery};
 use txn::{Gid, Xid};
 
 const SHARDS: u32 = 4;
 const TRANSACTIONS: u32 = 12;
 
-/// A transaction whose proxy lives, or the last that is known of it.
+/// A simulated transaction, or its last state if its proxy has died.
 struct Transaction {
     gid: Gid,
-    home: ShardId,
+    coordinator: ShardId,
     changed: Vec<ShardId>,
-    /// Branches that have committed before home, or may have: mode `compensating`.
+    /// Mode `compensating`: branches that have, or may have, committed provisionally.
     provisional: Vec<ShardId>,
     commit: Commit,
     step: CommitStep,
@@ -29,29 +29,29 @@ struct Transaction {
 
 impl Transaction {
     fn begin(n: u32, random: &mut Random, shards: &mut Shards) -> Self {
-        let home = ShardId(random.below(SHARDS));
-        let gid = Gid::new(Duration::from_secs(u64::from(n)), home, [n as u8; 6]);
+        let coordinator = ShardId(random.below(SHARDS));
+        let gid = Gid::new(Duration::from_secs(u64::from(n)), coordinator, [n as u8; 6]);
         let wrote = |random: &mut Random| random.below(4) > 0;
         let mut others = Vec::new();
-        for shard in (0..SHARDS).map(ShardId).filter(|s| *s != home) {
+        for shard in (0..SHARDS).map(ShardId).filter(|s| *s != coordinator) {
             if random.below(3) > 0 {
                 let wrote = wrote(random);
                 others.push(Branch { shard, wrote });
             }
         }
-        let at_home = Branch {
-            shard: home,
+        let coordinator_branch = Branch {
+            shard: coordinator,
             wrote: wrote(random),
         };
-        let all = others.iter().chain([&at_home]);
+        let all = others.iter().chain([&coordinator_branch]);
         let changed: Vec<ShardId> = all.clone().filter(|b| b.wrote).map(|b| b.shard).collect();
         for branch in all {
             shards.open(gid, branch.shard);
         }
-        let (commit, step) = Commit::begin(at_home, others);
+        let (commit, step) = Commit::begin(coordinator_branch, others);
         Self {
             gid,
-            home,
+            coordinator,
             changed,
             provisional: Vec::new(),
             commit,
@@ -65,55 +65,55 @@ impl Transaction {
         self.dead || self.verdict.is_some()
     }
 
-    /// Sends one step and takes the answers.
-    fn go_on(&mut self, mode: Mode, random: &mut Random, shards: &mut Shards) {
-        let answers: Vec<(ShardId, BranchAnswer)> = match &self.step {
+    /// Sends one step and feeds the responses to the state machine.
+    fn advance(&mut self, mode: Mode, random: &mut Random, shards: &mut Shards) {
+        let responses: Vec<(ShardId, BranchResponse)> = match &self.step {
             CommitStep::Done(verdict) => {
                 self.verdict = Some(verdict.clone());
-                // Connections that are left are closed.
+                // The remaining connections are closed.
                 shards.disconnect(self.gid);
                 return;
             }
             CommitStep::Prepare(list) => {
                 let prepare =
-                    |s: &mut Shards, gid, shard, fate| s.prepare(Xid { gid, shard }, fate);
-                let answers = self.all(list, random, prepare, shards);
+                    |s: &mut Shards, gid, shard, delivery| s.prepare(Xid { gid, shard }, delivery);
+                let responses = self.all(list, random, prepare, shards);
                 if mode == Mode::Compensating {
                     self.provisional = list.clone();
                 }
-                answers
+                responses
             }
             CommitStep::Decide => self.all(
-                &[self.home],
+                &[self.coordinator],
                 random,
-                |s, gid, shard, fate| s.decide(gid, shard, fate),
+                |s, gid, shard, delivery| s.decide(gid, shard, delivery),
                 shards,
             ),
-            CommitStep::Ask => {
-                let fate = random.fate();
-                let answer = match (fate, shards.ask(self.gid)) {
-                    (Fate::Fine, Decision::Committed) => BranchAnswer::Committed,
-                    (Fate::Fine, Decision::Aborted) => BranchAnswer::Aborted,
-                    _ => BranchAnswer::Lost("ask".to_string()),
+            CommitStep::QueryDecision => {
+                let delivery = random.delivery();
+                let response = match (delivery, shards.ask(self.gid)) {
+                    (Delivery::Fine, Decision::Committed) => BranchResponse::Committed,
+                    (Delivery::Fine, Decision::Aborted) => BranchResponse::Aborted,
+                    _ => BranchResponse::Lost("ask".to_string()),
                 };
-                vec![(self.home, answer)]
+                vec![(self.coordinator, response)]
             }
-            CommitStep::Commit(list) | CommitStep::CommitAlone(list) => self.all(
+            CommitStep::Commit(list) | CommitStep::CommitOnePhase(list) => self.all(
                 &self.not_provisional(list),
                 random,
-                |s, gid, shard, fate| s.commit(gid, shard, fate),
+                |s, gid, shard, delivery| s.commit(gid, shard, delivery),
                 shards,
             ),
             CommitStep::RollBack(list) => {
                 let rest = self.not_provisional(list);
-                let roll_back = |s: &mut Shards, gid, shard, fate| s.roll_back(gid, shard, fate);
-                let undo = |s: &mut Shards, gid, shard, fate| s.undo(gid, shard, fate);
-                let mut answers = self.all(&rest, random, roll_back, shards);
-                answers.extend(self.all(&self.provisional, random, undo, shards));
-                answers
+                let roll_back = |s: &mut Shards, gid, shard, delivery| s.roll_back(gid, shard, delivery);
+                let undo = |s: &mut Shards, gid, shard, delivery| s.undo(gid, shard, delivery);
+                let mut responses = self.all(&rest, random, roll_back, shards);
+                responses.extend(self.all(&self.provisional, random, undo, shards));
+                responses
             }
         };
-        self.step = self.commit.next(&answers);
+        self.step = self.commit.next(&responses);
     }
 
     fn not_provisional(&self, list: &[ShardId]) -> Vec<ShardId> {
@@ -125,24 +125,24 @@ impl Transaction {
         &self,
         list: &[ShardId],
         random: &mut Random,
-        send: impl Fn(&mut Shards, Gid, ShardId, Fate) -> BranchAnswer,
+        send: impl Fn(&mut Shards, Gid, ShardId, Delivery) -> BranchResponse,
         shards: &mut Shards,
-    ) -> Vec<(ShardId, BranchAnswer)> {
+    ) -> Vec<(ShardId, BranchResponse)> {
         let each = list.iter();
-        each.map(|shard| (*shard, send(shards, self.gid, *shard, random.fate())))
+        each.map(|shard| (*shard, send(shards, self.gid, *shard, random.delivery())))
             .collect()
     }
 
-    /// What the client was told against what the shards have.
+    /// Checks atomicity, and that the outcome reported to the client matches the shards.
     fn check(&self, shards: &Shards) -> Result<(), String> {
         let times = self.changed.iter().map(|s| shards.times(self.gid, *s));
         let times: Vec<i32> = times.collect();
         if times.iter().any(|n| !(0..=1).contains(n)) {
-            return Err(format!("{} is there {times:?} times", self.gid));
+            return Err(format!("{} is applied {times:?} times", self.gid));
         }
         let there = times.iter().filter(|n| **n == 1).count();
         if there != 0 && there != self.changed.len() {
-            return Err(format!("{} is on {there} of {:?}", self.gid, self.changed));
+            return Err(format!("{} is committed on {there} of {:?}", self.gid, self.changed));
         }
         let is_there = there > 0 || self.changed.is_empty();
         match &self.verdict {
@@ -150,7 +150,7 @@ impl Transaction {
                 Err(format!("{} is lost", self.gid))
             }
             Some(CommitVerdict::RolledBack(why)) if there > 0 => {
-                Err(format!("{} is there, though refused: {why}", self.gid))
+                Err(format!("{} is committed, but was reported as rolled back: {why}", self.gid))
             }
             _ => Ok(()),
         }
@@ -198,7 +198,7 @@ fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
                         shards.disconnect(t.gid);
                         t.dead = true;
                     }
-                    _ => t.go_on(mode, &mut random, &mut shards),
+                    _ => t.advance(mode, &mut random, &mut shards),
                 }
             }
         }
@@ -217,7 +217,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn all_or_nothing_whatever_dies() {
+fn commits_are_atomic_under_faults() {
     let seeds = match number("SHARDWRIGHT_SEED") {
         Some(one) => one..one + 1,
         None => 0..number("SHARDWRIGHT_SEEDS").unwrap_or(1000),
@@ -231,9 +231,9 @@ fn all_or_nothing_whatever_dies() {
     }
 }
 
-/// The simulation would notice: each rule of the protocol left out breaks it.
+/// Checks the simulation itself: it must detect each injected protocol violation.
 #[test]
-fn it_finds_planted_faults() {
+fn simulation_detects_injected_bugs() {
     let (xa, compensating) = (Mode::Xa, Mode::Compensating);
     for (mode, bug) in [
         (xa, Bug::AsksWithoutDeciding),
@@ -241,9 +241,9 @@ fn it_finds_planted_faults() {
         (xa, Bug::DecidesInAnotherTransaction),
         (compensating, Bug::DecidesInAnotherTransaction),
         (xa, Bug::PreparesNothing),
-        (compensating, Bug::UndoesApart),
-        (xa, Bug::HomeCommitsFirst),
-        (compensating, Bug::HomeCommitsFirst),
+        (compensating, Bug::UndoesNonAtomically),
+        (xa, Bug::CoordinatorCommitsFirst),
+        (compensating, Bug::CoordinatorCommitsFirst),
     ] {
         let found = (0..2000).find(|seed| run(*seed, mode, Some(bug)).is_err());
         assert!(found.is_some(), "{mode:?} {bug:?}");

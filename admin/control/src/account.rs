@@ -1,40 +1,40 @@
-//! `[[shards]]` of the configuration: a shard's address and the account that this process has there.
+//! The `[[shards]]` configuration section: a shard's address and this process's credentials for it.
 
 use serde::Deserialize;
 use shard::{Login, Timeouts};
 use std::path::{Path, PathBuf};
 
-/// `[[shards]]`: a shard and the proxy's account on it.
+/// `[[shards]]`: a shard's address and the proxy's account on it.
 #[derive(Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShardConfig {
-    /// Its name, for rules and messages.
+    /// Shard name, used in sharding rules and messages.
     pub name: String,
     /// Host of the primary.
     pub host: String,
-    /// Its port.
+    /// Port of the primary.
     #[serde(default = "mysql_port")]
     pub port: u16,
-    /// The proxy's account, for always; or let it make its own with `manager_user`.
+    /// Fixed account for the proxy. Alternatively, set `manager_user` to let the proxy create its own.
     #[serde(default)]
     pub user: String,
-    /// Its password; or use `password_file`.
+    /// Password of `user`; or use `password_file`.
     #[serde(default)]
     pub password: String,
-    /// File that holds the password.
+    /// File that contains the password of `user`.
     #[serde(default)]
     pub password_file: Option<PathBuf>,
-    /// An account that may make others: each start of the proxy then has its own, with few rights, and
-    /// structure is changed by this one.
+    /// Management account that can create other accounts. Each proxy start then gets its own least-privilege
+    /// account, and DDL runs as the management account.
     #[serde(default)]
     pub manager_user: String,
-    /// Its password; or use `manager_password_file`.
+    /// Password of `manager_user`; or use `manager_password_file`.
     #[serde(default)]
     pub manager_password: String,
-    /// File that holds its password.
+    /// File that contains the password of `manager_user`.
     #[serde(default)]
     pub manager_password_file: Option<PathBuf>,
-    /// PEM file with the certificate authority; makes TLS required.
+    /// PEM file with the CA certificate. Setting it makes TLS required.
     #[serde(default)]
     pub tls_ca: Option<PathBuf>,
 }
@@ -62,8 +62,9 @@ fn read_password(text: &str, file: Option<&Path>) -> Result<String, String> {
 }
 
 impl ShardConfig {
-    /// How to reach the shard with the account that may do most there: the manager's, or the only one.
-    pub fn strongest(&self, timeouts: Timeouts) -> Result<Login, String> {
+    /// Returns the most privileged login for the shard: the management account if configured, otherwise
+    /// `user`. Fails if the password file or the CA file is unusable.
+    pub fn privileged_login(&self, timeouts: Timeouts) -> Result<Login, String> {
         let (user, password) = match self.manager_user.is_empty() {
             true => (
                 &self.user,
@@ -75,7 +76,7 @@ impl ShardConfig {
                 (&self.manager_user, password)
             }
         };
-        let tls = self.tls_ca.as_deref().map(tls::trusting).transpose()?;
+        let tls = self.tls_ca.as_deref().map(tls::client_config).transpose()?;
         Ok(Login {
             shard: self.name.as_str().into(),
             host: self.host.as_str().into(),

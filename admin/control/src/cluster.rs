@@ -1,99 +1,101 @@
-//! The cluster as one process sees it: the metadata service, the shards, and the proxy that runs here.
+//! One process's view of the cluster: the metadata service, the shards and the local proxy.
 
-use crate::alerts::Alerts;
+use crate::alert_state::Alerts;
 use crate::proxies::Proxies;
 use catalog::{Catalog, TableName};
 use meta_client::MetaService;
-use peers::Wanted;
-use schema::size::KnownSizes;
+use peers::BarrierTarget;
+use schema::size::SizeCache;
 use shard::ShardDirectory;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
-/// How long an order waits until this proxy has connections to every shard.
-const SHARDS_TIME: Duration = Duration::from_secs(4);
-/// How often it checks whether it has.
-const SHARDS_STEP: Duration = Duration::from_millis(20);
+/// How long an admin command waits for this proxy to have a handle for every shard.
+const SHARDS_TIMEOUT: Duration = Duration::from_secs(4);
+/// Polling interval of that wait.
+const SHARDS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The proxy of this process, as far as orders concern it.
+/// The operations that admin commands need from the proxy in this process.
 pub trait LocalProxy: Send + Sync {
-    /// The epoch that every worker has reached.
+    /// Returns the catalog epoch that every worker has reached.
     fn epoch(&self) -> u64;
 
-    /// Lets go of clients that are between statements and takes no new ones, or takes them again.
+    /// Starts or stops draining. A draining proxy disconnects clients between statements and accepts no new
+    /// ones.
     fn drain(&self, draining: bool);
 
-    /// Ids of new sessions begin with this number, which the registration gave.
+    /// Sets the proxy number, assigned at registration, that prefixes new session ids.
     fn set_number(&self, number: u16);
 }
 
-/// What every order works with.
+/// Shared context of all admin commands and background tasks.
 pub struct Cluster {
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
-    /// The shards and how this process reaches them.
+    /// The shards and this process's logins for them.
     pub shards: Arc<ShardDirectory>,
-    /// All proxies.
+    /// RPC client for all proxies.
     pub proxies: Proxies,
-    /// The proxy here.
+    /// The proxy in this process.
     pub proxy: Arc<dyn LocalProxy>,
-    /// What is not as it should be.
+    /// Firing alerts and their history.
     pub alerts: Alerts,
-    /// Differences that the last drift check found.
+    /// Number of differences found by the last schema drift check.
     pub schema_drift: AtomicU64,
-    /// Sizes of tables, as far as somebody asked.
-    pub sizes: Arc<KnownSizes>,
-    /// How long it is known what became of a transaction.
-    pub decisions_kept: Duration,
+    /// Cached table sizes, filled on demand.
+    pub sizes: Arc<SizeCache>,
+    /// How long the outcome of a distributed transaction is retained.
+    pub decision_retention: Duration,
 }
 
 impl Cluster {
-    /// The newest catalog that has come here.
+    /// Returns the latest catalog that this process has received.
     pub fn catalog(&self) -> Arc<Catalog> {
         self.meta.watch().borrow().clone()
     }
 
-    /// How text is read for the shards.
+    /// Returns the SQL dialect used to parse statements for the shards.
     pub(crate) fn flavor(&self) -> sql::Flavor {
         let lower_case = self.catalog().lower_case_names;
         self.shards.flavor().with_lower_case_names(lower_case)
     }
 
-    /// True if each shard of the catalog can be used here.
+    /// True if this process has an up-to-date handle for every server in the catalog.
     fn has_shards(&self) -> bool {
         let catalog = self.catalog();
         let is_here = |s: &catalog::Shard| {
-            let login = self.shards.shard_or_guest(&s.name).map(|h| h.login);
+            let login = self.shards.shard_or_external(&s.name).map(|h| h.login);
             login.is_some_and(|l| (&*l.host, l.port) == s.primary().address())
         };
-        let mut all = catalog.shards.values().chain(catalog.guests.values());
+        let mut all = catalog.shards.values().chain(catalog.external_servers.values());
         all.all(is_here)
     }
 
-    /// Waits until everybody works by an epoch and no statement on the tables by an older one; for statements
-    /// this long, for proxies as the settings say. Gives who stands in the way.
-    pub async fn settle(
+    /// Waits until all proxies have reached `epoch` and no statement on `tables` uses an older one.
+    /// `statements` limits the wait for statements; the peer settings limit the wait for proxies. The error
+    /// names what is blocking.
+    pub async fn wait_for_epoch(
         &self,
         epoch: u64,
         tables: Vec<TableName>,
         statements: Duration,
     ) -> Result<(), String> {
         let peers = &self.proxies.0;
-        let wanted = Wanted {
+        let wanted = BarrierTarget {
             epoch,
             tables,
             except: None,
         };
-        let patience = peers.patience(statements);
-        let reached = peers.wait_for_epoch(&wanted, patience).await;
+        let timeouts = peers.timeouts(statements);
+        let reached = peers.wait_for_epoch(&wanted, timeouts).await;
         reached.map_err(|e| e.to_string())?;
-        let until = Instant::now() + SHARDS_TIME;
+        let until = Instant::now() + SHARDS_TIMEOUT;
         while !self.has_shards() {
             if Instant::now() > until {
-                return Err("this proxy does not reach every shard".to_string());
+                return Err("this proxy cannot reach every shard".to_string());
             }
-            tokio::time::sleep(SHARDS_STEP).await;
+            tokio::time::sleep(SHARDS_POLL_INTERVAL).await;
         }
         Ok(())
     }

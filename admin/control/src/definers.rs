@@ -1,26 +1,27 @@
-//! Brings the accounts that definitions run as to the rights of their users, when those change.
+//! Keeps the privileges of definer accounts, which views and stored programs run as, in sync with those of
+//! their users.
 
 use crate::Cluster;
-use crate::accounts::databases;
+use crate::grants::databases;
 use catalog::Catalog;
-use shard::account::Manager;
+use shard::account::ManagementConn;
 use shard::{Login, ShardError};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long one visit of a shard may take.
-const VISIT_TIME: Duration = Duration::from_secs(10);
+/// Timeout for syncing one shard.
+const SHARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the definers of each shard were last brought to.
+/// The catalog that each shard's definer accounts were last synced to.
 #[derive(Default)]
 pub(crate) struct Definers(RefCell<HashMap<String, Arc<Catalog>>>);
 
 impl Definers {
-    /// Visits a shard if users or databases are others than at the last visit; true if they have their
-    /// rights.
-    pub(crate) async fn follow(
+    /// Syncs a shard's definer accounts if users or databases have changed since the last sync. Returns true
+    /// if nothing is left to wait for.
+    pub(crate) async fn sync(
         &self,
         cluster: &Cluster,
         catalog: &Arc<Catalog>,
@@ -37,8 +38,8 @@ impl Definers {
         let Some(manager) = shards.get(shard).and_then(|h| h.manager.as_ref()) else {
             return true;
         };
-        let visit = tokio::time::timeout(VISIT_TIME, follow_on(cluster, manager));
-        match visit.await {
+        let task = tokio::time::timeout(SHARD_TIMEOUT, sync_shard(cluster, manager));
+        match task.await {
             Ok(Ok(true)) => {
                 let mut done = self.0.borrow_mut();
                 done.insert(shard.to_string(), catalog.clone());
@@ -46,56 +47,56 @@ impl Definers {
             }
             Ok(Ok(false)) => {}
             Ok(Err(error)) => {
-                tracing::debug!(shard, %error, "definers keep their rights for now");
-                // A management account without the right to change them gets it no sooner by waiting.
+                tracing::debug!(shard, %error, "cannot update definer privileges yet");
+                // Waiting does not help if the management account lacks the privilege to change them.
                 let refused = |code| [1044, 1045, 1142, 1227].contains(&code);
                 return matches!(&error, ShardError::Server { err, .. } if refused(err.code));
             }
-            Err(_) => tracing::debug!(shard, "definers keep their rights for now: no answer"),
+            Err(_) => tracing::debug!(shard, "cannot update definer privileges yet: timed out"),
         }
         false
     }
 }
 
-/// Makes the definers of one shard on another, with the rights that the catalog gives them.
+/// Recreates one shard's definer accounts on another server, with their privileges from the catalog.
 pub(crate) async fn copy(catalog: &Catalog, from: &Login, to: &Login) -> Result<(), ShardError> {
-    let definers = Manager::connect(from).await?.definers().await?;
+    let definers = ManagementConn::connect(from).await?.definers().await?;
     if definers.is_empty() {
         return Ok(());
     }
     let names = databases(catalog);
-    let mut m = Manager::connect(to).await?;
+    let mut conn = ManagementConn::connect(to).await?;
     for definer in definers {
-        let rights = definer.rights(catalog, &names);
-        m.put_definer(&definer, &rights).await?;
+        let privileges = definer.privileges(catalog, &names);
+        conn.put_definer(&definer, &privileges).await?;
     }
     Ok(())
 }
 
-/// True if it is done.
-async fn follow_on(cluster: &Cluster, manager: &Login) -> Result<bool, ShardError> {
-    let mut m = Manager::connect(manager).await?;
-    m.require_writable().await?;
-    // The state is read under the lock, so that older rights never replace newer ones.
-    if !m.lock_definers().await? {
+/// Syncs the definer accounts of one shard. Returns false if that is not possible now.
+async fn sync_shard(cluster: &Cluster, manager: &Login) -> Result<bool, ShardError> {
+    let mut conn = ManagementConn::connect(manager).await?;
+    conn.require_writable().await?;
+    // Read the state under the lock, so that stale privileges never overwrite newer ones.
+    if !conn.lock_definers().await? {
         return Ok(false);
     }
     let Ok(state) = cluster.meta.state().await else {
         return Ok(false);
     };
-    if !m.belongs_to(&state.catalog.cluster).await? {
-        // Its definers are users of another cluster.
+    if !conn.belongs_to(&state.catalog.cluster).await? {
+        // The server's definers are users of another cluster.
         return Ok(false);
     }
     let names: BTreeSet<String> = databases(&state.catalog);
-    for definer in m.definers().await? {
-        let is_gone = !definer.of_file && !state.catalog.users.contains_key(&definer.user);
+    for definer in conn.definers().await? {
+        let is_gone = !definer.from_config && !state.catalog.users.contains_key(&definer.user);
         if is_gone {
-            m.drop_definer(&definer).await?;
+            conn.drop_definer(&definer).await?;
             continue;
         }
-        let rights = definer.rights(&state.catalog, &names);
-        m.put_definer(&definer, &rights).await?;
+        let privileges = definer.privileges(&state.catalog, &names);
+        conn.put_definer(&definer, &privileges).await?;
     }
     Ok(true)
 }

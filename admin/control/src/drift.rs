@@ -1,34 +1,32 @@
-//! Schema drift: a shard's table that is not what the catalog, or the other shards, say it is.
+//! Schema drift detection: finds tables whose definition on a shard differs from the catalog or from the
+//! other shards.
 
-use crate::Cluster;
-use crate::probe::connect;
-use crate::refresh::{self, holders};
+use crate::connection::connect;
+use crate::shard_tables::{ShardTables, holders};
+use crate::{Cluster, refresh};
 use admin_types::report::{Finding, Severity};
-use catalog::SameName;
 use catalog::definition::Column;
-use catalog::{Catalog, Placement, ShardId, Table, TableDefinition, TableName};
-use schema::{TableInfos, difference};
+use catalog::{Catalog, Placement, SameName, ShardId, Table, TableDefinition, TableName};
+use schema::difference;
 use shard::{Login, ShardError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// What to do about a table that a shard lacks.
-const ABSENT: &str = "create it there as it is elsewhere, or DROP TABLE it through the proxy";
-/// What to do about one that is not what the catalog says.
-const CHANGED: &str = "somebody changed it behind the proxy: change it back, or take it over with shardctl \
-                       table refresh";
-/// What to do about one that is not the same on every shard.
-const UNEQUAL: &str = "make the shards the same with ALTER TABLE";
+/// Advice for a table that is missing on a shard.
+const ABSENT: &str = "create the table on that shard with the same definition as elsewhere, or run DROP \
+    TABLE through the proxy";
+/// Advice for a table that differs from the catalog.
+const CHANGED: &str = "the table was altered directly on the shards: revert the change, or accept it with \
+    shardctl table refresh";
+/// Advice for a table that differs between shards.
+const UNEQUAL: &str = "run ALTER TABLE to make the shards identical";
 
-/// Tables of one shard, by database.
-pub(crate) type OnShard = BTreeMap<String, TableInfos>;
-
-/// Reads the tables of the catalog's databases.
-pub(crate) async fn read(login: &Login, catalog: &Catalog) -> Result<OnShard, ShardError> {
+/// Reads a server's table definitions for all databases in the catalog.
+pub(crate) async fn read(login: &Login, catalog: &Catalog) -> Result<ShardTables, ShardError> {
     let mut conn = connect(login).await?;
-    let mut out = OnShard::new();
+    let mut out = ShardTables::new();
     for name in catalog.databases.keys() {
         let tables = schema::read::database(&mut conn, name).await?;
         out.insert(name.clone(), tables);
@@ -36,7 +34,7 @@ pub(crate) async fn read(login: &Login, catalog: &Catalog) -> Result<OnShard, Sh
     Ok(out)
 }
 
-/// Compares again and again; what is new goes to the log, and how much there is to a metric.
+/// Runs the drift check periodically. Logs new differences and publishes their number as a metric.
 pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
     let (mut known, mut suspected) = (Vec::<Finding>::new(), Vec::new());
     loop {
@@ -46,21 +44,21 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
         let mut shards = BTreeMap::new();
         for s in catalog.shards.values() {
             if let Some(handle) = handles.get(&s.name)
-                && let Ok(tables) = read(handle.strongest(), &catalog).await
+                && let Ok(tables) = read(handle.privileged_login(), &catalog).await
             {
                 shards.insert(s.id, tables);
             }
         }
         let now = cluster.catalog();
-        let mut found = compare(&at_rest(&catalog, &now), &shards);
+        let mut found = compare(&stable_tables(&catalog, &now), &shards);
         let before = std::mem::replace(&mut suspected, found.clone());
         if now.epoch != catalog.epoch {
-            // A change may have begun and been taken back meanwhile.
+            // A schema change may have started and been reverted in the meantime.
             found.retain(|f| before.contains(f));
         } else if catalog.jobs.is_empty() {
-            let (unknown, refused) = refresh::unknown(&catalog, &shards);
+            let (completed, refused) = refresh::complete_definitions(&catalog, &shards);
             found.extend(refused);
-            refresh::take_over(cluster, catalog.epoch, unknown).await;
+            refresh::submit_definitions(cluster, catalog.epoch, completed).await;
         }
         for f in found.iter().filter(|f| !known.contains(f)) {
             tracing::warn!(table = f.subject, drift = f.text, "{}", f.advice);
@@ -73,22 +71,22 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
     }
 }
 
-/// The catalog with those tables alone that have not changed until `now`, and that no job or switch works on:
-/// the shards of others differ for a moment.
-pub(crate) fn at_rest(catalog: &Catalog, now: &Catalog) -> Catalog {
+/// Returns `catalog` reduced to the tables that are unchanged in `now` and not involved in a DDL job or
+/// cutover. Other tables can briefly differ between shards.
+pub(crate) fn stable_tables(catalog: &Catalog, now: &Catalog) -> Catalog {
     let is_busy = |c: &Catalog, name: &TableName| {
-        let mut switching = c.reshards.values().filter(|r| r.phase.is_held());
+        let mut switching = c.reshards.values().filter(|r| r.phase.is_buffering());
         c.jobs.values().any(|job| job.works_on(name)) || switching.any(|r| r.moves(name))
     };
-    let mut resting = catalog.clone();
-    Arc::make_mut(&mut resting.tables).retain(|name, table| {
+    let mut stable = catalog.clone();
+    Arc::make_mut(&mut stable.tables).retain(|name, table| {
         now.tables.get(name) == Some(table) && !is_busy(catalog, name) && !is_busy(now, name)
     });
-    resting
+    stable
 }
 
-/// What differs, table by table. Shards that did not answer are left out.
-pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, OnShard>) -> Vec<Finding> {
+/// Returns the differences, table by table. Shards that did not respond are skipped.
+pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, ShardTables>) -> Vec<Finding> {
     let mut out = Vec::new();
     for table in catalog.tables.values() {
         let mut found: Vec<(ShardId, &TableDefinition)> = Vec::new();
@@ -96,21 +94,21 @@ pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, OnShard>) ->
             let Some(shard) = shards.get(&id) else {
                 continue;
             };
-            let here = shard.get(&table.name.database);
-            match here.and_then(|d| d.get(&table.name.table)) {
+            let actual = shard.get(&table.name.database);
+            match actual.and_then(|d| d.get(&table.name.table)) {
                 Some(info) => found.push((id, &info.definition)),
                 // A server lists no columns for an invalid view.
                 None if table.is_view() => out.push(Finding::new(
                     Severity::Warning,
                     format!("view {} on {}", table.name, catalog.shard_name(id)),
-                    "it is missing, or refers to a table or column that does not exist".to_string(),
-                    "CREATE OR REPLACE VIEW or DROP VIEW it through the proxy",
+                    "the view is missing, or refers to a table or column that does not exist".to_string(),
+                    "run CREATE OR REPLACE VIEW or DROP VIEW through the proxy",
                 )),
                 None => out.push(critical(
                     catalog,
                     table,
                     id,
-                    "it is not there".into(),
+                    "the table is missing".into(),
                     ABSENT,
                 )),
             }
@@ -125,8 +123,8 @@ fn critical(catalog: &Catalog, table: &Table, id: ShardId, text: String, advice:
     Finding::new(Severity::Critical, subject, text, advice)
 }
 
-/// What differs of one table: from the catalog where that knows it whole, from each other where not. What
-/// the shards agree on can be taken over.
+/// Compares one table's definitions with the catalog and, if that shows no difference, with each other. A
+/// definition that all shards agree on can be accepted into the catalog.
 fn differences(
     catalog: &Catalog,
     table: &Table,
@@ -137,8 +135,8 @@ fn differences(
     };
     let first = catalog.shard_name(*first);
     let mut unequal = Vec::new();
-    for (id, here) in others {
-        if let Some(text) = difference(here, definition, first) {
+    for (id, actual) in others {
+        if let Some(text) = difference(actual, definition, first) {
             unequal.push(critical(catalog, table, *id, text, UNEQUAL));
         }
     }
@@ -147,8 +145,8 @@ fn differences(
         false => UNEQUAL,
     };
     let mut out = Vec::new();
-    for (id, here) in found {
-        if let Some(text) = against_catalog(table, here) {
+    for (id, actual) in found {
+        if let Some(text) = against_catalog(table, actual) {
             out.push(critical(catalog, table, *id, text, advice));
         }
     }
@@ -158,32 +156,32 @@ fn differences(
     }
 }
 
-fn against_catalog(table: &Table, here: &TableDefinition) -> Option<String> {
+fn against_catalog(table: &Table, actual: &TableDefinition) -> Option<String> {
     let known = &table.definition;
-    let only_names = !known.is_whole() || matches!(table.placement, Placement::View(_));
+    let only_names = !known.has_column_types() || matches!(table.placement, Placement::View(_));
     if !only_names {
-        return difference(here, known, "the catalog");
+        return difference(actual, known, "the catalog");
     }
-    // The types of a view's columns follow those of its tables; an earlier version knew no types at all,
-    // and no invisible columns.
+    // Compare names only: a view's column types follow its base tables, and earlier versions recorded neither
+    // types nor invisible columns.
     let missing = known
         .columns
         .iter()
-        .find(|c| here.column(&c.name).is_none());
+        .find(|c| actual.column(&c.name).is_none());
     if let Some(c) = missing {
         return Some(format!(
-            "it has no column {}, which the catalog has",
+            "column {} is missing, but is in the catalog",
             c.name
         ));
     }
     let is_known = |c: &&Column| known.column(&c.name).is_some();
-    let order = here.columns.iter().filter(is_known);
+    let order = actual.columns.iter().filter(is_known);
     let mut pairs = order.zip(&known.columns);
     let same = pairs.all(|(a, b)| a.name.is_name(&b.name));
     (!same).then(|| {
         let names: Vec<_> = known.columns.iter().map(|c| c.name.as_str()).collect();
         let names = names.join(", ");
-        format!("its columns have another order than the catalog has: {names}")
+        format!("the column order differs from the catalog: {names}")
     })
 }
 

@@ -1,23 +1,23 @@
-//! What /metrics shows of the cluster as this process sees it, at the moment of the request.
+//! Cluster gauges for /metrics, sampled from this process's view at scrape time.
 
 use crate::Cluster;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use shard::Answers;
+use shard::HealthStatus;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 type Number = Gauge<u64, AtomicU64>;
 
-/// Gauges, set when somebody asks.
+/// Cluster-level gauges, updated on each scrape.
 #[derive(Debug)]
 pub struct ClusterGauges {
     epoch: Number,
     tables: Number,
     jobs: Number,
     drift: Number,
-    /// One for each shard of the catalog.
+    /// One series per shard in the catalog.
     shard_up: Family<[(&'static str, String); 1], Number>,
     registry: Registry,
 }
@@ -30,15 +30,15 @@ impl Default for ClusterGauges {
             registry.register(name, help, gauge.clone());
             gauge
         };
-        let epoch = gauge("catalog_epoch", "Epoch of the newest catalog here");
-        let tables = gauge("catalog_tables", "Tables of the catalog");
-        let jobs = gauge("jobs", "Jobs that are not finished");
+        let epoch = gauge("catalog_epoch", "Epoch of the latest catalog known to this process");
+        let tables = gauge("catalog_tables", "Number of tables in the catalog");
+        let jobs = gauge("jobs", "Number of unfinished jobs");
         let drift = gauge(
             "schema_drift",
-            "Differences between the shards' tables and the catalog that the last check found",
+            "Differences between the shards' tables and the catalog found by the last drift check",
         );
         let shard_up = Family::default();
-        let help = "1 if the last health check of the shard got an answer, else 0";
+        let help = "1 if the last health check of the shard succeeded, else 0";
         registry.register("shard_up", help, shard_up.clone());
         Self {
             epoch,
@@ -52,18 +52,18 @@ impl Default for ClusterGauges {
 }
 
 impl ClusterGauges {
-    /// Adds them to a page in the OpenMetrics text format.
+    /// Samples the gauges and appends them to `page` in the OpenMetrics text format.
     pub fn encode(&self, cluster: &Cluster, page: &mut String) {
         let catalog = cluster.catalog();
         self.epoch.set(catalog.epoch);
         self.tables.set(catalog.tables.len() as u64);
         self.jobs.set(catalog.jobs.len() as u64);
         self.drift.set(cluster.schema_drift.load(Ordering::Relaxed));
-        // Shards that are gone leave no line.
+        // Drop the series of removed shards.
         self.shard_up.clear();
         for (name, handle) in cluster.shards.all().iter() {
             let up = self.shard_up.get_or_create(&[("shard", name.clone())]);
-            up.set(u64::from(handle.health.answers() == Answers::Yes));
+            up.set(u64::from(handle.health.status() == HealthStatus::Up));
         }
         // Writing to a String cannot fail.
         let _ = encode_registry(page, &self.registry);

@@ -1,99 +1,101 @@
-//! Guests: servers of the other kind, which the management account alone talks to. Nothing here waits for
-//! one, except an inspection: a guest that is gone must not disturb the cluster.
+//! External servers: servers of the other flavor (MySQL or MariaDB), accessed only through the management
+//! account. Only an inspection waits for one, because an unavailable external server must not affect the
+//! cluster.
 
-use crate::probe::{self, PROBE_TIME};
-use crate::{Cluster, ShardConfig, drift};
+use crate::connection::PROBE_TIMEOUT;
+use crate::{Cluster, ShardConfig, drift, probe};
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, Shard};
-use shard::account::Manager;
+use shard::account::ManagementConn;
 use shard::health::start_checks;
 use shard::{HealthTiming, Login, ServerKind, ShardHandle, Timeouts};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Gives each guest of the catalog a handle, and lets go of the servers that are none any more.
-pub(crate) fn follow<'a>(
+/// Creates a handle for each external server in the catalog and releases the servers that were removed.
+pub(crate) fn sync_handles<'a>(
     (cluster, catalog): (&Cluster, &Catalog),
     account: impl Fn(&str) -> Option<&'a ShardConfig>,
     timing: (Timeouts, HealthTiming),
 ) {
-    let (known, mut now) = (cluster.shards.guests(), HashMap::new());
-    for guest in catalog.guests.values() {
-        let is_it = |h: &&ShardHandle| is_at(&h.login, guest);
-        let handle = match (known.get(&guest.name).filter(is_it), account(&guest.name)) {
+    let (known, mut now) = (cluster.shards.external_servers(), HashMap::new());
+    for external in catalog.external_servers.values() {
+        let is_current = |h: &&ShardHandle| is_at(&h.login, external);
+        let handle = match (known.get(&external.name).filter(is_current), account(&external.name)) {
             (Some(handle), _) => Ok(handle.clone()),
-            (None, Some(account)) => watched(account, guest, &cluster.shards.kind, timing),
-            (None, None) => Err("no account for it: add [new_shards] to the configuration".into()),
+            (None, Some(account)) => monitored_handle(account, external, &cluster.shards.kind, timing),
+            (None, None) => Err("no account is configured: add [new_shards] to the configuration".into()),
         };
         match handle {
-            Ok(handle) => drop(now.insert(guest.name.clone(), handle)),
-            Err(error) => tracing::warn!(guest = guest.name, %error, "guest cannot be used"),
+            Ok(handle) => drop(now.insert(external.name.clone(), handle)),
+            Err(error) => tracing::warn!(server = external.name, %error, "cannot use the external server"),
         }
     }
     for handle in known.values() {
-        if !catalog.guests.values().any(|g| is_at(&handle.login, g)) {
-            tokio::task::spawn_local(let_go(handle.login.clone(), catalog.cluster.clone()));
+        if !catalog.external_servers.values().any(|g| is_at(&handle.login, g)) {
+            tokio::task::spawn_local(release(handle.login.clone(), catalog.cluster.clone()));
         }
     }
-    cluster.shards.set_guests(now);
+    cluster.shards.set_external_servers(now);
 }
 
-fn is_at(login: &Login, guest: &Shard) -> bool {
-    (&*login.host, login.port) == guest.primary().address()
+fn is_at(login: &Login, external: &Shard) -> bool {
+    (&*login.host, login.port) == external.primary().address()
 }
 
-fn watched(
+fn monitored_handle(
     account: &ShardConfig,
-    guest: &Shard,
+    external: &Shard,
     kind: &ServerKind,
     (timeouts, checks): (Timeouts, HealthTiming),
 ) -> Result<ShardHandle, String> {
-    let mut login = account.strongest(timeouts)?;
-    let (host, port) = guest.primary().address();
-    (login.shard, login.host, login.port) = (guest.name.as_str().into(), host.into(), port);
+    let mut login = account.privileged_login(timeouts)?;
+    let (host, port) = external.primary().address();
+    (login.shard, login.host, login.port) = (external.name.as_str().into(), host.into(), port);
     let handle = ShardHandle {
         login: login.clone(),
         manager: None,
         health: Arc::default(),
     };
-    start_checks(&handle.health, login, kind.of_guest(), checks);
+    start_checks(&handle.health, login, kind.for_external_server(), checks);
     Ok(handle)
 }
 
-/// Another cluster may have the server from now on.
-async fn let_go(login: Login, cluster: String) {
-    let left = async {
-        Manager::connect(&login)
+/// Releases ownership of a server, so that another cluster can use it.
+async fn release(login: Login, cluster: String) {
+    let released = async {
+        ManagementConn::connect(&login)
             .await?
-            .leave_to_others(&cluster)
+            .release_ownership(&cluster)
             .await
     };
-    if let Err(error) = left.await {
-        tracing::info!(%error, "a server that is no guest any more is noted as this cluster's still");
+    if let Err(error) = released.await {
+        tracing::info!(%error, "cannot release a removed external server; it is still marked as owned by \
+            this cluster");
     }
 }
 
-/// What an inspection finds of the guests. Nothing of it is critical: no statement needs them.
+/// Inspects the external servers. No finding is critical, because no statement depends on them.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
     let (catalog, mut out) = (cluster.catalog(), Vec::new());
-    let (handles, mut tables) = (cluster.shards.guests(), BTreeMap::new());
-    for guest in catalog.guests.values() {
-        let subject = format!("guest {}", guest.name);
-        let Some(handle) = handles.get(&guest.name) else {
-            let text = "this proxy has no account for it";
+    let (handles, mut tables) = (cluster.shards.external_servers(), BTreeMap::new());
+    for external in catalog.external_servers.values() {
+        let subject = format!("external server {}", external.name);
+        let Some(handle) = handles.get(&external.name) else {
+            let text = "this proxy has no account for the server";
             let advice = "add [new_shards] to the configuration";
             out.push(Finding::new(Severity::Warning, subject, text, advice));
             continue;
         };
         out.extend(probe::inspect(&subject, &handle.login).await);
-        let read = tokio::time::timeout(PROBE_TIME, drift::read(&handle.login, &catalog));
+        let read = tokio::time::timeout(PROBE_TIMEOUT, drift::read(&handle.login, &catalog));
         if let Ok(Ok(found)) = read.await {
-            tables.insert(guest.id, found);
+            tables.insert(external.id, found);
         }
     }
     if !tables.is_empty() {
-        let resting = drift::at_rest(&catalog, &cluster.catalog());
-        out.extend(drift::compare(&resting, &tables));
+        let stable = drift::stable_tables(&catalog, &cluster.catalog());
+        out.extend(drift::compare(&stable, &tables));
     }
     for finding in &mut out {
         finding.severity = finding.severity.min(Severity::Warning);

@@ -1,5 +1,6 @@
-//! The health report: shards, their tables, the metadata service, the proxies.
+//! The cluster inspection report, covering shards, their tables, the metadata service and the proxies.
 
+use crate::connection::{PROBE_TIMEOUT, connect};
 use crate::{Cluster, drift, probe};
 use admin_types::report::{Finding, Report, Severity};
 use meta_client::{ClusterView, MemberRole, ProxyView};
@@ -8,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use txn::undo::needed::missing_triggers;
 
-/// Log entries that a node may be behind.
+/// Maximum lag of a metadata node, in log entries, before it is reported.
 const NODE_LAG_ENTRIES_MAX: u64 = 1_000;
-/// Silence of a proxy that is a warning.
+/// A proxy without a heartbeat for longer than this is reported.
 const PROXY_SILENCE_MS_MAX: u64 = 3_000;
 
 /// A proxy reports its epoch at least this often.
@@ -26,7 +27,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
         Err(e) => {
-            let advice = "statements go on; changes of structure wait until a majority is back";
+            let advice = "queries and DML continue; schema changes wait until a majority of nodes is back";
             out.push(Finding::new(
                 Severity::Critical,
                 "metadata service",
@@ -38,12 +39,12 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     let epoch = cluster.catalog().epoch;
     if let Ok(mut list) = cluster.meta.proxies().await {
         if list.iter().any(|p| is_behind(p, epoch)) {
-            // It may only not have said yet that it has the newest one.
+            // The proxy may have the latest epoch without having reported it yet.
             tokio::time::sleep(PROXY_REPORT).await;
             list = cluster.meta.proxies().await.unwrap_or(list);
         }
         proxies(&list, epoch, &mut out);
-        channel(cluster, &mut out).await;
+        peer_channel(cluster, &mut out).await;
     }
     Report::new(out)
 }
@@ -55,21 +56,21 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     for s in catalog.shards.values() {
         let subject = format!("shard {}", s.name);
         let Some(handle) = handles.get(&s.name) else {
-            let text = "it is in the catalog, but this proxy has no account for it";
+            let text = "the shard is in the catalog, but this proxy has no account for it";
             let advice = "add a [[shards]] entry or [new_shards] to the configuration";
             out.push(Finding::new(Severity::Critical, subject, text, advice));
             continue;
         };
-        out.extend(probe::inspect(&subject, handle.strongest()).await);
+        out.extend(probe::inspect(&subject, handle.privileged_login()).await);
         let version = handle.health.detail().version;
         versions
             .entry(version)
             .or_insert_with(Vec::new)
             .push(s.name.clone());
-        // A server that does not answer has its finding above.
-        if let Ok(found) = drift::read(handle.strongest(), &catalog).await {
+        // An unresponsive server has already been reported above.
+        if let Ok(found) = drift::read(handle.privileged_login(), &catalog).await {
             tables.insert(s.id, found);
-            out.extend(undo_triggers(&subject, handle.strongest()).await);
+            out.extend(undo_triggers(&subject, handle.privileged_login()).await);
         }
     }
     if versions.len() > 1 {
@@ -77,21 +78,21 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
             .iter()
             .map(|(v, s)| format!("{v} ({})", s.join(", ")))
             .collect();
-        let text = format!("the shards have different versions: {}", list.join("; "));
-        let advice = "the same statement may answer differently; upgrade them to one version";
+        let text = format!("the shards run different versions: {}", list.join("; "));
+        let advice = "the same statement may return different results; upgrade all shards to one version";
         out.push(Finding::new(Severity::Warning, "shards", text, advice));
     }
-    // While structure changes, shards differ for a moment.
+    // Shards differ briefly during a schema change.
     let is_changing = !catalog.jobs.is_empty() || cluster.catalog().epoch != catalog.epoch;
     let drifted = match is_changing {
         true => Vec::new(),
-        false => drift::compare(&drift::at_rest(&catalog, &catalog), &tables),
+        false => drift::compare(&drift::stable_tables(&catalog, &catalog), &tables),
     };
     if is_changing {
-        let text = "structure is being changed: tables are not compared now";
+        let text = "a schema change is in progress: tables were not compared";
         out.push(Finding::ok("schema", text));
     } else if drifted.is_empty() {
-        let text = format!("{} tables are as the catalog says", catalog.tables.len());
+        let text = format!("{} tables match the catalog", catalog.tables.len());
         out.push(Finding::ok("schema", text));
     }
     out.extend(drifted);
@@ -102,21 +103,21 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
             job.id.0,
             job.statement_text()
         );
-        let advice = "repeat the statement, or CANCEL DDL JOB";
+        let advice = "repeat the statement, or run CANCEL DDL JOB";
         out.push(Finding::new(Severity::Warning, "schema", text, advice));
     }
 }
 
 /// Reports undo triggers that were dropped directly on a shard.
 async fn undo_triggers(subject: &str, login: &Login) -> Vec<Finding> {
-    let read = async { missing_triggers(&mut probe::connect(login).await?).await };
+    let read = async { missing_triggers(&mut connect(login).await?).await };
     let unchecked = |why: String| {
-        let text = format!("its undo triggers could not be checked: {why}");
+        let text = format!("cannot check the undo triggers: {why}");
         vec![Finding::new(
             Severity::Warning,
             subject,
             text,
-            "inspect again",
+            "run the inspection again",
         )]
     };
     let finding = |(table, trigger)| {
@@ -125,7 +126,7 @@ async fn undo_triggers(subject: &str, login: &Login) -> Vec<Finding> {
                       the table recreates the trigger, and check the data";
         Finding::new(Severity::Critical, subject, text, advice)
     };
-    match tokio::time::timeout(probe::PROBE_TIME, read).await {
+    match tokio::time::timeout(PROBE_TIMEOUT, read).await {
         Ok(Ok(missing)) => missing.into_iter().map(finding).collect(),
         Ok(Err(error)) => unchecked(error.to_string()),
         Err(timeout) => unchecked(timeout.to_string()),
@@ -141,7 +142,7 @@ fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
             "there is no leader",
             "start the nodes that are down; a majority is needed",
         )),
-        Some(id) => out.push(Finding::ok(subject, format!("node {id} leads"))),
+        Some(id) => out.push(Finding::ok(subject, format!("node {id} is the leader"))),
     }
     let voters = view
         .members
@@ -149,8 +150,8 @@ fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
         .filter(|m| m.role != MemberRole::Learner)
         .count();
     if voters > 1 && voters % 2 == 0 {
-        let text = format!("{voters} nodes vote: as many losses are survived as with one less");
-        out.push(Finding::new(Severity::Warning, subject, text, "run 3 or 5"));
+        let text = format!("{voters} voting nodes tolerate no more failures than one node fewer would");
+        out.push(Finding::new(Severity::Warning, subject, text, "run 3 or 5 nodes"));
     }
     let newest = view
         .members
@@ -161,30 +162,31 @@ fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
     for m in &view.members {
         let behind = m.log_index.map(|i| newest - i);
         if behind.is_some_and(|n| n > NODE_LAG_ENTRIES_MAX) {
-            let text = format!("it is {} entries behind", behind.unwrap_or(0));
+            let text = format!("the node is {} log entries behind", behind.unwrap_or(0));
             let subject = format!("metadata node {}", m.id);
             out.push(Finding::new(
                 Severity::Warning,
                 subject,
                 text,
-                "read its log",
+                "check the node's log",
             ));
         }
     }
 }
 
-/// The proxies as this one reaches them.
-async fn channel(cluster: &Cluster, out: &mut Vec<Finding>) {
-    let asked = cluster.proxies.counters().await;
-    for s in &asked.silent {
-        let text = format!("over the channel between proxies it {}", s.why);
+/// Checks which proxies this proxy can reach by peer RPC.
+async fn peer_channel(cluster: &Cluster, out: &mut Vec<Finding>) {
+    let counters = cluster.proxies.counters().await;
+    for s in &counters.unreachable {
+        let text = format!("on the peer channel, the proxy {}", s.error);
         let advice =
-            "KILL and SHOW PROCESSLIST miss its sessions; let every proxy reach its peers.listen";
+            "KILL and SHOW PROCESSLIST miss its sessions; make its peers.listen address reachable from \
+             every proxy";
         let subject = format!("proxy {}", s.proxy);
         out.push(Finding::new(Severity::Warning, subject, text, advice));
     }
-    if asked.silent.is_empty() && asked.proxies.len() > 1 {
-        let text = format!("{} proxies reach each other", asked.proxies.len());
+    if counters.unreachable.is_empty() && counters.proxies.len() > 1 {
+        let text = format!("{} proxies can reach each other", counters.proxies.len());
         out.push(Finding::ok("proxies", text));
     }
 }
@@ -192,7 +194,7 @@ async fn channel(cluster: &Cluster, out: &mut Vec<Finding>) {
 fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
     let versions: BTreeSet<_> = list.iter().map(|p| p.version.as_str()).collect();
     if versions.len() > 1 {
-        let text = format!("versions {}", Vec::from_iter(versions).join(", "));
+        let text = format!("the proxies run different versions: {}", Vec::from_iter(versions).join(", "));
         out.push(Finding::new(
             Severity::Warning,
             "proxies",
@@ -204,19 +206,19 @@ fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
         let subject = format!("proxy {}", p.name);
         match p.silent_ms {
             Some(ms) if ms > PROXY_SILENCE_MS_MAX => {
-                let text = format!("not heard of for {ms} ms");
-                let advice = "it is fenced after fence_after_ms (shardctl settings list)";
+                let text = format!("no heartbeat for {ms} ms");
+                let advice = "the proxy will be fenced after fence_after_ms (shardctl settings list)";
                 out.push(Finding::new(Severity::Warning, subject, text, advice));
             }
             _ if is_behind(p, epoch) => {
                 let text = format!(
-                    "plans against epoch {}, now is {epoch}",
+                    "the proxy uses catalog epoch {}, but the current epoch is {epoch}",
                     p.epoch.unwrap_or(0)
                 );
-                let advice = "it does not reach the metadata service";
+                let advice = "check its connection to the metadata service";
                 out.push(Finding::new(Severity::Warning, subject, text, advice));
             }
-            _ => out.push(Finding::ok(subject, format!("serves {}", p.address))),
+            _ => out.push(Finding::ok(subject, format!("serving on {}", p.address))),
         }
     }
 }

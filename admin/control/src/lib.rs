@@ -1,15 +1,20 @@
-//! What a DBA orders, carried out: shards and their accounts, imports, inspection, the drift check.
+//! The control plane: executes admin commands and manages shards, shard accounts, imports, inspections and
+//! the schema drift check.
 //!
-//! Layer 2. The admin port (and later jobs' drivers) asks here; the proxy of the process is known only
-//! as a [`LocalProxy`]. Connections to shards live on the thread that runs these tasks.
+//! Layer 2. The admin API (and, later, job drivers) call into this crate, which sees the proxy of its process
+//! only as a [`LocalProxy`]. Shard connections stay on the thread that runs these tasks.
 
 mod account;
 pub mod accounts;
+mod alert_state;
 pub mod alerts;
+mod clock;
 mod cluster;
+mod connection;
 mod definers;
 mod drift;
 mod gauges;
+mod grants;
 mod guests;
 mod health;
 mod import;
@@ -22,8 +27,11 @@ mod prepare;
 mod probe;
 mod promotion;
 pub mod proxies;
+mod random;
 mod refresh;
+mod refusal;
 mod reshard;
+mod shard_tables;
 pub mod shards;
 mod statistics;
 pub mod traces;
@@ -33,7 +41,8 @@ mod visits;
 
 pub use account::ShardConfig;
 pub use accounts::OwnAccounts;
+pub use alert_state::Alerts;
 pub use cluster::{Cluster, LocalProxy};
 pub use gauges::ClusterGauges;
-pub use orders::Orders;
+pub use orders::Controller;
 pub use reshard::advice::advise;

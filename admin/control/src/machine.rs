@@ -1,27 +1,27 @@
-//! What a server's machine and its replicas are like: free space, who follows, whom it follows.
+//! Inspects a server's disk space and replication topology.
 
 use admin_types::report::{Finding, Severity};
 use shard::{ServerConn, ShardError};
 
-/// A disk this full is a warning.
+/// Disk usage that raises a warning.
 const USED_PERCENT_WARNING: u64 = 80;
-/// A disk this full is critical: writes stop soon.
+/// Disk usage that is critical, because writes will soon fail.
 const USED_PERCENT_CRITICAL: u64 = 95;
 /// With a shorter timeout, replication silently turns asynchronous while a replica is repaired.
 const SEMI_SYNC_TIMEOUT_MS_MIN: u64 = 3_600_000;
 
 async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
-    let answer = conn.run(sql).await?;
-    answer.text_rows().map_err(|e| conn.broken(e))
+    let result = conn.run(sql).await?;
+    result.text_rows().map_err(|e| conn.broken(e))
 }
 
-/// The disk of the data, and replication.
+/// Inspects the data disk and the replication setup of a server.
 pub(crate) async fn inspect(
     subject: &str,
     conn: &mut ServerConn,
 ) -> Result<Vec<Finding>, ShardError> {
     let mut out = vec![disk(subject, conn).await?];
-    out.extend(follows(subject, conn).await?);
+    out.extend(replication_source(subject, conn).await?);
     let replicas = replica_count(conn).await?;
     if replicas.is_some_and(|n| n > 0) {
         out.extend(lossy_replication(subject, conn).await?);
@@ -30,19 +30,19 @@ pub(crate) async fn inspect(
         Some(0) => Finding::new(
             Severity::Warning,
             subject,
-            "no replica follows it",
-            "what it holds is lost with its machine: attach a replica",
+            "the server has no replica",
+            "its data is lost if the machine fails: attach a replica",
         ),
         None => Finding::ok(
             subject,
-            "its replicas are not visible without REPLICATION SLAVE",
+            "listing replicas requires the REPLICATION SLAVE privilege",
         ),
-        Some(n) => Finding::ok(subject, format!("{n} replicas follow it")),
+        Some(n) => Finding::ok(subject, format!("{n} replicas are connected")),
     });
     Ok(out)
 }
 
-/// Warns of settings under which a promoted replica can lack acknowledged commits, or cannot be checked.
+/// Warns about settings under which a promoted replica can lack acknowledged commits, or cannot be checked.
 async fn lossy_replication(
     subject: &str,
     conn: &mut ServerConn,
@@ -51,7 +51,7 @@ async fn lossy_replication(
         WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name = 'gtid_mode'";
     let variables = rows(conn, sql).await?;
     let value = |wanted: &str| {
-        // MySQL has two plugins, whose variables differ in this word.
+        // MySQL has two semi-sync plugins, whose variable names differ in this word.
         let is_wanted = |name: &String| name.replace("_source_", "_master_") == wanted;
         let row = variables
             .iter()
@@ -84,7 +84,7 @@ async fn lossy_replication(
     Ok((!wrong.is_empty()).then(|| Finding::new(Severity::Warning, subject, text, advice)))
 }
 
-/// Counts registered replicas; `None` if the server refuses to tell. Other binlog readers, such as
+/// Counts registered replicas; `None` if the server denies the query. Other binlog readers, such as
 /// resharding jobs, do not register.
 async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>, ShardError> {
     if conn.version.contains("MariaDB") {
@@ -103,40 +103,41 @@ async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>, ShardErro
 
 async fn disk(subject: &str, conn: &mut ServerConn) -> Result<Finding, ShardError> {
     let Some(disk) = conn.disk_space().await? else {
-        let text = "its free space is not visible from here (on MariaDB: INSTALL SONAME 'disks')";
+        let text = "free disk space is unknown (on MariaDB: INSTALL SONAME 'disks')";
         return Ok(Finding::ok(subject, text));
     };
     let all_bytes = disk.used_bytes.saturating_add(disk.free_bytes);
     let percent = disk.used_bytes.saturating_mul(100) / all_bytes.max(1);
     let free_gib = disk.free_bytes as f64 / f64::from(1 << 30);
-    let text = format!("its disk is {percent} % full, {free_gib:.1} GiB are free");
+    let text = format!("the disk is {percent} % full, {free_gib:.1} GiB free");
     let severity = match percent {
         p if p >= USED_PERCENT_CRITICAL => Severity::Critical,
         p if p >= USED_PERCENT_WARNING => Severity::Warning,
         _ => return Ok(Finding::ok(subject, text)),
     };
-    let advice = "make room: a full disk stops every write to the shard";
+    let advice = "free up disk space: a full disk stops all writes to the shard";
     Ok(Finding::new(severity, subject, text, advice))
 }
 
-/// A primary that follows another server itself takes writes that are not the proxy's.
-async fn follows(subject: &str, conn: &mut ServerConn) -> Result<Option<Finding>, ShardError> {
+/// Warns if the primary is itself a replica, because it then receives writes that bypass the proxy.
+async fn replication_source(subject: &str, conn: &mut ServerConn) -> Result<Option<Finding>, ShardError> {
     let mut found = rows(conn, "SHOW REPLICA STATUS").await;
     if matches!(found, Err(ShardError::Server { .. })) {
-        // Servers before the new words.
+        // Older servers only have the SLAVE syntax.
         found = rows(conn, "SHOW SLAVE STATUS").await;
     }
     let found = match found {
         Ok(found) => found,
-        // No right to see it.
+        // The account lacks the privilege.
         Err(ShardError::Server { .. }) => Vec::new(),
         Err(e) => return Err(e),
     };
     Ok(found.first().map(|row| {
         let source = row.get(1).map_or("another server", |h| h.as_str());
-        let text = format!("it follows {source} itself");
+        let text = format!("the server is a replica of {source}");
         let advice =
-            "a primary follows nobody: STOP REPLICA; RESET REPLICA ALL, or name the real primary";
+            "a primary must not replicate: run STOP REPLICA; RESET REPLICA ALL, or configure the real \
+             primary";
         Finding::new(Severity::Warning, subject, text, advice)
     }))
 }

@@ -1,20 +1,22 @@
-//! An order of a DBA: checked as far as this process can, tried on a copy of the state or submitted, and
-//! answered when the proxies work by it.
+//! Executes admin commands: validates a command locally, applies it to a copy of the state (dry run) or
+//! submits it, and returns once the proxies have applied the change.
 
-use crate::import::{Wanted, WholeDatabase};
+use crate::clock::now_ms;
+use crate::import::{DatabaseImportParams, ImportParams};
 use crate::proxies::Proxies;
-use crate::refresh::Refresh;
-use crate::traffic::now_ms;
-use crate::transactions::Ending;
-use crate::visits::Visits;
+use crate::refresh::RefreshParams;
+use crate::transactions::ResolveParams;
+use crate::visits::ShardTasks;
 use crate::{Cluster, ShardConfig, reshard};
-use admin_types::order::{Order, OrderReply, OrderRequest};
+use admin_types::order::{AdminCommand, CommandResponse, CommandRequest};
 use admin_types::report::{Report, Severity};
-use admin_types::reshard::{GuestChoices, LimitChange, ReshardWhat, TableRule};
-use admin_types::sequence::draws_ids;
+use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
+use admin_types::sequence::uses_sequence;
 use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
-use catalog::{Answer, Change, Command, Fence, JobId, PendingRule, Proposal, Rejected, TableName};
+use catalog::{
+    Change, ChangeResult, Command, Fence, JobId, PendingRule, Proposal, Rejected, TableName,
+};
 use meta_client::{BoxFuture, MetaError, MetaService};
 use schema::rule;
 use schema::size::TableSizes;
@@ -22,52 +24,52 @@ use sql::shard_by::{Rule, parse_rule};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What the admin port may ask for. It may be used from any thread.
-pub struct Orders {
+/// Entry point for the admin API's commands and queries. Usable from any thread.
+pub struct Controller {
     cluster: Arc<Cluster>,
-    visits: Visits,
+    tasks: ShardTasks,
 }
 
 fn invalid(why: impl Into<String>) -> MetaError {
     Rejected::Invalid(why.into()).into()
 }
 
-/// An order to whoever drives the job.
+/// Builds a change that instructs the driver of a resharding job.
 fn reshard_step(job: u64, step: ReshardStep) -> Change {
     let (job, driver) = (JobId(job), 0);
     Change::Catalog(Command::Reshard { job, driver, step })
 }
 
-fn put_server((name, host, port): (String, String, u16), is_guest: bool) -> Change {
-    Change::Catalog(match is_guest {
-        true => Command::PutGuest { name, host, port },
+fn put_server((name, host, port): (String, String, u16), is_external: bool) -> Change {
+    Change::Catalog(match is_external {
+        true => Command::PutExternalServer { name, host, port },
         false => Command::PutShard { name, host, port },
     })
 }
 
-/// A shard's name stands in rules and in file names.
+/// Validates a shard name, which appears in sharding rules and file names.
 fn check_shard_name(name: &str) -> Result<(), MetaError> {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
     if (1..=64).contains(&name.len()) && name.bytes().all(plain) {
         return Ok(());
     }
     Err(invalid(
-        "a shard's name has 1 to 64 letters, digits, _ and -",
+        "a shard name must consist of 1 to 64 letters, digits, _ and -",
     ))
 }
 
-impl Orders {
-    /// Starts what talks to shards; their connections stay on this thread. `new_shards` is the account
-    /// for shards that `accounts` does not name. Tables are compared with the catalog every
-    /// `drift_check`, or only by an inspection if it is zero.
+impl Controller {
+    /// Starts the tasks that access shards; their connections stay on this thread. `new_shards` is the
+    /// account for shards that `accounts` does not list. `drift_check` is the interval of the schema drift
+    /// check; if it is zero, only inspections check for drift.
     pub fn start(
         cluster: Arc<Cluster>,
         accounts: Vec<ShardConfig>,
         new_shards: Option<ShardConfig>,
         drift_check: Duration,
     ) -> Self {
-        let visits = Visits::start(cluster.clone(), accounts, new_shards, drift_check);
-        Self { cluster, visits }
+        let tasks = ShardTasks::start(cluster.clone(), accounts, new_shards, drift_check);
+        Self { cluster, tasks }
     }
 
     /// The metadata service.
@@ -75,116 +77,119 @@ impl Orders {
         &*self.cluster.meta
     }
 
-    /// What orders work with.
+    /// The shared cluster context.
     pub(crate) fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// What may be asked of every proxy.
+    /// RPC client for all proxies.
     pub fn proxies(&self) -> &Proxies {
         &self.cluster.proxies
     }
 
-    /// A health report of everything.
+    /// Inspects the whole cluster and returns a health report.
     pub fn inspect(&self) -> BoxFuture<Report> {
-        self.visits.inspect()
+        self.tasks.inspect()
     }
 
-    /// How large tables are, about; `None` if the shards take longer to say it. Then it is known soon.
+    /// Returns estimated table sizes, or `None` if the shards take longer than `wait`. Collection then
+    /// continues, so a later call finds them cached.
     pub async fn table_sizes(&self, wait: Duration) -> Option<Arc<TableSizes>> {
-        let asked = self.visits.sizes();
+        let asked = self.tasks.sizes();
         tokio::time::timeout(wait, asked).await.ok()
     }
 
-    /// Branches of transactions over several shards that wait for a decision.
+    /// Lists the in-doubt branches of distributed transactions.
     pub fn transactions(&self) -> BoxFuture<Result<TransactionList, MetaError>> {
-        self.visits.transactions()
+        self.tasks.transactions()
     }
 
-    /// What became of one.
+    /// Returns the outcome of one distributed transaction.
     pub fn transaction(&self, name: String) -> BoxFuture<Result<TransactionView, MetaError>> {
-        self.visits.transaction(name)
+        self.tasks.transaction(name)
     }
 
-    /// The name of a database or table as the catalog would have it.
-    pub fn name_as_kept(&self, name: &str) -> String {
-        sql::name_case::as_kept(name, self.cluster.catalog().lower_case_names).into_owned()
+    /// Normalizes a database or table name to the case in which the catalog stores it.
+    pub fn normalize_name(&self, name: &str) -> String {
+        sql::name_case::stored_name(name, self.cluster.catalog().lower_case_names).into_owned()
     }
 
-    /// Carries an order out in somebody's name, or says what it would do.
-    pub async fn carry_out(&self, who: &str, asked: OrderRequest) -> Result<OrderReply, MetaError> {
-        let OrderRequest {
-            mut order,
+    /// Executes an admin command on behalf of `who`; a dry run only reports what it would do.
+    pub async fn execute(&self, who: &str, request: CommandRequest) -> Result<CommandResponse, MetaError> {
+        let CommandRequest {
+            mut command,
             dry_run,
             expected_epoch,
-        } = asked;
-        for name in order.names_mut() {
-            *name = self.name_as_kept(name);
+        } = request;
+        for name in command.names_mut() {
+            *name = self.normalize_name(name);
         }
-        if let Order::AimReshard { job, goal } = order {
+        if let AdminCommand::SetReshardGoal { job, goal } = command {
             self.check_not_paused(job, goal)?;
-            if goal == Goal::SwitchedBack {
-                self.check_way_back(job).await?;
+            if goal == Goal::RolledBack {
+                self.check_rollback_window(job).await?;
             }
         }
-        let (answer, mut notes) = match order {
-            Order::ImportTable { .. }
-            | Order::ImportDatabase { .. }
-            | Order::RefreshTable { .. }
-            | Order::Reshard { .. }
-            | Order::ResolveTransaction { .. } => {
+        let (answer, mut notes) = match command {
+            AdminCommand::ImportTable { .. }
+            | AdminCommand::ImportDatabase { .. }
+            | AdminCommand::RefreshTable { .. }
+            | AdminCommand::Reshard { .. }
+            | AdminCommand::ResolveTransaction { .. } => {
                 self.check_epoch(expected_epoch)?;
-                self.on_shards(who, order, (dry_run, expected_epoch))
+                self.execute_on_shards(who, command, (dry_run, expected_epoch))
                     .await?
             }
-            Order::AimReshard {
+            AdminCommand::SetReshardGoal {
                 job,
-                goal: goal @ Goal::Switched,
+                goal: goal @ Goal::CutOver,
             } if dry_run => {
-                let step = reshard_step(job, ReshardStep::Aim(goal));
-                let answer = self.tried(who, step, expected_epoch).await?;
-                let seen = self.visits.rehearse(JobId(job)).await?;
-                if !seen.in_the_way.is_empty() {
-                    return Err(invalid(seen.in_the_way.join("; ")));
+                let step = reshard_step(job, ReshardStep::SetGoal(goal));
+                let answer = self.simulate(who, step, expected_epoch).await?;
+                let validation = self.tasks.validate_cutover(JobId(job)).await?;
+                if !validation.obstacles.is_empty() {
+                    return Err(invalid(validation.obstacles.join("; ")));
                 }
-                (answer, seen.fine)
+                (answer, validation.passed)
             }
-            order => {
-                if matches!(order, Order::Traffic(_) | Order::Silence(_)) && !dry_run {
+            command => {
+                let can_expire = matches!(command, AdminCommand::Traffic(_) | AdminCommand::Silence(_));
+                if can_expire && !dry_run {
                     self.drop_expired(who).await;
                 }
-                let place = self.place_taken(&order).filter(|_| !dry_run);
-                let (change, notes) = self.checked(order).await?;
-                if let Some((name, host, port)) = place {
-                    let taken = self.visits.take(&name, &host, port).await;
-                    taken.map_err(invalid)?;
+                let replacement = self.forced_replacement(&command).filter(|_| !dry_run);
+                let (change, notes) = self.build_change(command).await?;
+                if let Some((name, host, port)) = replacement {
+                    let claimed = self.tasks.claim(&name, &host, port).await;
+                    claimed.map_err(invalid)?;
                 }
                 let done = match dry_run {
-                    true => self.tried(who, change, expected_epoch).await,
-                    false => self.made(who, change, expected_epoch).await,
+                    true => self.simulate(who, change, expected_epoch).await,
+                    false => self.submit_change(who, change, expected_epoch).await,
                 };
                 (done?, notes)
             }
         };
         if !dry_run {
-            notes.extend(self.behind(&answer).await);
+            notes.extend(self.wait_for_proxies(&answer).await);
         }
-        Ok(OrderReply {
+        Ok(CommandResponse {
             dry_run,
-            answer,
+            result: answer,
             notes,
         })
     }
 
-    /// The server that is to take a shard's place, whatever rows it has.
-    fn place_taken(&self, order: &Order) -> Option<(String, String, u16)> {
-        match order {
-            Order::PutShard {
+    /// Returns the name, host and port of the server that a forced command substitutes for an existing shard,
+    /// regardless of its data.
+    fn forced_replacement(&self, command: &AdminCommand) -> Option<(String, String, u16)> {
+        match command {
+            AdminCommand::PutShard {
                 name,
                 host,
                 port,
                 force: true,
-                guest: false,
+                external: false,
             } if self.cluster.catalog().shard_named(name).is_some() => {
                 Some((name.clone(), host.clone(), *port))
             }
@@ -192,152 +197,153 @@ impl Orders {
         }
     }
 
-    /// Carries out what shards are read for.
-    async fn on_shards(
+    /// Executes the commands that need to read from the shards.
+    async fn execute_on_shards(
         &self,
         who: &str,
-        order: Order,
+        command: AdminCommand,
         (dry_run, expected_epoch): (bool, Option<u64>),
-    ) -> Result<(Answer, Vec<String>), MetaError> {
-        match order {
-            Order::ImportTable {
+    ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+        match command {
+            AdminCommand::ImportTable {
                 database,
                 table,
                 clause,
             } => {
-                let wanted = Wanted {
+                let request = ImportParams {
                     name: TableName::new(database, table),
-                    rule: self.rule(&clause).map_err(invalid)?,
+                    rule: self.parse_clause(&clause).map_err(invalid)?,
                     clause,
                     who: who.to_string(),
                     dry_run,
                 };
-                let imported = self.visits.import(wanted).await?;
+                let imported = self.tasks.import(request).await?;
                 Ok((imported.answer, imported.notes))
             }
-            Order::ImportDatabase { name, shard } => {
-                let wanted = WholeDatabase {
+            AdminCommand::ImportDatabase { name, shard } => {
+                let request = DatabaseImportParams {
                     name,
                     shard,
                     who: who.to_string(),
                     dry_run,
                 };
-                self.visits.import_database(wanted).await
+                self.tasks.import_database(request).await
             }
-            Order::RefreshTable { database, table } => {
-                let wanted = Refresh {
+            AdminCommand::RefreshTable { database, table } => {
+                let request = RefreshParams {
                     table: TableName::new(database, table),
                     who: who.to_string(),
                     dry_run,
                 };
-                self.visits.refresh(wanted).await
+                self.tasks.refresh(request).await
             }
-            Order::ResolveTransaction { transaction, keep } => {
-                let ending = Ending {
+            AdminCommand::ResolveTransaction { transaction, keep } => {
+                let request = ResolveParams {
                     transaction,
                     keep,
                     who: who.to_string(),
                     dry_run,
                 };
-                self.visits.resolve(ending).await
+                self.tasks.resolve(request).await
             }
-            Order::Reshard {
-                what: ReshardWhat::Remove { shard: name },
+            AdminCommand::Reshard {
+                operation: ReshardOperation::Remove { shard: name },
                 ..
-            } if self.cluster.catalog().guest_named(&name).is_some() => {
-                self.remove_guest(who, name, (dry_run, expected_epoch))
+            } if self.cluster.catalog().external_server_named(&name).is_some() => {
+                self.remove_external_server(who, name, (dry_run, expected_epoch))
                     .await
             }
-            Order::Reshard {
-                what,
+            AdminCommand::Reshard {
+                operation,
                 auto,
                 limits,
-                guests,
+                external,
             } => {
-                let asked = (what, auto, limits, guests);
-                let wanted = self.reshard(who, asked, (dry_run, expected_epoch))?;
-                self.visits.reshard(wanted).await
+                let asked = (operation, auto, limits, external);
+                let request = self.reshard_request(who, asked, (dry_run, expected_epoch))?;
+                self.tasks.reshard(request).await
             }
-            _ => Err(invalid("no shard is read for it")),
+            _ => Err(invalid("this command does not read from the shards")),
         }
     }
 
-    /// No statement uses a guest, so it leaves at once, also when its server is gone.
-    async fn remove_guest(
+    /// Removes an external server immediately, even if it is unreachable, because no statement uses it.
+    async fn remove_external_server(
         &self,
         who: &str,
         name: String,
         (dry_run, expected_epoch): (bool, Option<u64>),
-    ) -> Result<(Answer, Vec<String>), MetaError> {
+    ) -> Result<(ChangeResult, Vec<String>), MetaError> {
         let catalog = self.cluster.catalog();
-        let guest = catalog.guest_named(&name).into_iter();
-        let tables = guest.flat_map(|g| catalog.tables_only_on(g.id));
-        let notes = tables.map(|t| format!("{} stays on {name}, and is forgotten", t.name));
+        let external = catalog.external_server_named(&name).into_iter();
+        let tables = external.flat_map(|g| catalog.tables_only_on(g.id));
+        let notes = tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
         let notes = notes.collect();
-        let change = Change::Catalog(Command::RemoveGuest { name });
+        let change = Change::Catalog(Command::RemoveExternalServer { name });
         let answer = match dry_run {
-            true => self.tried(who, change, expected_epoch).await,
-            false => self.made(who, change, expected_epoch).await,
+            true => self.simulate(who, change, expected_epoch).await,
+            false => self.submit_change(who, change, expected_epoch).await,
         };
         Ok((answer?, notes))
     }
 
-    /// Who does not work by a change yet. It is made: they only learn of it later.
-    async fn behind(&self, answer: &Answer) -> Option<String> {
-        let Answer::Done { epoch } = answer else {
+    /// Waits for the proxies to apply a committed change. Returns a note about those that have not; they
+    /// apply it later.
+    async fn wait_for_proxies(&self, answer: &ChangeResult) -> Option<String> {
+        let ChangeResult::Done { epoch } = answer else {
             return None;
         };
-        let settled = self.cluster.settle(*epoch, Vec::new(), Duration::ZERO);
+        let settled = self.cluster.wait_for_epoch(*epoch, Vec::new(), Duration::ZERO);
         let why = settled.await.err()?;
-        Some(format!("not everybody works by it yet: {why}"))
+        Some(format!("not all proxies have applied the change yet: {why}"))
     }
 
-    /// Redistributions as they are asked for, with the rule read.
-    fn reshard(
+    /// Builds a resharding request, parsing its sharding rules.
+    fn reshard_request(
         &self,
         who: &str,
-        (what, auto, limits, guests): (ReshardWhat, bool, LimitChange, GuestChoices),
+        (operation, auto, limits, external): (ReshardOperation, bool, LimitChange, ExternalServerOptions),
         (dry_run, expected_epoch): (bool, Option<u64>),
-    ) -> Result<reshard::Wanted, MetaError> {
-        let asked = match &what {
-            ReshardWhat::Rules { tables } => tables.clone(),
+    ) -> Result<reshard::ReshardParams, MetaError> {
+        let asked = match &operation {
+            ReshardOperation::Rules { tables } => tables.clone(),
             _ => Vec::new(),
         };
-        let read = |r: TableRule| Ok((self.rule(&r.clause).map_err(invalid)?, r));
+        let read = |r: TableRule| Ok((self.parse_clause(&r.clause).map_err(invalid)?, r));
         let rules: Result<Vec<_>, MetaError> = asked.into_iter().map(read).collect();
-        Ok(reshard::Wanted {
-            what,
+        Ok(reshard::ReshardParams {
+            operation,
             rules: rules?,
-            guests,
+            external,
             auto,
-            limits: limits.on(&ReshardLimits::default()),
+            limits: limits.apply_to(&ReshardLimits::default()),
             who: who.to_string(),
             dry_run,
             expected_epoch,
         })
     }
 
-    /// An order to switch must not seem to be carried out, and wait without end.
+    /// Refuses a cutover of a paused job, which would appear to be accepted and then wait forever.
     fn check_not_paused(&self, job: u64, goal: Goal) -> Result<(), MetaError> {
         let catalog = self.cluster.catalog();
         let known = catalog.reshards.get(&JobId(job));
-        let switches = matches!(goal, Goal::Switched | Goal::SwitchedBack);
-        match switches && known.is_some_and(|r| r.asked.limits.paused) {
+        let is_cutover = matches!(goal, Goal::CutOver | Goal::RolledBack);
+        match is_cutover && known.is_some_and(|r| r.spec.limits.paused) {
             true => Err(invalid(format!(
-                "redistribution {job} is paused: go on with `shardctl reshard resume {job}` first"
+                "resharding job {job} is paused: run `shardctl reshard resume {job}` first"
             ))),
             false => Ok(()),
         }
     }
 
-    /// Nor must an order to switch back where the old copies follow no more.
-    async fn check_way_back(&self, job: u64) -> Result<(), MetaError> {
+    /// Refuses a rollback once the old tables are no longer kept up to date, because it would wait forever.
+    async fn check_rollback_window(&self, job: u64) -> Result<(), MetaError> {
         let state = self.meta().state().await?;
         let progress = state.reshards.get(&JobId(job));
-        match progress.filter(|p| p.stage == rebalance::NO_WAY_BACK) {
+        match progress.filter(|p| p.stage == rebalance::STAGE_NO_ROLLBACK) {
             Some(p) => Err(invalid(format!(
-                "redistribution {job} cannot be taken back: {}",
-                p.trouble
+                "resharding job {job} cannot be rolled back: {}",
+                p.last_error
             ))),
             None => Ok(()),
         }
@@ -351,13 +357,13 @@ impl Orders {
         }
     }
 
-    /// The answer that the service would give: the same code, on a copy of its state.
-    async fn tried(
+    /// Dry run: applies the change to a copy of the state, using the same code as the metadata service.
+    async fn simulate(
         &self,
         who: &str,
         change: Change,
         expected_epoch: Option<u64>,
-    ) -> Result<Answer, MetaError> {
+    ) -> Result<ChangeResult, MetaError> {
         let mut state = self.meta().state().await?;
         let proposal = Proposal {
             request: "dry run".to_string(),
@@ -367,134 +373,138 @@ impl Orders {
             change,
         };
         match state.apply(&proposal) {
-            Answer::Rejected(why) => Err(why.into()),
+            ChangeResult::Rejected(why) => Err(why.into()),
             answer => Ok(answer),
         }
     }
 
-    async fn made(
+    async fn submit_change(
         &self,
         who: &str,
         change: Change,
         expected_epoch: Option<u64>,
-    ) -> Result<Answer, MetaError> {
+    ) -> Result<ChangeResult, MetaError> {
         let catalog = self.cluster.catalog();
         if let Change::Catalog(put @ Command::PutShard { name, host, port }) = &change
             && catalog.shard_named(name).is_none()
         {
-            // What the service would refuse must not touch the server either.
+            // Do not touch the server if the metadata service would reject the change.
             catalog.apply(put)?;
-            // A statement that is on its way to the shards does not know the new one.
+            // A DDL statement that is already running does not know about the new shard.
             if let Some(job) = catalog.jobs.values().next() {
-                let why = "a change of structure is not done yet (SHOW DDL JOBS): job";
+                let why = "a schema change is still in progress (SHOW DDL JOBS): job";
                 return Err(invalid(format!("{why} {}", job.id.0)));
             }
-            let prepared = self.visits.prepare(name, host, *port).await;
+            let prepared = self.tasks.prepare(name, host, *port).await;
             prepared.map_err(invalid)?;
             let answer = self
                 .meta()
                 .submit(who, change.clone(), expected_epoch)
                 .await?;
-            // Tables that were made meanwhile did not reach it.
-            let prepared = self.visits.prepare(name, host, *port).await;
+            // Repeat, for the tables that were created in the meantime.
+            let prepared = self.tasks.prepare(name, host, *port).await;
             prepared.map_err(invalid)?;
             return Ok(answer);
         }
-        if let Change::Catalog(put @ Command::PutGuest { name, host, port }) = &change {
+        if let Change::Catalog(put @ Command::PutExternalServer { name, host, port }) = &change {
             catalog.apply(put)?;
-            let taken = self.visits.take(name, host, *port).await;
-            taken.map_err(invalid)?;
+            let claimed = self.tasks.claim(name, host, *port).await;
+            claimed.map_err(invalid)?;
         }
         self.meta().submit(who, change, expected_epoch).await
     }
 
-    /// The change behind an order, once what can be checked from here is checked.
-    async fn checked(&self, order: Order) -> Result<(Change, Vec<String>), MetaError> {
+    /// Validates a command as far as possible locally and converts it to a metadata change, with notes for
+    /// the user.
+    async fn build_change(&self, command: AdminCommand) -> Result<(Change, Vec<String>), MetaError> {
         let mut notes = Vec::new();
-        let change = match order {
-            Order::PutShard {
+        let change = match command {
+            AdminCommand::PutShard {
                 name,
                 host,
                 port,
                 force,
-                guest,
+                external,
             } => {
-                notes = self.probed((&name, &host, port), (force, guest)).await?;
-                put_server((name, host, port), guest)
+                notes = self.validate_server((&name, &host, port), (force, external)).await?;
+                put_server((name, host, port), external)
             }
-            Order::DisableShard { name, disabled } => {
-                self.check_another_takes_tables(&name, disabled)?;
+            AdminCommand::DisableShard { name, disabled } => {
+                self.check_not_last_enabled(&name, disabled)?;
                 Change::Catalog(Command::DisableShard { name, disabled })
             }
-            Order::PutRule {
+            AdminCommand::PutRule {
                 database,
                 table,
                 clause,
-            } => {
-                let rule = self.rule(&clause).map_err(invalid)?;
-                let checked = rule::check_shard_names(&self.cluster.catalog(), &rule.by);
-                checked.map_err(|e| invalid(e.to_string()))?;
-                let table = TableName::new(database, table);
-                let rule = PendingRule { clause };
-                Change::Catalog(Command::PutRule { table, rule })
-            }
-            Order::DropRule { database, table } => {
+            } => self.put_rule(TableName::new(database, table), clause)?,
+            AdminCommand::DropRule { database, table } => {
                 let table = TableName::new(database, table);
                 Change::Catalog(Command::DropRule { table })
             }
-            Order::RaiseSequence {
+            AdminCommand::RaiseSequence {
                 database,
                 table,
                 next,
-            } => self.raised(&database, &table, next)?,
-            Order::Set { name, value } => Change::Set { name, value },
-            Order::Drain {
+            } => self.raise_sequence(&database, &table, next)?,
+            AdminCommand::Set { name, value } => Change::Set { name, value },
+            AdminCommand::Drain {
                 incarnation,
                 draining,
             } => Change::Drain {
                 incarnation,
                 draining,
             },
-            Order::Fence { incarnation } => Change::Fence(Fence::new(incarnation, "by order")),
-            Order::AimReshard { job, goal } => reshard_step(job, ReshardStep::Aim(goal)),
-            Order::LimitReshard { job, limits } => {
-                let catalog = self.cluster.catalog();
-                let known = catalog.reshards.get(&JobId(job));
-                let missing = || Rejected::Missing(format!("redistribution {job}"));
-                let limits = limits.on(&known.ok_or_else(missing)?.asked.limits);
-                reshard_step(job, ReshardStep::Limit(limits))
+            AdminCommand::Fence { incarnation } => Change::Fence(Fence::new(incarnation, "by operator")),
+            AdminCommand::SetReshardGoal { job, goal } => reshard_step(job, ReshardStep::SetGoal(goal)),
+            AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
+            AdminCommand::ImportTable { .. }
+            | AdminCommand::ImportDatabase { .. }
+            | AdminCommand::RefreshTable { .. }
+            | AdminCommand::Reshard { .. }
+            | AdminCommand::ResolveTransaction { .. } => {
+                return Err(invalid("this command must read from the shards first"));
             }
-            Order::ImportTable { .. }
-            | Order::ImportDatabase { .. }
-            | Order::RefreshTable { .. }
-            | Order::Reshard { .. }
-            | Order::ResolveTransaction { .. } => {
-                return Err(invalid("shards are read for it first"));
-            }
-            Order::Traffic(order) => Change::Catalog(order.at(now_ms())),
-            Order::Silence(order) => Change::Catalog(order.at(now_ms())),
-            Order::User(order) => Change::Catalog(order.into()),
+            AdminCommand::Traffic(command) => Change::Catalog(command.into_catalog(now_ms())),
+            AdminCommand::Silence(command) => Change::Catalog(command.into_catalog(now_ms())),
+            AdminCommand::User(command) => Change::Catalog(command.into()),
         };
         Ok((change, notes))
     }
 
-    fn check_another_takes_tables(&self, name: &str, disabled: bool) -> Result<(), MetaError> {
+    fn put_rule(&self, table: TableName, clause: String) -> Result<Change, MetaError> {
+        let rule = self.parse_clause(&clause).map_err(invalid)?;
+        let checked = rule::check_shard_names(&self.cluster.catalog(), &rule.by);
+        checked.map_err(|e| invalid(e.to_string()))?;
+        let rule = PendingRule { clause };
+        Ok(Change::Catalog(Command::PutRule { table, rule }))
+    }
+
+    fn set_limits(&self, job: u64, limits: &LimitChange) -> Result<Change, MetaError> {
+        let catalog = self.cluster.catalog();
+        let known = catalog.reshards.get(&JobId(job));
+        let missing = || Rejected::Missing(format!("resharding job {job}"));
+        let limits = limits.apply_to(&known.ok_or_else(missing)?.spec.limits);
+        Ok(reshard_step(job, ReshardStep::SetLimits(limits)))
+    }
+
+    fn check_not_last_enabled(&self, name: &str, disabled: bool) -> Result<(), MetaError> {
         let catalog = self.cluster.catalog();
         let mut others = catalog.shards.values().filter(|s| s.name != name);
         if disabled && others.all(|s| s.disabled) {
-            return Err(invalid("it is the last shard that takes new tables"));
+            return Err(invalid("cannot disable the last shard that accepts new tables"));
         }
         Ok(())
     }
 
-    fn raised(&self, database: &str, table: &str, next: u64) -> Result<Change, MetaError> {
+    fn raise_sequence(&self, database: &str, table: &str, next: u64) -> Result<Change, MetaError> {
         let catalog = self.cluster.catalog();
         let name = format!("{database}.{table}");
         let Some(found) = catalog.table(database, table) else {
             return Err(Rejected::Missing(format!("table {name}")).into());
         };
-        if !draws_ids(found) {
-            let why = format!("{name} draws no ids from the metadata service");
+        if !uses_sequence(found) {
+            let why = format!("{name} does not get its ids from the metadata service");
             return Err(invalid(why));
         }
         Ok(Change::RaiseSequence {
@@ -503,8 +513,8 @@ impl Orders {
         })
     }
 
-    /// Reads a sharding clause.
-    fn rule(&self, clause: &str) -> Result<Rule, String> {
+    /// Parses a sharding clause.
+    fn parse_clause(&self, clause: &str) -> Result<Rule, String> {
         let (text, mode) = (clause.as_bytes(), sql::LexMode::default());
         let flavor = self.cluster.flavor();
         let lexed = sql::Lexed::new(text, mode, flavor).map_err(|e| e.to_string())?;
@@ -512,14 +522,15 @@ impl Orders {
         rule.map_err(|e| e.to_string())
     }
 
-    /// Inspects a server that is to be a shard; what is no obstacle becomes notes.
-    async fn probed(
+    /// Inspects a prospective shard. A critical finding is an error unless `force` is set; other problems
+    /// become notes.
+    async fn validate_server(
         &self,
         server: (&str, &str, u16),
-        (force, as_guest): (bool, bool),
+        (force, as_external): (bool, bool),
     ) -> Result<Vec<String>, MetaError> {
         check_shard_name(server.0)?;
-        let found = self.visits.probe(server, as_guest).await;
+        let found = self.tasks.probe(server, as_external).await;
         let bad = found.iter().find(|f| f.severity == Severity::Critical);
         if let (Some(first), false) = (bad, force) {
             return Err(invalid(format!(

@@ -1,64 +1,65 @@
-//! Whose a server is. Two clusters that were given the same one would end each other's accounts, and take
-//! each other's transactions for forgotten ones: the second is refused.
+//! Records which cluster owns a server. Two clusters sharing a server would drop each other's accounts and
+//! treat each other's transactions as abandoned, so the second one is refused.
 
-use crate::accounts::random_text;
+use crate::random::random_string;
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, Command, ShardId};
 use meta_client::MetaService;
-use shard::account::Manager;
+use shard::account::ManagementConn;
 use shard::{Login, ShardError};
 
-/// Gives the cluster its name if it has none. One whose metadata service cannot be reached gets it later.
+/// Assigns the cluster a random name if it has none. If the metadata service is unreachable, a later call
+/// does it.
 pub(crate) async fn name_cluster(meta: &dyn MetaService) -> Result<(), String> {
     if meta.watch().borrow().cluster.is_empty() {
-        let name = random_text()?;
+        let name = random_string()?;
         let named = meta.propose(Command::NameCluster { name }, None).await;
         if let Err(error) = named {
-            tracing::debug!(%error, "the cluster has no name yet");
+            tracing::debug!(%error, "cannot name the cluster yet");
         }
     }
     Ok(())
 }
 
-fn of_another(shard: &str) -> String {
+fn foreign_owner_error(shard: &str) -> String {
     format!(
         "shard {shard} belongs to another Shardwright cluster, whose proxies would lose their accounts \
-         there; proxies of one cluster share a metadata service ([meta] endpoints). If that cluster is \
-         gone for good, say so on the server: DELETE FROM shardwright_sys.owner"
+         there; proxies of one cluster must share a metadata service ([meta] endpoints). If that cluster no \
+         longer exists, run this on the server: DELETE FROM shardwright_sys.owner"
     )
 }
 
-/// Fails if a server belongs to another cluster; one that no cluster has is this one's from now on.
-pub(crate) async fn check(m: &mut Manager, shard: &str, catalog: &Catalog) -> Result<(), String> {
-    match m.belongs_to(&catalog.cluster).await {
+/// Fails if a server belongs to another cluster. An unowned server is claimed for this cluster.
+pub(crate) async fn check(conn: &mut ManagementConn, shard: &str, catalog: &Catalog) -> Result<(), String> {
+    match conn.belongs_to(&catalog.cluster).await {
         Ok(true) => Ok(()),
-        Ok(false) => Err(of_another(shard)),
+        Ok(false) => Err(foreign_owner_error(shard)),
         Err(e) => Err(e.to_string()),
     }
 }
 
-/// The same before a proxy uses a shard at all, and that the server has the rows of that shard. What cannot
-/// be asked now is looked at when it can.
+/// Checks, before a proxy first uses a shard, that the server belongs to this cluster and holds that shard's
+/// data. An unreachable server passes and is checked later.
 pub(crate) async fn refuse_foreign(manager: &Login, catalog: &Catalog) -> Result<(), String> {
     let shard = catalog.shard_named(&manager.shard).map(|s| s.id.0);
-    let looked = async {
-        let mut m = Manager::connect(manager).await?;
-        m.prepare_system().await?;
-        if !m.belongs_to(&catalog.cluster).await? {
-            return Ok(Some(of_another(&manager.shard)));
+    let checked = async {
+        let mut conn = ManagementConn::connect(manager).await?;
+        conn.prepare_system().await?;
+        if !conn.belongs_to(&catalog.cluster).await? {
+            return Ok(Some(foreign_owner_error(&manager.shard)));
         }
         let Some(shard) = shard else { return Ok(None) };
-        let is_it = m.is_place_of(shard).await?;
-        let known = m.place().await?.filter(|_| !is_it);
+        let is_same_shard = conn.claim_shard_number(shard).await?;
+        let known = conn.shard_number().await?.filter(|_| !is_same_shard);
         Ok::<_, ShardError>(known.map(|known| {
             let (host, port) = (&manager.host, manager.port);
             let (name, other) = (&manager.shard, name_of(catalog, known));
             format!(
-                "the server at {host}:{port} has the rows of {other}, not those of shard {name}"
+                "the server at {host}:{port} holds the data of {other}, not that of shard {name}"
             )
         }))
     };
-    match looked.await {
+    match checked.await {
         Ok(Some(why)) => Err(why),
         _ => Ok(()),
     }
@@ -71,20 +72,20 @@ fn name_of(catalog: &Catalog, shard: u32) -> String {
     }
 }
 
-/// What an inspection says of a server that is to take a shard's place, and has not its rows.
-pub(crate) async fn inspect_place(
+/// Returns a critical finding if a replacement server for a shard does not hold that shard's data.
+pub(crate) async fn inspect_identity(
     subject: &str,
     login: &Login,
     (catalog, shard): (&Catalog, ShardId),
 ) -> Result<Option<Finding>, ShardError> {
-    let place = Manager::connect(login).await?.place().await?;
+    let place = ManagementConn::connect(login).await?.shard_number().await?;
     let text = match place {
         Some(known) if known == shard.0 => return Ok(None),
-        Some(other) => format!("it has the rows of {}", name_of(catalog, other)),
-        None => "it has never been this shard, nor a copy of it".to_string(),
+        Some(other) => format!("the server holds the data of {}", name_of(catalog, other)),
+        None => "the server has never been this shard or a copy of it".to_string(),
     };
     let advice =
-        "give the address of a replica or of a copy of its server; --force takes it as it is";
+        "give the address of a replica or a copy of the shard's server; --force accepts the server as it is";
     Ok(Some(Finding::new(
         Severity::Critical,
         subject,
@@ -93,24 +94,24 @@ pub(crate) async fn inspect_place(
     )))
 }
 
-/// Makes a server this cluster's, whosever it was.
-pub(crate) async fn take(manager: &Login, catalog: &Catalog) -> Result<(), ShardError> {
-    let mut m = Manager::connect(manager).await?;
-    m.prepare_system().await?;
-    m.take_for(&catalog.cluster).await
+/// Claims a server for this cluster, regardless of its previous owner.
+pub(crate) async fn claim(manager: &Login, catalog: &Catalog) -> Result<(), ShardError> {
+    let mut conn = ManagementConn::connect(manager).await?;
+    conn.prepare_system().await?;
+    conn.force_owner(&catalog.cluster).await
 }
 
-/// What an inspection says of a server that another cluster has.
+/// Returns a critical finding if the server belongs to another cluster.
 pub(crate) async fn inspect(
     subject: &str,
     login: &Login,
     catalog: &Catalog,
 ) -> Result<Option<Finding>, ShardError> {
-    let owner = Manager::connect(login).await?.owner().await?;
+    let owner = ManagementConn::connect(login).await?.owner().await?;
     Ok(owner.filter(|o| *o != catalog.cluster).map(|_| {
-        let text = "it belongs to another Shardwright cluster";
-        let advice = "take another server; if that cluster is gone for good, or is to lose it, --force \
-             takes it";
+        let text = "the server belongs to another Shardwright cluster";
+        let advice = "use another server; if that cluster no longer exists or should lose the server, use \
+            --force";
         Finding::new(Severity::Critical, subject, text, advice)
     }))
 }

@@ -1,7 +1,8 @@
-//! A server becomes a shard: it must be empty where it counts, and gets the databases of the others.
+//! Provisions a server as a new shard: checks that it has no tables in the cluster's databases, then copies
+//! the schema from the other shards.
 
 use crate::definers;
-use crate::probe::connect;
+use crate::connection::connect;
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, TableName};
 use schema::{exact, trigger};
@@ -13,8 +14,9 @@ fn quoted(name: &str) -> String {
     format!("'{}'", name.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// Tables that stand in the way: rows of another life would appear in answers.
-pub(crate) async fn leftovers(
+/// Returns a critical finding if the server has tables in the cluster's databases, because their stale rows
+/// would appear in query results.
+pub(crate) async fn check_empty(
     subject: &str,
     login: &Login,
     catalog: &Catalog,
@@ -29,18 +31,18 @@ pub(crate) async fn leftovers(
         list.join(", ")
     );
     let mut conn = connect(login).await?;
-    let answer = conn.run(&sql).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let result = conn.run(&sql).await?;
+    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
     Ok(rows.first().and_then(|r| r.first()).map(|table| {
-        let text = format!("it has the table {table} already");
-        let advice = "a new shard is empty: drop what is there, or take another server";
+        let text = format!("the server already has the table {table}");
+        let advice = "a new shard must be empty: drop the existing tables, or use another server";
         Finding::new(Severity::Critical, subject, text, advice)
     }))
 }
 
-/// Makes what every shard has: databases as they are where their single tables live, sharded tables without
-/// rows, stored routines, and triggers of sharded tables.
-pub(crate) async fn fill(
+/// Creates the objects that every shard has: databases (as defined on their default shard), empty sharded
+/// tables, stored routines, and the triggers of sharded tables.
+pub(crate) async fn copy_schema(
     login: &Login,
     catalog: &Catalog,
     shards: &HashMap<String, ShardHandle>,
@@ -50,18 +52,18 @@ pub(crate) async fn fill(
         shards,
     };
     for (name, database) in &catalog.databases {
-        let home = catalog.shard_name(database.default_shard);
+        let default_shard = catalog.shard_name(database.default_shard);
         let show = format!("SHOW CREATE DATABASE IF NOT EXISTS {}", quote_name(name));
-        let made = target.copy(home, &show, 1).await;
-        made.map_err(|e| format!("cannot make database {name}: {e}"))?;
-        let alike = target.default_collation(home, name).await;
-        alike.map_err(|e| format!("cannot give database {name} its collation: {e}"))?;
+        let created = target.copy(default_shard, &show, 1).await;
+        created.map_err(|e| format!("cannot create database {name}: {e}"))?;
+        let collation = target.default_collation(default_shard, name).await;
+        collation.map_err(|e| format!("cannot set the collation of database {name}: {e}"))?;
     }
-    // In whatever order their foreign keys are.
+    // Allows creating tables regardless of foreign key order.
     let settings = "SET SESSION foreign_key_checks = 0, sql_mode = \
          'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
     target.run(settings).await?;
-    // Views read tables, and views that are older.
+    // Views depend on tables and on older views.
     let mut tables: Vec<_> = catalog.tables.values().collect();
     tables.sort_by_key(|t| (t.is_view(), t.id));
     for table in tables {
@@ -71,38 +73,38 @@ pub(crate) async fn fill(
         target
             .run(&format!("USE {}", quote_name(&table.name.database)))
             .await?;
-        let made = target.table(catalog.shard_name(*from), &table.name).await;
-        made.map_err(|e| format!("cannot make table {}: {e}", table.name))?;
+        let created = target.table(catalog.shard_name(*from), &table.name).await;
+        created.map_err(|e| format!("cannot create table {}: {e}", table.name))?;
     }
     for (name, database) in &catalog.databases {
-        let home = catalog.shard_name(database.default_shard);
-        // Their definers must exist, or every call fails.
-        if let Some(source) = shards.get(home) {
-            let copied = definers::copy(catalog, source.strongest(), login).await;
+        let default_shard = catalog.shard_name(database.default_shard);
+        // The routines' definers must exist, or every call fails.
+        if let Some(source) = shards.get(default_shard) {
+            let copied = definers::copy(catalog, source.privileged_login(), login).await;
             copied
-                .map_err(|e| format!("cannot make those who defined functions of {name}: {e}"))?;
+                .map_err(|e| format!("cannot create the definers of the functions in {name}: {e}"))?;
         }
-        let made = target.routines(home, name).await;
-        made.map_err(|e| format!("cannot make the routines of {name}: {e}"))?;
+        let created = target.routines(default_shard, name).await;
+        created.map_err(|e| format!("cannot create the routines of {name}: {e}"))?;
     }
-    // Reference tables have none.
+    // Reference tables have no triggers.
     let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
     for table in sharded.filter(|t| !t.definition.triggers.is_empty()) {
         let triggers = &table.definition.triggers;
-        if let Some(t) = triggers.iter().find(|t| t.of_row.is_none()) {
+        if let Some(t) = triggers.iter().find(|t| t.analysis.is_none()) {
             let (name, table) = (&t.name, &table.name);
             return Err(format!(
-                "the text of the trigger {name} of {table} is not understood: drop it first"
+                "cannot parse trigger {name} of {table}: drop it first"
             ));
         }
-        let made = trigger::bring(&mut target.conn, &table.name, triggers, "a new shard");
-        let made = made.await;
-        made.map_err(|e| format!("cannot make the triggers of {}: {e}", table.name))?;
+        let created = trigger::sync_triggers(&mut target.conn, &table.name, triggers, "a new shard");
+        let created = created.await;
+        created.map_err(|e| format!("cannot create the triggers of {}: {e}", table.name))?;
     }
     Ok(())
 }
 
-/// The new shard, and those that it is filled from.
+/// A connection to the new shard, and the shards that its schema is copied from.
 struct Target<'a> {
     conn: ServerConn,
     shards: &'a HashMap<String, ShardHandle>,
@@ -116,20 +118,20 @@ impl Target<'_> {
 
     async fn source(&self, shard: &str) -> Result<ServerConn, String> {
         let source = self.shards.get(shard);
-        let source = source.ok_or_else(|| format!("shard {shard} has no account here"))?;
-        connect(source.strongest()).await.map_err(|e| e.to_string())
+        let source = source.ok_or_else(|| format!("this proxy has no account for shard {shard}"))?;
+        connect(source.privileged_login()).await.map_err(|e| e.to_string())
     }
 
-    /// Rows of an answer of another shard.
-    async fn ask(&self, shard: &str, sql: &str) -> Result<Vec<Vec<String>>, String> {
+    /// Runs a query on a source shard and returns its rows.
+    async fn query_source(&self, shard: &str, sql: &str) -> Result<Vec<Vec<String>>, String> {
         let mut conn = self.source(shard).await?;
-        let answer = conn.run(sql).await.map_err(|e| e.to_string())?;
-        answer.text_rows().map_err(|e| conn.broken(e).to_string())
+        let result = conn.run(sql).await.map_err(|e| e.to_string())?;
+        result.text_rows().map_err(|e| conn.broken(e).to_string())
     }
 
-    /// Runs what a SHOW CREATE of another shard says in a column.
+    /// Runs a SHOW CREATE statement on a source shard and executes the text in `column` on the new shard.
     async fn copy(&mut self, shard: &str, show: &str, column: usize) -> Result<(), String> {
-        let rows = self.ask(shard, show).await?;
+        let rows = self.query_source(shard, show).await?;
         let create = rows
             .into_iter()
             .next()
@@ -137,7 +139,7 @@ impl Target<'_> {
         self.run(&create.unwrap_or_default()).await
     }
 
-    /// Gives a database the default that it has on another shard: it may have been there before.
+    /// Copies a database's default collation from a source shard, in case the database already existed.
     async fn default_collation(&mut self, shard: &str, database: &str) -> Result<(), String> {
         let collation = self.source(shard).await?.database_collation(database).await;
         let Some(collation) = collation.map_err(|e| e.to_string())? else {
@@ -147,7 +149,7 @@ impl Target<'_> {
         done.map_err(|e| e.to_string())
     }
 
-    /// Makes a view as another shard has it, or a table unless it is there.
+    /// Copies a view from a source shard, or a table definition unless the table exists.
     async fn table(&mut self, shard: &str, name: &TableName) -> Result<(), String> {
         let create = exact::definition(&mut self.source(shard).await?, name).await;
         let create = create.map_err(|e| e.to_string())?;
@@ -160,15 +162,15 @@ impl Target<'_> {
         }
     }
 
-    /// Functions of a database, which a statement may call on any shard, and the procedures that they may
-    /// call.
-    async fn routines(&mut self, home: &str, database: &str) -> Result<(), String> {
+    /// Copies a database's functions, which a statement may call on any shard, and the procedures that they
+    /// may call.
+    async fn routines(&mut self, default_shard: &str, database: &str) -> Result<(), String> {
         let list = format!(
             "SELECT ROUTINE_TYPE, ROUTINE_NAME, SQL_MODE FROM information_schema.ROUTINES \
              WHERE ROUTINE_TYPE IN ('FUNCTION', 'PROCEDURE') AND ROUTINE_SCHEMA = {}",
             quote_string(database, false)
         );
-        for row in self.ask(home, &list).await? {
+        for row in self.query_source(default_shard, &list).await? {
             let [kind, name, mode] = row.as_slice() else {
                 continue;
             };
@@ -180,7 +182,7 @@ impl Target<'_> {
             ))
             .await?;
             self.run(&format!("DROP {kind} IF EXISTS {name}")).await?;
-            self.copy(home, &format!("SHOW CREATE {kind} {name}"), 2)
+            self.copy(default_shard, &format!("SHOW CREATE {kind} {name}"), 2)
                 .await?;
         }
         Ok(())

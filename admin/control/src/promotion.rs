@@ -4,20 +4,21 @@
 //! lossless semi-synchronous replication proves that nothing is lost.
 
 use crate::Cluster;
-use crate::probe::{PROBE_TIME, connect};
+use crate::connection::{PROBE_TIMEOUT, connect};
 use admin_types::report::{Finding, Severity};
 use shard::{Login, ShardError, ShardHandle};
 use tokio::time::timeout;
 
-/// What is known of the primary that is being replaced.
+/// The known state of the primary that is being replaced.
 #[derive(Default)]
 struct FormerPrimary {
     gtids: String,
-    /// Its server_id, if it runs and takes writes.
+    /// The primary's `server_id`, if it is running and writable.
     writable_as: Option<String>,
 }
 
-/// What speaks against `candidate`. Critical if it lacks transactions, or if that cannot be checked.
+/// Returns a reason not to promote `candidate`. The finding is critical if the candidate lacks transactions,
+/// or if that cannot be checked.
 pub(crate) async fn inspect(
     cluster: &Cluster,
     subject: &str,
@@ -30,10 +31,10 @@ pub(crate) async fn inspect(
     let why = if former.gtids.is_empty() {
         "this proxy knows no GTID position of the primary".to_string()
     } else {
-        match timeout(PROBE_TIME, compare(subject, &former, candidate)).await {
+        match timeout(PROBE_TIMEOUT, compare(subject, &former, candidate)).await {
             Ok(Ok(finding)) => return finding,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "it does not respond".to_string(),
+            Err(_) => "the server does not respond".to_string(),
         }
     };
     let text = format!("cannot verify that the new server has all transactions: {why}");
@@ -42,7 +43,7 @@ pub(crate) async fn inspect(
 }
 
 async fn former_primary(handle: &ShardHandle) -> FormerPrimary {
-    let login = handle.strongest();
+    let login = handle.privileged_login();
     let live = async {
         let mut conn = connect(login).await?;
         let id = conn.global_variable("server_id").await?;
@@ -80,9 +81,9 @@ async fn compare(
     let id = conn.global_variable("server_id").await?;
     let other = former.writable_as.as_ref().filter(|other| **other != id);
     Ok(other.map(|_| {
-        let text = "the former primary still takes writes";
+        let text = "the former primary still accepts writes";
         let advice =
-            "set read_only there: what it commits from now on may not reach the new primary";
+            "set read_only on it: transactions that it commits from now on may not reach the new primary";
         Finding::new(Severity::Warning, subject, text, advice)
     }))
 }

@@ -1,38 +1,38 @@
-//! What a DBA may ask of every proxy, over the channel between them.
+//! Admin queries that fan out to all proxies by peer RPC: sessions, log filters and counters.
 
 use admin_types::counters::{CounterList, ProxyCounters};
 use admin_types::log::{LogList, ProxyLog};
-use admin_types::session::{ClientSession, SessionList, SilentProxy};
-use peers::call::{Counters, CountersAsked, LogAsked, Logged, SessionView, SessionsAsked};
-use peers::{Asked, Heard, Peers, Whose};
+use admin_types::session::{ClientSession, SessionList, UnreachableProxy};
+use peers::call::{Counters, CountersRequest, LogFilterRequest, LogFilterResult, SessionView, SessionsRequest};
+use peers::{PeerReplies, PeerOutcome, Peers, SessionScope};
 
-/// All proxies.
+/// RPC client for all proxies of the cluster.
 #[derive(Clone)]
 pub struct Proxies(pub Peers);
 
 impl Proxies {
-    /// The sessions of all clients.
+    /// Lists the client sessions of all proxies.
     pub async fn sessions(&self) -> SessionList {
-        let visible_to = Whose::Anybodys;
-        let asked = self.0.ask_all(SessionsAsked { visible_to }).await;
-        let silent = silent(&asked);
-        let of = |h: Heard<Vec<SessionView>>| {
-            let sessions = h.answer.unwrap_or_default().into_iter();
+        let visible_to = SessionScope::All;
+        let replies = self.0.call_all(SessionsRequest { visible_to }).await;
+        let unreachable = unreachable_proxies(&replies);
+        let convert = |h: PeerOutcome<Vec<SessionView>>| {
+            let sessions = h.result.unwrap_or_default().into_iter();
             sessions.map(move |s| session(&h.proxy.name, s))
         };
         SessionList {
-            sessions: asked.heard.into_iter().flat_map(of).collect(),
-            silent,
-            stale: asked.stale,
+            sessions: replies.per_proxy.into_iter().flat_map(convert).collect(),
+            unreachable,
+            stale: replies.stale,
         }
     }
 
-    /// What each proxy logs, once it has taken another filter if one is given.
+    /// Returns each proxy's log filter, after setting it to `filter` if one is given.
     pub async fn log(&self, filter: Option<String>) -> LogList {
-        let asked = self.0.ask_all(LogAsked { filter }).await;
-        let silent = silent(&asked);
-        let of = |h: Heard<Logged>| {
-            let (filter, error) = match h.answer.ok()? {
+        let replies = self.0.call_all(LogFilterRequest { filter }).await;
+        let unreachable = unreachable_proxies(&replies);
+        let convert = |h: PeerOutcome<LogFilterResult>| {
+            let (filter, error) = match h.result.ok()? {
                 Ok(filter) => (filter, None),
                 Err(why) => (String::new(), Some(why)),
             };
@@ -44,18 +44,18 @@ impl Proxies {
             })
         };
         LogList {
-            proxies: asked.heard.into_iter().filter_map(of).collect(),
-            silent,
-            stale: asked.stale,
+            proxies: replies.per_proxy.into_iter().filter_map(convert).collect(),
+            unreachable,
+            stale: replies.stale,
         }
     }
 
-    /// The counters of each proxy.
+    /// Returns the counters of each proxy.
     pub async fn counters(&self) -> CounterList {
-        let asked = self.0.ask_all(CountersAsked {}).await;
-        let silent = silent(&asked);
-        let of = |h: Heard<Counters>| {
-            let counters = h.answer.ok()?;
+        let replies = self.0.call_all(CountersRequest {}).await;
+        let unreachable = unreachable_proxies(&replies);
+        let convert = |h: PeerOutcome<Counters>| {
+            let counters = h.result.ok()?;
             Some(ProxyCounters {
                 proxy: h.proxy.name,
                 incarnation: h.proxy.incarnation,
@@ -69,23 +69,23 @@ impl Proxies {
             })
         };
         CounterList {
-            proxies: asked.heard.into_iter().filter_map(of).collect(),
-            silent,
-            stale: asked.stale,
+            proxies: replies.per_proxy.into_iter().filter_map(convert).collect(),
+            unreachable,
+            stale: replies.stale,
         }
     }
 }
 
-/// The proxies that gave no answer.
-pub(crate) fn silent<T>(asked: &Asked<T>) -> Vec<SilentProxy> {
-    let silent = |h: &Heard<T>| {
-        Some(SilentProxy {
+/// Lists the proxies that did not reply.
+pub(crate) fn unreachable_proxies<T>(replies: &PeerReplies<T>) -> Vec<UnreachableProxy> {
+    let unreachable = |h: &PeerOutcome<T>| {
+        Some(UnreachableProxy {
             proxy: h.proxy.name.clone(),
             address: h.proxy.address.clone(),
-            why: h.answer.as_ref().err()?.to_string(),
+            error: h.result.as_ref().err()?.to_string(),
         })
     };
-    asked.heard.iter().filter_map(silent).collect()
+    replies.per_proxy.iter().filter_map(unreachable).collect()
 }
 
 fn session(proxy: &str, s: SessionView) -> ClientSession {

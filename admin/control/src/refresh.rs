@@ -1,66 +1,55 @@
-//! What tables are made of, taken over from their shards: by order of a DBA, and for tables that an earlier
-//! version made, by the drift check.
+//! Refreshes table definitions in the catalog from the shards: on an admin command, or during the drift check
+//! for tables created by an earlier version.
 
 use crate::Cluster;
-use crate::drift::OnShard;
-use crate::probe::connect;
+use crate::connection::connect;
+use crate::refusal::refused;
+use crate::shard_tables::{ShardTables, holders};
 use admin_types::report::{Finding, Severity};
 use catalog::{
-    Answer, Catalog, Change, Command, Placement, Redefined, Rejected, ShardId, Table,
+    Catalog, Change, ChangeResult, Command, DefinitionUpdate, Rejected, ShardId, Table,
     TableDefinition, TableName,
 };
-use meta_client::{MetaError, Premise};
-use schema::{difference, is_current, redefined};
+use meta_client::{MetaError, Precondition};
+use schema::{difference, is_current, definition_update};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Tables of one change: with this many of them it stays well below the longest message.
+/// Tables per catalog change; keeps a change well below the maximum message size.
 const TABLES_PER_CHANGE: usize = 200;
 
-/// How often a table is read while others change it.
+/// Maximum number of attempts while the table is being changed concurrently.
 const TRIES_MAX: u32 = 5;
 
-/// How long it waits for changes of the catalog by others.
-const CATCH_UP: Duration = Duration::from_secs(2);
+/// How long to wait for concurrent catalog changes to arrive.
+const CATALOG_WAIT: Duration = Duration::from_secs(2);
 
-/// A table that is to be read again.
-pub(crate) struct Refresh {
+/// A request to refresh one table's definition.
+pub(crate) struct RefreshParams {
     pub(crate) table: TableName,
-    /// For the audit.
+    /// The requesting user, for the audit log.
     pub(crate) who: String,
-    /// Only say what would happen.
+    /// Report what would change; change nothing.
     pub(crate) dry_run: bool,
 }
 
-/// Shards that hold rows of a table, or its view.
-pub(crate) fn holders(catalog: &Catalog, placement: &Placement) -> Vec<ShardId> {
-    match placement {
-        Placement::Single(s) | Placement::View(s) => vec![*s],
-        Placement::Reference => catalog.shard_ids(),
-        Placement::Sharded(s) => s.shards().to_vec(),
-    }
-}
-
-fn refused(why: impl Into<String>) -> MetaError {
-    Rejected::Invalid(why.into()).into()
-}
-
-/// Takes a table over as its shards have it, if they agree; the answer comes with what has changed.
+/// Replaces a table's definition in the catalog with that on its shards, if they agree. The notes describe
+/// what changed.
 pub(crate) async fn refresh(
     cluster: &Cluster,
-    wanted: &Refresh,
-) -> Result<(Answer, Vec<String>), MetaError> {
+    request: &RefreshParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
     let mut tries = 1;
     loop {
         let catalog = cluster.catalog();
-        match refresh_at(cluster, &catalog, wanted).await {
-            // It is read again, so that nothing older is taken over.
+        match refresh_at(cluster, &catalog, request).await {
+            // Read the table again, so that a stale definition is never stored.
             Err(MetaError::Rejected(Rejected::Epoch { now, .. })) if tries < TRIES_MAX => {
                 tries += 1;
-                let mut news = cluster.meta.watch();
-                let known = news.wait_for(|c| c.epoch >= now);
-                // If it does not come, the next try says so.
-                let _ = tokio::time::timeout(CATCH_UP, known).await;
+                let mut updates = cluster.meta.watch();
+                let known = updates.wait_for(|c| c.epoch >= now);
+                // On a timeout, the next attempt reports the conflict.
+                let _ = tokio::time::timeout(CATALOG_WAIT, known).await;
             }
             done => return done,
         }
@@ -70,9 +59,9 @@ pub(crate) async fn refresh(
 async fn refresh_at(
     cluster: &Cluster,
     catalog: &Catalog,
-    wanted: &Refresh,
-) -> Result<(Answer, Vec<String>), MetaError> {
-    let name = &wanted.table;
+    request: &RefreshParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    let name = &request.table;
     let Some(table) = catalog.tables.get(name) else {
         return Err(Rejected::Missing(format!("table {name}")).into());
     };
@@ -82,28 +71,28 @@ async fn refresh_at(
         found.push((shard, read(cluster, shard, name).await?));
     }
     let borrowed: Vec<_> = found.iter().map(|(shard, d)| (*shard, d)).collect();
-    let new = redefined(catalog, table, &borrowed)
-        .map_err(|why| refused(format!("{name} cannot be taken over: {why}")))?;
+    let new = definition_update(catalog, table, &borrowed)
+        .map_err(|why| refused(format!("cannot refresh {name}: {why}")))?;
     let known = &table.definition;
     let what = match difference(&new.definition, known, "the catalog") {
-        _ if !known.is_whole() => "the catalog knew only names of columns".to_string(),
+        _ if !known.has_column_types() => "the catalog had only the column names".to_string(),
         Some(what) => what,
         None => "nothing has changed".to_string(),
     };
     let epoch = catalog.epoch;
-    if wanted.dry_run || new.definition == *known {
-        return Ok((Answer::Done { epoch }, vec![what]));
+    if request.dry_run || new.definition == *known {
+        return Ok((ChangeResult::Done { epoch }, vec![what]));
     }
-    let premise = Premise {
+    let premise = Precondition {
         epoch,
         holds: |now: &Catalog| is_current(&new, catalog, now),
-        patience: CATCH_UP,
+        timeout: CATALOG_WAIT,
     };
     let tables = vec![new.clone()];
     let command = Command::SetDefinitions { tables };
-    let changed = premise.propose(&*cluster.meta, &wanted.who, command);
+    let changed = premise.propose(&*cluster.meta, &request.who, command);
     let epoch = changed.await?.epoch;
-    Ok((Answer::Done { epoch }, vec![what]))
+    Ok((ChangeResult::Done { epoch }, vec![what]))
 }
 
 async fn read(
@@ -111,10 +100,10 @@ async fn read(
     shard: &str,
     name: &TableName,
 ) -> Result<TableDefinition, MetaError> {
-    let handle = cluster.shards.shard_or_guest(shard);
+    let handle = cluster.shards.shard_or_external(shard);
     let handle = handle.ok_or_else(|| refused(format!("no account for shard {shard}")))?;
     let read = async {
-        let mut conn = connect(handle.strongest()).await?;
+        let mut conn = connect(handle.privileged_login()).await?;
         schema::read::table(&mut conn, name).await
     };
     let read: Result<_, shard::ShardError> = read.await;
@@ -123,15 +112,16 @@ async fn read(
     Ok(found.definition)
 }
 
-/// Tables of which the catalog knows only names of columns, as their shards have them, and why some cannot
-/// be taken over. Those of shards that were not read are left for the next time.
-pub(crate) fn unknown(
+/// Completes the definitions of tables for which the catalog has only column names. Returns the new
+/// definitions, and findings for tables that cannot be refreshed. Tables on unread shards are left for the
+/// next run.
+pub(crate) fn complete_definitions(
     catalog: &Catalog,
-    shards: &BTreeMap<ShardId, OnShard>,
-) -> (Vec<Redefined>, Vec<Finding>) {
+    shards: &BTreeMap<ShardId, ShardTables>,
+) -> (Vec<DefinitionUpdate>, Vec<Finding>) {
     let (mut out, mut findings) = (Vec::new(), Vec::new());
     let tables = catalog.tables.values();
-    for table in tables.filter(|t| !t.definition.is_whole()) {
+    for table in tables.filter(|t| !t.definition.has_column_types()) {
         let found = |id: ShardId| {
             let database = shards.get(&id)?.get(&table.name.database)?;
             let info = database.get(&table.name.table)?;
@@ -141,37 +131,37 @@ pub(crate) fn unknown(
         let Some(found) = holders.into_iter().map(found).collect::<Option<Vec<_>>>() else {
             continue;
         };
-        match redefined(catalog, table, &found) {
+        match definition_update(catalog, table, &found) {
             Ok(new) => out.push(new),
-            Err(why) => findings.push(cannot(table, why)),
+            Err(why) => findings.push(refresh_failed(table, why)),
         }
     }
     (out, findings)
 }
 
-fn cannot(table: &Table, why: String) -> Finding {
+fn refresh_failed(table: &Table, why: String) -> Finding {
     let subject = format!("table {}", table.name);
-    let text = format!("what it is made of cannot be taken over: {why}");
-    let advice = "the catalog knows its columns by name only until the shards agree";
+    let text = format!("cannot refresh the table definition: {why}");
+    let advice = "the catalog has only the column names until the shards agree";
     Finding::new(Severity::Critical, subject, text, advice)
 }
 
-/// Submits them, part by part. Another proxy may be faster with the same: then the rest is left to the next
+/// Submits new definitions in batches. If another proxy submits them first, the rest is left to the next
 /// drift check.
-pub(crate) async fn take_over(cluster: &Cluster, epoch: u64, tables: Vec<Redefined>) {
+pub(crate) async fn submit_definitions(cluster: &Cluster, epoch: u64, tables: Vec<DefinitionUpdate>) {
     let mut epoch = epoch;
-    for part in tables.chunks(TABLES_PER_CHANGE) {
-        let tables = part.to_vec();
+    for batch in tables.chunks(TABLES_PER_CHANGE) {
+        let tables = batch.to_vec();
         let change = Change::Catalog(Command::SetDefinitions { tables });
         match cluster
             .meta
             .submit("drift check", change, Some(epoch))
             .await
         {
-            Ok(Answer::Done { epoch: now }) => epoch = now,
+            Ok(ChangeResult::Done { epoch: now }) => epoch = now,
             Ok(_) | Err(MetaError::Rejected(Rejected::Epoch { .. })) => return,
             Err(error) => {
-                tracing::warn!(%error, "what tables are made of is not taken over yet");
+                tracing::warn!(%error, "cannot store the refreshed table definitions yet");
                 return;
             }
         }
@@ -180,7 +170,7 @@ pub(crate) async fn take_over(cluster: &Cluster, epoch: u64, tables: Vec<Redefin
         let count = tables.len();
         tracing::info!(
             count,
-            "tables of an earlier version were read from their shards"
+            "read the definitions of legacy tables from their shards"
         );
     }
 }

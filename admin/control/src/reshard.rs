@@ -1,158 +1,157 @@
-//! Redistributions that a DBA orders: from what is wanted to the tables and their new placements.
+//! Plans and starts resharding jobs: turns an admin request into tables and their new placements.
 
 mod across;
 pub(crate) mod advice;
 mod forecast;
 mod part;
 mod referred;
+mod table_groups;
 mod views;
 mod weighed;
 
 use crate::Cluster;
-use across::Across;
-use admin_types::reshard::{GuestChoices, ReshardWhat, TableRule};
-use catalog::reshard::{Goal, Moved, NewReshard, ReshardLimits};
+use crate::refusal::refused;
+use across::CrossEngineTables;
+use admin_types::reshard::{ExternalServerOptions, ReshardOperation, TableRule};
+use catalog::reshard::{Goal, NewReshard, ReshardLimits, TableMove};
 use catalog::{
-    Answer, Catalog, Change, Command, Function, GroupId, JobId, Placement, Rejected, ShardId,
-    Sharding, State, Table,
+    Catalog, Change, ChangeResult, Command, Function, JobId, Placement, ShardId, State, Table,
 };
 use meta_client::MetaError;
 use part::{key_values, with_partition_on};
 use rebalance::advice::{PartitionWeights, spread};
-use rebalance::examine::{Examined, examine};
+use rebalance::examine::{PreflightReport, run_preflight};
 use rebalance::one_key::{with_key_on, with_slots_on};
-use rebalance::rehearse::{Rehearsal, rehearse};
+use rebalance::rehearse::{DryRunReport, dry_run_cutover};
 use referred::with_referred;
 use schema::{key, rule};
 use sql::Flavor;
 use sql::shard_by::{Rule, ShardBy};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use table_groups::{enabled_shards, groups, moves_for_function, names, table_named};
 use views::with_views;
-use weighed::{Weighed, evened_out, size_notes, weighed};
+use weighed::{WeightedGroup, plan_spread, size_notes, weigh_groups};
 
-/// What is wanted, and by whom.
-pub(crate) struct Wanted {
-    pub what: ReshardWhat,
-    /// Tables and their rules, where they are given.
+/// A resharding request.
+pub(crate) struct ReshardParams {
+    pub operation: ReshardOperation,
+    /// Tables and their new sharding rules, if the request specifies rules.
     pub rules: Vec<(Rule, TableRule)>,
-    pub guests: GuestChoices,
+    pub external: ExternalServerOptions,
     pub auto: bool,
     pub limits: ReshardLimits,
     pub who: String,
-    /// Only look.
+    /// Validate only; start nothing.
     pub dry_run: bool,
-    /// The catalog must be at this epoch still when the servers have been examined.
+    /// The epoch that the catalog must still have after the preflight checks.
     pub expected_epoch: Option<u64>,
 }
 
-fn refused(why: impl Into<String>) -> MetaError {
-    Rejected::Invalid(why.into()).into()
-}
-
-/// Starts a redistribution for each table group that is concerned, or says what each would do.
+/// Starts one resharding job per affected table group; a dry run only reports what each would do.
 pub(crate) async fn start(
     cluster: &Cluster,
-    wanted: Wanted,
-) -> Result<(Answer, Vec<String>), MetaError> {
+    request: ReshardParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
     let catalog = cluster.catalog();
     let state = cluster.meta.state().await?;
     check_versions(&state)?;
     check_move_database(&catalog)?;
     let flavor = cluster.flavor();
-    let weighed = weighed(cluster, &catalog, &wanted.what).await?;
-    let crossing = crossing(&catalog, &wanted).map_err(refused)?;
-    let across = Across::ask(cluster, &catalog, crossing, &wanted.guests).await;
-    let across = across.map_err(refused)?;
-    let jobs = jobs(&across.catalog, flavor, (&wanted, &weighed));
-    let jobs = across.entered_into(jobs).map_err(refused)?;
+    let weighted = weigh_groups(cluster, &catalog, &request.operation).await?;
+    let crossing = cross_engine_tables(&catalog, &request).map_err(refused)?;
+    let cross_engine = CrossEngineTables::translate_tables(cluster, &catalog, crossing, &request.external).await;
+    let cross_engine = cross_engine.map_err(refused)?;
+    let jobs = plan_jobs(&cross_engine.catalog, flavor, (&request, &weighted));
+    let jobs = cross_engine.attach_to(jobs).map_err(refused)?;
     if jobs.is_empty() {
         return Err(refused(
-            "there is nothing to move: every row is where it is to be",
+            "nothing to move: all rows are already on their target shards",
         ));
     }
     let mut found = Vec::new();
     for job in &jobs {
-        let examined = examine(cluster.meta.clone(), cluster.shards.clone(), job).await;
+        let examined = run_preflight(cluster.meta.clone(), cluster.shards.clone(), job).await;
         found.push(examined.map_err(|e| refused(e.to_string()))?);
     }
-    let (room, too_full) = forecast::room(&found);
-    let mut notes: Vec<_> = found.iter().flat_map(described).chain(room).collect();
-    let (time, too_short) = forecast::time(&found, &wanted.limits, &state.past_reshards);
-    notes.extend(time.into_iter().chain(across.notes()));
-    if matches!(wanted.what, ReshardWhat::Spread { by_size: true, .. }) {
-        notes.extend(size_notes(&catalog, &weighed));
+    let (space_notes, too_full) = forecast::disk_space(&found);
+    let mut notes: Vec<_> = found.iter().flat_map(estimate_notes).chain(space_notes).collect();
+    let (time, too_short) = forecast::duration(&found, &request.limits, &state.reshard_history);
+    notes.extend(time.into_iter().chain(cross_engine.notes()));
+    if matches!(request.operation, ReshardOperation::Spread { by_size: true, .. }) {
+        notes.extend(size_notes(&catalog, &weighted));
     }
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
-    let obstacles = obstacles.chain(across.obstacles);
+    let obstacles = obstacles.chain(cross_engine.obstacles);
     let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();
     if !obstacles.is_empty() {
         return Err(refused(Vec::from_iter(obstacles).join("; ")));
     }
-    // All or none: the last one may be refused for what it has in common with the first.
-    let mut together = Catalog::clone(&catalog);
+    // All or nothing: a later job may be rejected because it overlaps an earlier one.
+    let mut combined = Catalog::clone(&catalog);
     for job in &jobs {
-        together = together.apply(&Command::StartReshard(job.clone()))?;
+        combined = combined.apply(&Command::StartReshard(job.clone()))?;
     }
-    let mut answer = Answer::Done {
+    let mut answer = ChangeResult::Done {
         epoch: catalog.epoch,
     };
-    let mut epoch = wanted.expected_epoch;
+    let mut epoch = request.expected_epoch;
     for job in jobs {
-        if wanted.dry_run {
+        if request.dry_run {
             break;
         }
         let change = Change::Catalog(Command::StartReshard(job.clone()));
         answer = cluster
             .meta
-            .submit(&wanted.who, change, epoch.take())
+            .submit(&request.who, change, epoch.take())
             .await?;
-        // It has begun, whether its number is known or not.
+        // The job has started even if its id cannot be determined.
         let now = cluster.meta.state().await;
         let now = now.map_or_else(|_| cluster.catalog(), |state| Arc::new(state.catalog));
-        let ours = now.reshards.iter().rev().find(|(_, r)| r.asked == job);
-        notes.extend(ours.map(|(id, r)| format!("redistribution {}: {}", id.0, r.asked.text)));
+        let ours = now.reshards.iter().rev().find(|(_, r)| r.spec == job);
+        notes.extend(ours.map(|(id, r)| format!("resharding job {}: {}", id.0, r.spec.text)));
     }
     Ok((answer, notes))
 }
 
-/// What the switch of a redistribution would meet now.
-pub(crate) async fn rehearsed(cluster: &Cluster, job: JobId) -> Result<Rehearsal, MetaError> {
+/// Checks what would block the cutover of a resharding job right now.
+pub(crate) async fn validate_cutover(cluster: &Cluster, job: JobId) -> Result<DryRunReport, MetaError> {
     let (meta, shards) = (cluster.meta.clone(), cluster.shards.clone());
-    let seen = rehearse(meta, shards, &cluster.proxies.0, job).await;
-    seen.map_err(|e| refused(e.to_string()))
+    let validation = dry_run_cutover(meta, shards, &cluster.proxies.0, job).await;
+    validation.map_err(|e| refused(e.to_string()))
 }
 
-/// Proxies of another version do not know that tables can be held.
+/// Refuses a mixed-version cluster: proxies of another version may not support buffering during cutover.
 fn check_versions(state: &State) -> Result<(), MetaError> {
     let own = env!("CARGO_PKG_VERSION");
     let other = state.incarnations.values().find(|i| i.version != own);
     match other {
         None => Ok(()),
         Some(i) => Err(refused(format!(
-            "proxy {} runs version {}, and this one {own}: upgrade it first",
+            "proxy {} runs version {}, but this proxy runs {own}: upgrade it first",
             i.name, i.version
         ))),
     }
 }
 
-/// Earlier versions let clients make it. They could read and drop the copies of all tables there.
+/// Refuses to start if clients have a database with the name reserved for resharding, which earlier versions
+/// allowed. They could read and drop all shadow tables in it.
 fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
     match catalog.databases.contains_key(rebalance::MOVE_DATABASE) {
         false => Ok(()),
         true => Err(refused(format!(
-            "clients have a database {}, and redistributions need that name: end all of them and their \
-             ways back, take the tables out of it, and drop it",
+            "a user database is named {}, which is reserved for resharding: finish all resharding jobs and \
+             close their rollback windows, move the tables out of the database, and drop it",
             rebalance::MOVE_DATABASE
         ))),
     }
 }
 
-fn described(found: &Examined) -> Vec<String> {
-    let one = |e: &rebalance::examine::Estimate| {
+fn estimate_notes(found: &PreflightReport) -> Vec<String> {
+    let one = |e: &rebalance::examine::TableEstimate| {
         let (mib, on) = (e.bytes >> 20, e.shards.join(", "));
         format!(
-            "{}: about {} rows, {mib} MiB, are copied anew on {on}",
+            "{}: about {} rows, {mib} MiB, to be copied to {on}",
             e.table, e.rows
         )
     };
@@ -164,32 +163,32 @@ fn described(found: &Examined) -> Vec<String> {
         .collect()
 }
 
-fn jobs(
+fn plan_jobs(
     catalog: &Catalog,
     flavor: Flavor,
-    (wanted, weighed): (&Wanted, &[Weighed]),
+    (request, weighted): (&ReshardParams, &[WeightedGroup]),
 ) -> Result<Vec<NewReshard>, String> {
-    if let ReshardWhat::Remove { shard } = &wanted.what {
-        let leaving = catalog.leaving(shard).map_err(|e| e.to_string())?;
+    if let ReshardOperation::Remove { shard } = &request.operation {
+        let leaving = catalog.shard_removal_job(shard).map_err(|e| e.to_string())?;
         return Ok(vec![NewReshard {
-            limits: wanted.limits.clone(),
+            limits: request.limits.clone(),
             ..leaving
         }]);
     }
-    let tables = match &wanted.what {
-        ReshardWhat::Spread { .. } => evened_out(catalog, weighed)?,
-        ReshardWhat::Drain { shards } => drained(catalog, shards)?,
-        ReshardWhat::Remove { .. } => Vec::new(),
-        ReshardWhat::Move {
+    let tables = match &request.operation {
+        ReshardOperation::Spread { .. } => plan_spread(catalog, weighted)?,
+        ReshardOperation::Drain { shards } => plan_drain(catalog, shards)?,
+        ReshardOperation::Remove { .. } => Vec::new(),
+        ReshardOperation::Move {
             table,
             partition,
             shard,
         } => {
             let change = |f: &Function, to| with_partition_on(f, partition, to);
             let what = format!("partition {partition}");
-            vec![one_part(catalog, (table, &what), shard, change)?]
+            vec![plan_partition_move(catalog, (table, &what), shard, change)?]
         }
-        ReshardWhat::Slots {
+        ReshardOperation::Slots {
             table,
             first,
             last,
@@ -197,10 +196,10 @@ fn jobs(
         } => {
             let change = |f: &Function, to| with_slots_on(f, *first..=*last, to);
             let what = format!("slots {first}-{last}");
-            vec![one_part(catalog, (table, &what), shard, change)?]
+            vec![plan_partition_move(catalog, (table, &what), shard, change)?]
         }
-        ReshardWhat::Key { table, key, shard } => vec![one_key(catalog, (table, key), shard)?],
-        ReshardWhat::Rules { .. } => vec![by_rules(catalog, &wanted.rules)?],
+        ReshardOperation::Key { table, key, shard } => vec![plan_key_move(catalog, (table, key), shard)?],
+        ReshardOperation::Rules { .. } => vec![plan_rules(catalog, &request.rules)?],
     };
     let jobs = tables.into_iter().filter(|(_, moved)| !moved.is_empty());
     let jobs = with_referred(catalog, jobs.collect()).into_iter();
@@ -210,37 +209,38 @@ fn jobs(
             tables: with_views(catalog, flavor, moved)?,
             joins: Vec::new(),
             leaves: Vec::new(),
-            goal: if wanted.auto {
-                Goal::Switched
+            goal: if request.auto {
+                Goal::CutOver
             } else {
                 Goal::Ready
             },
-            limits: wanted.limits.clone(),
+            limits: request.limits.clone(),
         })
     };
     jobs.map(job).collect()
 }
 
-/// Tables that are to leave a guest, and those that are to go to one, each with that guest.
-fn crossing(
+/// Returns the tables that move from or to an external server, each with its destination if that is an
+/// external server.
+fn cross_engine_tables(
     catalog: &Catalog,
-    wanted: &Wanted,
+    request: &ReshardParams,
 ) -> Result<Vec<(Arc<Table>, Option<ShardId>)>, String> {
     let mut out = Vec::new();
-    if let ReshardWhat::Drain { shards } = &wanted.what {
+    if let ReshardOperation::Drain { shards } = &request.operation {
         let is_drained = |t: &&Arc<Table>| {
-            let guest = catalog.guest_of(&t.placement);
-            guest.is_some_and(|g| shards.contains(&g.name))
+            let external = catalog.external_server_of(&t.placement);
+            external.is_some_and(|g| shards.contains(&g.name))
         };
         let tables = catalog.tables.values().filter(is_drained);
         out.extend(tables.map(|t| (t.clone(), None)));
     }
-    for (rule, asked) in &wanted.rules {
+    for (rule, asked) in &request.rules {
         let table = table_named(catalog, &asked.table)?;
-        // The last rule of a table counts.
+        // The last rule for a table wins.
         out.retain(|(known, _)| known.name != table.name);
-        let to = rule::guest_named(catalog, &rule.by).map(|g| g.id);
-        if to != catalog.guest_of(&table.placement).map(|g| g.id) && !table.is_view() {
+        let to = rule::named_external_server(catalog, &rule.by).map(|g| g.id);
+        if to != catalog.external_server_of(&table.placement).map(|g| g.id) && !table.is_view() {
             out.push((table, to));
         }
     }
@@ -252,124 +252,47 @@ fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
     Ok(catalog.shard_named(name).ok_or_else(unknown)?.id)
 }
 
-/// The table group of `table` with `what` on another shard.
-fn one_part(
+/// Plans moving `what` (a partition or a slot range) of the table group of `table` to another shard.
+fn plan_partition_move(
     catalog: &Catalog,
     (table, what): (&str, &str),
     shard: &str,
     change: impl Fn(&Function, ShardId) -> Result<Function, String>,
-) -> Result<(String, Vec<Moved>), String> {
+) -> Result<(String, Vec<TableMove>), String> {
     let to = shard_id(catalog, shard)?;
     let groups = groups(catalog, Some(table))?;
     let tables = groups.into_values().next().unwrap_or_default();
-    let moved = by_function(&tables, |f| change(f, to))?;
+    let moved = moves_for_function(&tables, |f| change(f, to))?;
     Ok((
         format!("move {what} of {} to {shard}", names(&tables)),
         moved,
     ))
 }
 
-/// The table group of `table` with one key on another shard.
-fn one_key(
+/// Plans moving one key of the table group of `table` to another shard.
+fn plan_key_move(
     catalog: &Catalog,
     (table, key): (&str, &str),
     shard: &str,
-) -> Result<(String, Vec<Moved>), String> {
+) -> Result<(String, Vec<TableMove>), String> {
     let to = shard_id(catalog, shard)?;
     let groups = groups(catalog, Some(table))?;
     let tables = groups.into_values().next().unwrap_or_default();
     let sharding = tables.iter().find_map(|t| t.sharding());
     let sharding = sharding.ok_or_else(|| format!("{table} is not sharded"))?;
     let (function, note) = with_key_on(sharding, &key_values(sharding, key), to)?;
-    let moved = by_function(&tables, |_| Ok(function.clone()))?;
+    let moved = moves_for_function(&tables, |_| Ok(function.clone()))?;
     let text = format!("move key {key} of {} to {shard}{note}", names(&tables));
     Ok((text, moved))
 }
 
-fn names(tables: &[Arc<Table>]) -> String {
-    let names = tables.iter().filter(|t| !t.is_view());
-    let names: Vec<_> = names.map(|t| t.name.to_string()).collect();
-    names.join(", ")
-}
-
-fn enabled(catalog: &Catalog, except: &[ShardId]) -> Vec<ShardId> {
-    let all = catalog.shards.values();
-    let all = all.filter(|s| !s.disabled && !except.contains(&s.id));
-    all.map(|s| s.id).collect()
-}
-
-/// The table of DATABASE.TABLE; either part may have dots.
-fn table_named(catalog: &Catalog, name: &str) -> Result<Arc<Table>, String> {
-    let ways = name.match_indices('.').map(|(at, _)| name.split_at(at));
-    let mut found = ways.filter_map(|(database, table)| catalog.table(database, &table[1..]));
-    match (found.next(), found.next()) {
-        (Some(one), None) => Ok(one.clone()),
-        (Some(_), Some(_)) => Err(format!("{name} can mean two tables: rename one")),
-        (None, _) if !name.contains('.') => Err(format!("{name} is not DATABASE.TABLE")),
-        (None, _) => Err(format!("there is no table {name}")),
-    }
-}
-
-/// Tables by their group: that of one table, or every one.
-fn groups(
-    catalog: &Catalog,
-    of: Option<&str>,
-) -> Result<BTreeMap<GroupId, Vec<Arc<Table>>>, String> {
-    let only = match of {
-        None => None,
-        Some(name) => {
-            let table = table_named(catalog, name)?;
-            let sharding = table.sharding();
-            Some(
-                sharding
-                    .ok_or_else(|| format!("{name} is not sharded"))?
-                    .group
-                    .id,
-            )
-        }
-    };
-    let mut out: BTreeMap<GroupId, Vec<Arc<Table>>> = BTreeMap::new();
-    for table in catalog.tables.values() {
-        if let Some(s) = table.sharding()
-            && only.is_none_or(|id| id == s.group.id)
-        {
-            out.entry(s.group.id).or_default().push(table.clone());
-        }
-    }
-    // Views alone have no rows to move.
-    out.retain(|_, tables| tables.iter().any(|t| !t.is_view()));
-    Ok(out)
-}
-
-/// The tables of a group with another function; none if it would be the same.
-fn by_function(
-    tables: &[Arc<Table>],
-    change: impl Fn(&Function) -> Result<Function, String>,
-) -> Result<Vec<Moved>, String> {
-    let mut out = Vec::new();
-    for table in tables {
-        let Some(sharding) = table.sharding() else {
-            continue;
-        };
-        let before = sharding.group.function();
-        let after = change(&before)?;
-        if after == before {
-            continue;
-        }
-        let sharding = Sharding::new(sharding.key.clone(), after, GroupId(0))?;
-        let placement = Placement::Sharded(Box::new(sharding));
-        out.push(Moved::new(table, placement, table.auto_increment.clone()));
-    }
-    Ok(out)
-}
-
-fn drained(catalog: &Catalog, shards: &[String]) -> Result<Vec<(String, Vec<Moved>)>, String> {
-    let guest = |name: &str| catalog.guest_named(name).map(|g| Ok(g.id));
+fn plan_drain(catalog: &Catalog, shards: &[String]) -> Result<Vec<(String, Vec<TableMove>)>, String> {
+    let external = |name: &str| catalog.external_server_named(name).map(|g| Ok(g.id));
     let from = shards.iter();
-    let from = from.map(|name| guest(name).unwrap_or_else(|| shard_id(catalog, name)));
+    let from = from.map(|name| external(name).unwrap_or_else(|| shard_id(catalog, name)));
     let from = from.collect::<Result<Vec<_>, _>>()?;
-    let (others, shards) = (enabled(catalog, &from), shards.join(", "));
-    let to = *others.first().ok_or("no other shard takes rows")?;
+    let (others, shards) = (enabled_shards(catalog, &from), shards.join(", "));
+    let to = *others.first().ok_or("no other shard is enabled to receive the rows")?;
     let mut out = Vec::new();
     let is_drained = |shard: &ShardId| from.contains(shard);
     for tables in groups(catalog, None)?.into_values() {
@@ -380,31 +303,31 @@ fn drained(catalog: &Catalog, shards: &[String]) -> Result<Vec<(String, Vec<Move
         if !tables.iter().any(uses) {
             continue;
         }
-        let moved = by_function(&tables, |f| spread(f, &others, &PartitionWeights::new()))?;
+        let moved = moves_for_function(&tables, |f| spread(f, &others, &PartitionWeights::new()))?;
         out.push((format!("drain {shards}: {}", names(&tables)), moved));
     }
-    // Single tables stay together: statements join them.
+    // Unsharded tables stay together, because statements join them.
     let single = catalog.tables.values();
     let single = single.filter(|t| matches!(&t.placement, Placement::Single(s) if is_drained(s)));
-    let single: Vec<Moved> = single
-        .map(|t| Moved::new(t, Placement::Single(to), t.auto_increment.clone()))
+    let single: Vec<TableMove> = single
+        .map(|t| TableMove::new(t, Placement::Single(to), t.auto_increment.clone()))
         .collect();
-    out.push((format!("drain {shards}: single tables"), single));
+    out.push((format!("drain {shards}: unsharded tables"), single));
     Ok(out)
 }
 
-/// Each rule is read as if those before it were in force.
-fn by_rules(
+/// Plans moves for new sharding rules. Each rule is evaluated as if the earlier ones had been applied.
+fn plan_rules(
     catalog: &Catalog,
     rules: &[(Rule, TableRule)],
-) -> Result<(String, Vec<Moved>), String> {
-    let (mut now, mut all) = (catalog.clone(), Vec::<Moved>::new());
+) -> Result<(String, Vec<TableMove>), String> {
+    let (mut now, mut all) = (catalog.clone(), Vec::<TableMove>::new());
     for (rule, asked) in rules {
-        let mut moved = by_rule(&now, &*table_named(&now, &asked.table)?, rule)?;
-        now = now.rearranged(&moved)?;
+        let mut moved = plan_rule(&now, &*table_named(&now, &asked.table)?, rule)?;
+        now = now.after_moves(&moved)?;
         for one in &mut moved {
             if let Some(known) = catalog.tables.get(&one.name) {
-                one.before = Moved::new(known, known.placement.clone(), None).before;
+                one.before = TableMove::new(known, known.placement.clone(), None).before;
             }
         }
         all.retain(|m| !moved.iter().any(|new| new.name == m.name));
@@ -415,8 +338,8 @@ fn by_rules(
     Ok((text.collect::<Vec<_>>().join("; "), all))
 }
 
-fn by_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<Moved>, String> {
-    if rule::guest_named(catalog, &rule.by).is_none() {
+fn plan_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<TableMove>, String> {
+    if rule::named_external_server(catalog, &rule.by).is_none() {
         rule::check_shard_names(catalog, &rule.by).map_err(|e| e.to_string())?;
     }
     let (name, d) = (&table.name, &table.definition);
@@ -427,43 +350,43 @@ fn by_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<Moved>, 
         ShardBy::Reference => Placement::Reference,
         ShardBy::Single { shard } => {
             let shard = shard.as_ref().and_then(|s| catalog.server_named(s));
-            let home = catalog.default_shard(Some(&name.database));
-            let shard = shard.map(|s| s.id).or(home);
-            Placement::Single(shard.ok_or("there is no shard")?)
+            let default_shard = catalog.default_shard(Some(&name.database));
+            let shard = shard.map(|s| s.id).or(default_shard);
+            Placement::Single(shard.ok_or("the cluster has no shards")?)
         }
         _ => rule::placement(catalog, Some(&name.database), rule, d)?,
     };
     if let Placement::Sharded(s) = &after {
-        // Its ids are unique already, and go on to be.
+        // The existing ids are already unique and remain so.
         let ids = key::auto_increment(d).map(|a| a.column);
         key::check_unique_keys(d, &s.key, ids.as_deref())?;
     }
-    let others = of_same_group(catalog, table);
+    let others = tables_in_same_group(catalog, table);
     if let (Placement::Sharded(new), Some(old)) = (&after, table.sharding())
         && new.key == old.key
         && new.group.kind() == old.group.kind()
     {
-        // The group keeps its key: its tables go together.
+        // The sharding key is unchanged, so the whole table group moves together.
         let function = new.group.function();
-        return by_function(&others, |_| Ok(function.clone()));
+        return moves_for_function(&others, |_| Ok(function.clone()));
     }
     let auto_increment = match after {
         Placement::Single(_) => None,
         _ => key::auto_increment(d),
     };
-    let is_there = match (&table.placement, &after) {
+    let is_unchanged = match (&table.placement, &after) {
         (Placement::Sharded(now), Placement::Sharded(then)) => {
             now.key == then.key && now.is_placed_like(then)
         }
         (now, then) => now == then,
     };
-    Ok(match is_there {
+    Ok(match is_unchanged {
         true => Vec::new(),
-        false => vec![Moved::new(table, after, auto_increment)],
+        false => vec![TableMove::new(table, after, auto_increment)],
     })
 }
 
-fn of_same_group(catalog: &Catalog, table: &Table) -> Vec<Arc<Table>> {
+fn tables_in_same_group(catalog: &Catalog, table: &Table) -> Vec<Arc<Table>> {
     let group = |t: &Table| t.sharding().map(|s| s.group.id);
     let all = catalog.tables.values();
     all.filter(|t| group(t) == group(table)).cloned().collect()

@@ -1,12 +1,13 @@
-//! The shards of a proxy: from configuration and catalog to handles, at the start and as they change.
+//! Builds a proxy's shard handles from the configuration and the catalog at startup, and updates them as the
+//! catalog changes.
 
 use crate::accounts::OwnAccounts;
-use crate::{Cluster, Orders, ShardConfig, guests, name_case, owner, prepare};
-use admin_types::order::{Order, OrderRequest};
+use crate::{Cluster, Controller, ShardConfig, guests, name_case, owner, prepare};
+use admin_types::order::{AdminCommand, CommandRequest};
 use catalog::Catalog;
 use meta::Service;
 use meta_client::MetaService;
-use shard::account::Manager;
+use shard::account::ManagementConn;
 use shard::{
     HealthTiming, InstanceHealth, PrimaryTerm, ServerKind, ShardDirectory, ShardHandle, Timeouts,
 };
@@ -16,49 +17,49 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the epoch that all workers reached is reported to the service.
+/// Interval for reporting the epoch that all workers have reached to the metadata service.
 const EPOCH_REPORT: Duration = Duration::from_millis(50);
 
-/// Pause before a shard is added again that the cluster did not take.
-const ADD_AGAIN: Duration = Duration::from_secs(1);
-/// How long sessions may go on with a shard that has left, before this proxy's accounts there end.
-const LAST_STATEMENTS: Duration = Duration::from_secs(10);
+/// Delay before retrying to add a shard that the cluster rejected.
+const ADD_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Grace period for sessions that still use a removed shard, before this proxy's accounts on it are dropped.
+const REMOVAL_GRACE: Duration = Duration::from_secs(10);
 
-/// True if a shard of this name was taken out, and none has it since.
+/// True if a shard with this name was removed and the name has not been reused.
 fn has_left(catalog: &Catalog, name: &str) -> bool {
     let mut now = catalog.shards.values().chain(catalog.joining.values());
-    catalog.left.values().any(|s| s.name == name) && !now.any(|s| s.name == name)
+    catalog.removed_shards.values().any(|s| s.name == name) && !now.any(|s| s.name == name)
 }
 
-/// True for an entry of the configuration that only gives the account of a guest, or is out of date.
-fn is_no_shard(catalog: &Catalog, name: &str) -> bool {
-    if catalog.guest_named(name).is_some() {
+/// True for a configuration entry that only provides an external server's account, or names a removed shard.
+fn is_ignored_entry(catalog: &Catalog, name: &str) -> bool {
+    if catalog.external_server_named(name).is_some() {
         return true;
     }
     let is_gone = has_left(catalog, name);
     if is_gone {
         tracing::warn!(
             shard = name,
-            "this shard has left the cluster: take it out of the configuration"
+            "this shard has left the cluster: remove it from the configuration"
         );
     }
     is_gone
 }
 
-/// A handle for a shard's primary.
+/// Creates a handle for a shard's primary.
 fn handle(
     account: &ShardConfig,
     shard: &catalog::Shard,
     timeouts: Timeouts,
     own: &OwnAccounts,
 ) -> Result<ShardHandle, String> {
-    let mut strongest = account.strongest(timeouts)?;
+    let mut privileged = account.privileged_login(timeouts)?;
     let (name, (host, port)) = (&*shard.name, shard.primary().address());
-    strongest.term = PrimaryTerm::new(shard.term);
-    (strongest.shard, strongest.host, strongest.port) = (name.into(), host.into(), port);
+    privileged.term = PrimaryTerm::new(shard.term);
+    (privileged.shard, privileged.host, privileged.port) = (name.into(), host.into(), port);
     let (login, manager) = match account.manager_user.is_empty() {
-        true => (strongest, None),
-        false => (own.login(&strongest)?, Some(strongest)),
+        true => (privileged, None),
+        false => (own.login(&privileged)?, Some(privileged)),
     };
     Ok(ShardHandle {
         login,
@@ -67,47 +68,49 @@ fn handle(
     })
 }
 
-/// How shards are reached and watched.
+/// Connection timeouts and health check intervals for shards.
 #[derive(Debug, Clone, Copy)]
-pub struct Timing {
-    /// How long their servers are waited for.
+pub struct ShardTiming {
+    /// Timeouts for shard connections.
     pub timeouts: Timeouts,
-    /// When they are checked.
+    /// Health check intervals.
     pub health: HealthTiming,
 }
 
-/// One new shard at a time gets the reference tables, by proxies that run.
+/// True if a new shard must wait: shards join one at a time, and running proxies copy the reference tables to
+/// them.
 fn waits_to_join(catalog: &Catalog, name: &str) -> bool {
     let mut jobs = catalog.reshards.values();
-    catalog.shard_named(name).is_none() && jobs.any(|r| !r.asked.joins.is_empty())
+    catalog.shard_named(name).is_none() && jobs.any(|r| !r.spec.joins.is_empty())
 }
 
-/// The shards of the configuration, entered into the catalog where it does not know them. If they
-/// `just_started`, their addresses are newer than the catalog's.
+/// Opens the configured shards and adds unknown ones to the catalog. Returns the shard directory and the
+/// shards to pass to [`add_later`]. If the servers have `just_started`, their configured addresses override
+/// the catalog's.
 pub async fn open(
     configured: &[ShardConfig],
     just_started: bool,
-    timing: Timing,
+    timing: ShardTiming,
     service: &Service,
     own: &OwnAccounts,
 ) -> Result<(ShardDirectory, Vec<ShardConfig>), String> {
-    let (meta, mut later) = (service.handle(), Vec::new());
+    let (meta, mut deferred) = (service.handle(), Vec::new());
     owner::name_cluster(&*meta).await?;
     let mut shards = HashMap::new();
     for s in configured {
         let current = meta.watch().borrow().clone();
-        if is_no_shard(&current, &s.name) {
+        if is_ignored_entry(&current, &s.name) {
             continue;
         }
         if !s.manager_user.is_empty() && current.shard_named(&s.name).is_none() {
-            // Before anything is made there, or said to others.
-            owner::refuse_foreign(&s.strongest(timing.timeouts)?, &current).await?;
+            // Check before anything is created on the server or published in the catalog.
+            owner::refuse_foreign(&s.privileged_login(timing.timeouts)?, &current).await?;
         }
         if waits_to_join(&current, &s.name) {
-            later.push(s.clone());
+            deferred.push(s.clone());
             continue;
         }
-        // What the catalog says of a shard's address wins over the file: it may have moved since.
+        // The catalog's address overrides the configuration file's, because the shard may have moved.
         let known = current.shard_named(&s.name).map(|k| k.primary().address());
         let catalog = match known {
             Some(at) if at == (&*s.host, s.port) => current,
@@ -116,8 +119,8 @@ pub async fn open(
                     shard = s.name,
                     configured = format!("{}:{}", s.host, s.port),
                     used = format!("{host}:{port}"),
-                    "the cluster knows this shard at another address than the configuration; \
-                     shardctl shard add changes it"
+                    "the catalog has a different address for this shard than the configuration; shardctl \
+                     shard add changes it"
                 );
                 current
             }
@@ -125,8 +128,8 @@ pub async fn open(
                 let (name, host, port) = (s.name.clone(), s.host.clone(), s.port);
                 let put = catalog::Command::PutShard { name, host, port };
                 if !current.databases.is_empty() && current.shard_named(&s.name).is_none() {
-                    let login = s.strongest(timing.timeouts)?;
-                    prepare::fill(&login, &current, &shards).await?;
+                    let login = s.privileged_login(timing.timeouts)?;
+                    prepare::copy_schema(&login, &current, &shards).await?;
                 }
                 meta.propose(put, None).await.map_err(|e| e.to_string())?
             }
@@ -142,135 +145,137 @@ pub async fn open(
         prepare_account(&handle, own, service).await;
         shards.insert(s.name.clone(), handle);
     }
-    let kind = first_kind(&*meta, &shards).await;
+    let kind = initial_server_kind(&*meta, &shards).await;
     for s in configured {
         if let Some(handle) = shards.get(&s.name) {
             watch_health(handle, &kind, timing.health).await;
         }
     }
     let directory = ShardDirectory::new(shards, kind, own.book.clone());
-    Ok((directory, later))
+    Ok((directory, deferred))
 }
 
-/// What servers are checked against. A new cluster takes lower_case_table_names from them here.
-async fn first_kind(meta: &dyn MetaService, shards: &HashMap<String, ShardHandle>) -> ServerKind {
+/// Builds the baseline that servers are checked against. A new cluster adopts their `lower_case_table_names`
+/// here.
+async fn initial_server_kind(meta: &dyn MetaService, shards: &HashMap<String, ShardHandle>) -> ServerKind {
     let (kind, catalog) = (ServerKind::default(), meta.watch().borrow().clone());
     let case = kind.name_case();
     if catalog.databases.is_empty() && !catalog.lower_case_names {
-        name_case::ask(shards.values(), case).await;
-        name_case::settle(meta, case).await;
+        name_case::read_from_shards(shards.values(), case).await;
+        name_case::update_catalog(meta, case).await;
     }
     case.follow(meta.watch().borrow().lower_case_names);
     kind
 }
 
-/// Adds shards that could not be added when the proxy started, each as soon as the cluster takes it.
-pub fn add_later(orders: Arc<Orders>, later: Vec<ShardConfig>) {
-    if !later.is_empty() {
-        supervisor::spawn_local("shard_join", move || add_all(orders.clone(), later.clone()));
+/// Adds the shards that could not be added at startup, each as soon as the cluster accepts it.
+pub fn add_later(controller: Arc<Controller>, deferred: Vec<ShardConfig>) {
+    if !deferred.is_empty() {
+        supervisor::spawn_local("shard_join", move || add_all(controller.clone(), deferred.clone()));
     }
 }
 
-async fn add_all(orders: Arc<Orders>, later: Vec<ShardConfig>) {
-    for shard in later {
-        let order = Order::PutShard {
+async fn add_all(controller: Arc<Controller>, deferred: Vec<ShardConfig>) {
+    for shard in deferred {
+        let command = AdminCommand::PutShard {
             name: shard.name.clone(),
             host: shard.host,
             port: shard.port,
             force: false,
-            guest: false,
+            external: false,
         };
-        let request = OrderRequest {
-            order,
+        let request = CommandRequest {
+            command,
             dry_run: false,
             expected_epoch: None,
         };
-        // Another proxy of this configuration may add it, or somebody take it out.
+        // Another proxy with the same configuration may add the shard, or an operator may remove it.
         let is_known = |catalog: &Catalog| {
             let mut all = catalog.shards.values().chain(catalog.joining.values());
             all.any(|s| s.name == shard.name) || has_left(catalog, &shard.name)
         };
-        while !is_known(&orders.meta().watch().borrow()) {
-            if let Err(error) = orders.carry_out("start", request.clone()).await {
-                tracing::info!(shard = shard.name, %error, "a new shard waits to be added");
-                tokio::time::sleep(ADD_AGAIN).await;
+        while !is_known(&controller.meta().watch().borrow()) {
+            if let Err(error) = controller.execute("start", request.clone()).await {
+                tracing::info!(shard = shard.name, %error, "new shard is waiting to be added");
+                tokio::time::sleep(ADD_RETRY_DELAY).await;
             }
         }
     }
 }
 
-/// Makes the own account before the first statement needs it. What fails is tried again and again.
+/// Creates the proxy's own account before the first statement needs it. Failures are retried in the
+/// background.
 async fn prepare_account(handle: &ShardHandle, own: &OwnAccounts, service: &Service) {
     let Some(manager) = &handle.manager else {
         if let Err(error) = shard::account::prepare_system(&handle.login).await {
             let shard = &handle.login.shard;
-            tracing::warn!(%shard, %error, "transactions over several shards cannot be committed yet");
+            tracing::warn!(%shard, %error, "distributed transactions cannot be committed yet");
         }
         return;
     };
     let catalog = service.handle().watch().borrow().clone();
     if let Err(error) = own.ensure(manager, &catalog, &*service.handle()).await {
-        tracing::warn!(shard = %manager.shard, error, "no account of its own yet");
+        tracing::warn!(shard = %manager.shard, error, "the proxy's own account is not available yet");
     }
 }
 
-/// Checks a shard once, so that its version is known, then goes on in the background.
+/// Checks a shard once, so that its version is known, then continues the checks in the background.
 async fn watch_health(handle: &ShardHandle, kind: &ServerKind, timing: HealthTiming) {
     let health: &Arc<InstanceHealth> = &handle.health;
-    // The manager's account stays when the own one changes.
-    let login = handle.strongest().clone();
+    // Use the management account, which stays the same when the proxy's own account changes.
+    let login = handle.privileged_login().clone();
     health
         .check(&login, &mut None, kind, timing.down_after)
         .await;
     shard::health::start_checks(health, login, kind.clone(), timing);
 }
 
-/// Follows the catalog: shards that are new or have moved get a handle. Also reports to the service which
-/// epoch this proxy has reached.
-pub struct Follow {
-    /// The cluster.
+/// Watches the catalog and creates handles for new or moved shards. Also reports this proxy's epoch to the
+/// metadata service.
+pub struct CatalogWatcher {
+    /// The shared cluster context.
     pub cluster: Arc<Cluster>,
-    /// The service.
+    /// The metadata service that this proxy is registered with.
     pub service: Rc<Service>,
-    /// The accounts of this process.
+    /// The shard accounts of this process.
     pub own: Rc<OwnAccounts>,
-    /// Where clients reach the proxy.
+    /// The proxy's client address.
     pub clients: SocketAddr,
-    /// How new shards are reached and watched.
-    pub timing: Timing,
+    /// Timeouts and health check intervals for new shards.
+    pub timing: ShardTiming,
     /// Accounts by shard, from the configuration.
     pub accounts: Vec<ShardConfig>,
-    /// The account for other shards.
+    /// The account for shards that `accounts` does not list.
     pub new_shards: Option<ShardConfig>,
 }
 
-impl Follow {
-    /// Runs for as long as the proxy does.
+impl CatalogWatcher {
+    /// Runs for the lifetime of the proxy.
     pub async fn run(&self) {
-        let mut news = self.cluster.meta.watch();
+        let mut updates = self.cluster.meta.watch();
         loop {
-            let catalog = news.borrow_and_update().clone();
+            let catalog = updates.borrow_and_update().clone();
             self.end_past_terms(&catalog);
             for s in catalog.shards.values().chain(catalog.joining.values()) {
-                self.take_over(s).await;
+                self.attach_shard(s).await;
             }
-            self.let_go(&catalog);
+            self.release_removed(&catalog);
             let timing = (self.timing.timeouts, self.timing.health);
-            guests::follow((&self.cluster, &catalog), |name| self.account(name), timing);
+            guests::sync_handles((&self.cluster, &catalog), |name| self.account(name), timing);
             loop {
                 let reached = self.cluster.proxy.epoch();
                 let case = self.cluster.shards.kind.name_case();
-                // No server is used before every worker reads names as it does.
+                // A server is not used until every worker handles name case the way it does.
                 if reached >= catalog.epoch {
                     case.follow(catalog.lower_case_names);
                 }
-                name_case::settle(&*self.cluster.meta, case).await;
-                let draining = self.service.alive(self.clients, reached).await;
+                name_case::update_catalog(&*self.cluster.meta, case).await;
+                let draining = self.service.heartbeat(self.clients, reached).await;
                 self.cluster.proxy.drain(draining);
                 let number = self.service.registered().number;
                 self.cluster.proxy.set_number(number);
                 supervisor::succeeded();
-                match tokio::time::timeout(EPOCH_REPORT, news.changed()).await {
+                match tokio::time::timeout(EPOCH_REPORT, updates.changed()).await {
                     Ok(Ok(())) => break,
                     Ok(Err(_)) => return,
                     Err(_) => {}
@@ -279,7 +284,7 @@ impl Follow {
         }
     }
 
-    /// Cuts off former primaries, before anything waits for a new one.
+    /// Disconnects former primaries before anything waits for a new one.
     fn end_past_terms(&self, catalog: &Catalog) {
         let handles = self.cluster.shards.all();
         for shard in catalog.shards.values().chain(catalog.joining.values()) {
@@ -290,11 +295,11 @@ impl Follow {
         }
     }
 
-    /// Shards that have left are watched no more, and this proxy's accounts there end.
-    fn let_go(&self, catalog: &Catalog) {
+    /// Stops monitoring removed shards and drops this proxy's accounts on them.
+    fn release_removed(&self, catalog: &Catalog) {
         let known = self.cluster.shards.all();
         for name in known.keys().filter(|name| has_left(catalog, name)) {
-            tracing::info!(shard = name, "shard has left");
+            tracing::info!(shard = name, "shard was removed");
             let handle = self.cluster.shards.remove(name);
             let Some(manager) = handle.and_then(|h| h.manager) else {
                 continue;
@@ -303,7 +308,7 @@ impl Follow {
             let incarnation = self.service.registered().incarnation;
             let cluster = self.cluster.clone();
             tokio::task::spawn_local(async move {
-                tokio::time::sleep(LAST_STATEMENTS).await;
+                tokio::time::sleep(REMOVAL_GRACE).await;
                 let is_there =
                     |s: &catalog::Shard| s.primary().address() == (&*manager.host, manager.port);
                 let now = cluster.catalog();
@@ -313,16 +318,16 @@ impl Follow {
                     .chain(now.joining.values())
                     .any(is_there)
                 {
-                    // It has come back, and so have the accounts.
+                    // The server has rejoined, and its accounts are in use again.
                     return;
                 }
-                let ended = async {
-                    let mut m = Manager::connect(&manager).await?;
-                    m.end(incarnation).await?;
-                    m.leave_to_others(&now.cluster).await
+                let dropped = async {
+                    let mut conn = ManagementConn::connect(&manager).await?;
+                    conn.end(incarnation).await?;
+                    conn.release_ownership(&now.cluster).await
                 };
-                if let Err(error) = ended.await {
-                    tracing::info!(%error, "accounts stay on a server that is no shard any more");
+                if let Err(error) = dropped.await {
+                    tracing::info!(%error, "cannot drop the proxy's accounts on a removed shard");
                 }
             });
         }
@@ -333,7 +338,7 @@ impl Follow {
         own.or(self.new_shards.as_ref())
     }
 
-    async fn take_over(&self, s: &catalog::Shard) {
+    async fn attach_shard(&self, s: &catalog::Shard) {
         let known = self.cluster.shards.all();
         let at = s.primary().address();
         if known.get(&s.name).is_some_and(|h| h.is_current(s)) {
@@ -352,15 +357,15 @@ impl Follow {
                     && let Err(error) =
                         owner::refuse_foreign(manager, &self.cluster.catalog()).await
                 {
-                    tracing::error!(shard = s.name, error, "shard is not used there");
+                    tracing::error!(shard = s.name, error, "refusing to use the shard at this address");
                     return;
                 }
-                tracing::info!(shard = s.name, host = at.0, port = at.1, "shard is used");
+                tracing::info!(shard = s.name, host = at.0, port = at.1, "using shard");
                 prepare_account(&handle, &self.own, &self.service).await;
                 watch_health(&handle, &self.cluster.shards.kind, self.timing.health).await;
                 self.cluster.shards.put(&s.name, handle);
             }
-            Err(error) => tracing::warn!(shard = s.name, %error, "shard cannot be used"),
+            Err(error) => tracing::warn!(shard = s.name, %error, "cannot use the shard"),
         }
     }
 }

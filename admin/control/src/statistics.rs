@@ -1,98 +1,98 @@
-//! What is known of statements, put together from all proxies.
+//! Statement statistics merged from all proxies, and cluster-wide KILL.
 
-use crate::proxies::{Proxies, silent};
+use crate::proxies::{Proxies, unreachable_proxies};
 use admin_types::statistics::{DigestList, LoadList, SlowList, SlowView};
-use peers::call::{DigestsAsked, KillAsked, Killed, LoadAsked, PartitionsAsked, SlowAsked};
-use peers::{Heard, Whose};
+use peers::call::{DigestsRequest, KillRequest, KillOutcome, LoadRequest, PartitionsRequest, SlowLogRequest};
+use peers::{PeerOutcome, SessionScope};
 use stats::{
-    DigestSums, PartitionKey, PartitionLoad, SlowStatement, merge_partitions, merge_seconds,
+    DigestReport, PartitionKey, PartitionLoad, SlowStatement, merge_partitions, merge_seconds,
 };
 use std::collections::BTreeMap;
 
 impl Proxies {
-    /// Statements by digest.
-    pub async fn digests(&self, asked: DigestsAsked) -> DigestList {
-        let heard = self.0.ask_all(asked).await;
-        let silent = silent(&heard);
-        let sums = heard.heard.into_iter().filter_map(|h| h.answer.ok());
-        let mut sum = DigestSums::merged(sums, asked.order);
-        sum.truncate(asked.limit);
+    /// Returns statement statistics by digest.
+    pub async fn digests(&self, request: DigestsRequest) -> DigestList {
+        let replies = self.0.call_all(request).await;
+        let unreachable = unreachable_proxies(&replies);
+        let sums = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
+        let mut sum = DigestReport::merged(sums, request.order);
+        sum.truncate(request.limit);
         DigestList {
             digests: sum.digests,
             others: sum.others,
-            silent,
-            stale: heard.stale,
+            unreachable,
+            stale: replies.stale,
         }
     }
 
-    /// Slow statements, the newest first.
-    pub async fn slow_statements(&self, asked: SlowAsked) -> SlowList {
-        let limit = asked.limit;
-        let heard = self.0.ask_all(asked).await;
-        let silent = silent(&heard);
-        let of = |h: Heard<Vec<SlowStatement>>| {
+    /// Returns slow statements, newest first.
+    pub async fn slow_statements(&self, request: SlowLogRequest) -> SlowList {
+        let limit = request.limit;
+        let replies = self.0.call_all(request).await;
+        let unreachable = unreachable_proxies(&replies);
+        let convert = |h: PeerOutcome<Vec<SlowStatement>>| {
             let proxy = h.proxy.name;
-            let statements = h.answer.unwrap_or_default().into_iter();
+            let statements = h.result.unwrap_or_default().into_iter();
             statements.map(move |statement| SlowView {
                 proxy: proxy.clone(),
                 statement,
             })
         };
-        let mut statements: Vec<_> = heard.heard.into_iter().flat_map(of).collect();
+        let mut statements: Vec<_> = replies.per_proxy.into_iter().flat_map(convert).collect();
         statements.sort_by_key(|s| std::cmp::Reverse(s.statement.at_ms));
         statements.truncate(limit);
         SlowList {
             statements,
-            silent,
-            stale: heard.stale,
+            unreachable,
+            stale: replies.stale,
         }
     }
 
-    /// How much each partition is used, at all proxies that answer; since each has started.
+    /// Returns the load of each partition, summed over the responding proxies since each started.
     pub async fn partitions(&self) -> BTreeMap<PartitionKey, PartitionLoad> {
-        let heard = self.0.ask_all(PartitionsAsked {}).await;
-        merge_partitions(heard.heard.into_iter().filter_map(|h| h.answer.ok()))
+        let replies = self.0.call_all(PartitionsRequest {}).await;
+        merge_partitions(replies.per_proxy.into_iter().filter_map(|h| h.result.ok()))
     }
 
-    /// The load of the seconds behind one.
-    pub async fn load(&self, behind_s: u64) -> LoadList {
-        let heard = self.0.ask_all(LoadAsked { behind_s }).await;
-        let silent = silent(&heard);
-        let answers = heard.heard.into_iter().filter_map(|h| h.answer.ok());
-        let answers: Vec<_> = answers.collect();
+    /// Returns the per-second load after `after_s` (seconds since the Unix epoch).
+    pub async fn load(&self, after_s: u64) -> LoadList {
+        let replies = self.0.call_all(LoadRequest { after_s }).await;
+        let unreachable = unreachable_proxies(&replies);
+        let results = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
+        let results: Vec<_> = results.collect();
         LoadList {
-            proxies: answers.len() as u64,
-            seconds: merge_seconds(answers),
-            silent,
-            stale: heard.stale,
+            proxies: results.len() as u64,
+            seconds: merge_seconds(results),
+            unreachable,
+            stale: replies.stale,
         }
     }
 
-    /// Ends the statement that a session runs, or the session, at whichever proxy it is.
+    /// Kills a session, or only its running statement if `query` is set, on whichever proxy has it.
     pub async fn kill(&self, id: u32, query: bool) -> Result<(), String> {
-        // Ids are unique among registered proxies. One that is not registered yet may share some of its own.
+        // Ids are unique among registered proxies, but an unregistered proxy may use the same ones.
         let sessions = self.sessions().await.sessions;
         if sessions.iter().filter(|s| s.id == id).count() > 1 {
-            let why = "connect to the proxy itself and use KILL there";
+            let why = "connect to the proxy directly and run KILL there";
             return Err(format!("several proxies have a session {id}: {why}"));
         }
-        let asked = KillAsked {
+        let request = KillRequest {
             id,
             query,
-            by: Whose::Anybodys,
+            by: SessionScope::All,
         };
-        let heard = self.0.ask_all(asked).await;
-        let silent = silent(&heard);
-        let mut answers = heard.heard.iter().filter_map(|h| h.answer.as_ref().ok());
-        if answers.any(|a| *a == Killed::Done) {
+        let replies = self.0.call_all(request).await;
+        let unreachable = unreachable_proxies(&replies);
+        let mut results = replies.per_proxy.iter().filter_map(|h| h.result.as_ref().ok());
+        if results.any(|a| *a == KillOutcome::Done) {
             return Ok(());
         }
-        Err(match silent.first() {
+        Err(match unreachable.first() {
             Some(s) => format!(
                 "session {id} was not found, and proxy {} {}",
-                s.proxy, s.why
+                s.proxy, s.error
             ),
-            None => format!("there is no session {id} any more"),
+            None => format!("there is no session {id}"),
         })
     }
 }

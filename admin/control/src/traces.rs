@@ -1,29 +1,29 @@
-//! Sends traced statements to a collector (OTLP over HTTP). A collector that is slow or away costs traces,
-//! which are counted, and no statement's time: proxies hand them over without waiting.
+//! Exports traced statements to a collector (OTLP over HTTP). Proxies hand traces over without waiting, so a
+//! slow or unavailable collector loses traces, which are counted, but never delays a statement.
 
 use stats::TracedStatement;
 use stats::trace::otlp;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// Statements that may wait for the collector.
+/// Capacity of the queue of statements waiting for export.
 pub const WAITING_MAX: usize = 4_096;
-/// Statements of one request.
+/// Maximum number of statements per request.
 const BATCH_MAX: usize = 512;
-/// How long the first of a batch waits for others.
+/// Maximum time to wait for a batch to fill.
 const BATCH_TIME: Duration = Duration::from_millis(500);
-/// How long the collector may take.
-const SEND_TIME: Duration = Duration::from_secs(5);
-/// Pause between two complaints about a collector.
-const COMPLAINT_PAUSE: Duration = Duration::from_secs(60);
+/// Timeout for one request to the collector.
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// Minimum interval between warnings about the collector.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Sends what comes, until nothing can come any more.
+/// Exports statements in batches until the channel is closed.
 pub async fn export(statements: &mut mpsc::Receiver<TracedStatement>, endpoint: &str, proxy: &str) {
-    let client = match reqwest::Client::builder().timeout(SEND_TIME).build() {
+    let client = match reqwest::Client::builder().timeout(SEND_TIMEOUT).build() {
         Ok(client) => client,
         Err(error) => return tracing::error!(%error, "tracing.endpoint cannot be used"),
     };
-    let (mut lost, mut complained) = (0, None::<Instant>);
+    let (mut lost, mut last_warning) = (0, None::<Instant>);
     loop {
         let mut batch = Vec::new();
         if statements.recv_many(&mut batch, BATCH_MAX).await == 0 {
@@ -31,23 +31,23 @@ pub async fn export(statements: &mut mpsc::Receiver<TracedStatement>, endpoint: 
         }
         let until = tokio::time::Instant::now() + BATCH_TIME;
         while batch.len() < BATCH_MAX {
-            let room = BATCH_MAX - batch.len();
-            let more = statements.recv_many(&mut batch, room);
+            let capacity = BATCH_MAX - batch.len();
+            let more = statements.recv_many(&mut batch, capacity);
             match tokio::time::timeout_at(until, more).await {
                 Ok(1..) => {}
                 Ok(0) | Err(_) => break,
             }
         }
         let sent = client.post(endpoint).json(&otlp(proxy, &batch)).send();
-        let Err(error) = sent.await.and_then(|answer| answer.error_for_status()) else {
+        let Err(error) = sent.await.and_then(|response| response.error_for_status()) else {
             supervisor::succeeded();
             continue;
         };
         lost += batch.len();
-        if complained.is_none_or(|at| at.elapsed() >= COMPLAINT_PAUSE) {
+        if last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             let error = error.without_url();
-            tracing::warn!(%error, lost, "the collector takes no traces (tracing.endpoint)");
-            complained = Some(Instant::now());
+            tracing::warn!(%error, lost, "cannot send traces to the collector (tracing.endpoint)");
+            last_warning = Some(Instant::now());
         }
     }
 }

@@ -1,26 +1,20 @@
-//! Traffic rules with what they have done, and the end of those (and of silences) whose time is over.
+//! Lists traffic rules with their hit counts, and removes expired rules and alert silences.
 
-use crate::Orders;
+use crate::Controller;
+use crate::clock::now_ms;
 use admin_types::traffic::TrafficRuleView;
 use catalog::traffic::TrafficRule;
 use catalog::{Change, Command};
-use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Begins the name of a rule's counter; its number follows.
-pub(crate) const HITS: &str = "traffic_rule_";
+/// Name prefix of a rule's hit counter; the rule number follows.
+pub(crate) const HITS_PREFIX: &str = "traffic_rule_";
 
-/// Milliseconds since 1970.
-pub(crate) fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, |t| t.as_millis() as u64)
-}
-
-fn is_over(rule: &TrafficRule, now_ms: u64) -> bool {
+fn is_expired(rule: &TrafficRule, now_ms: u64) -> bool {
     rule.until_ms.is_some_and(|until| until <= now_ms)
 }
 
-impl Orders {
-    /// The rules that count now, with what they have stopped at all proxies.
+impl Controller {
+    /// Returns the active traffic rules with their hit counts, summed over all proxies.
     pub async fn traffic_rules(&self) -> Vec<TrafficRuleView> {
         let catalog = self.meta().watch().borrow().clone();
         if catalog.traffic.is_empty() {
@@ -28,15 +22,15 @@ impl Orders {
         }
         let counters = self.proxies().counters().await;
         let hits = |number: u64| {
-            let name = format!("{HITS}{number}");
+            let name = format!("{HITS_PREFIX}{number}");
             let of = counters.proxies.iter().filter_map(|p| p.counts.get(&name));
             of.sum()
         };
         let now_ms = now_ms();
-        let rules = catalog.traffic.iter().filter(|(_, r)| !is_over(r, now_ms));
+        let rules = catalog.traffic.iter().filter(|(_, r)| !is_expired(r, now_ms));
         let view = |(number, rule): (&u64, &TrafficRule)| TrafficRuleView {
             number: *number,
-            whose: rule.whose(),
+            criteria: rule.describe_match(),
             effect: rule.effect(),
             reason: rule.reason.clone(),
             until_ms: rule.until_ms,
@@ -45,11 +39,11 @@ impl Orders {
         rules.map(view).collect()
     }
 
-    /// Takes rules and silences out of the catalog whose time is over: proxies pass over them already.
+    /// Removes expired rules and silences from the catalog. Proxies already ignore them.
     pub(crate) async fn drop_expired(&self, who: &str) {
         let catalog = self.meta().watch().borrow().clone();
         let now_ms = now_ms();
-        let rules = catalog.traffic.iter().filter(|(_, r)| is_over(r, now_ms));
+        let rules = catalog.traffic.iter().filter(|(_, r)| is_expired(r, now_ms));
         let rules = rules.map(|(n, _)| Command::DropTrafficRule { number: *n });
         let silences = catalog
             .silences
@@ -58,8 +52,8 @@ impl Orders {
         let silences = silences.map(|(n, _)| Command::DropSilence { number: *n });
         for drop in rules.chain(silences) {
             if let Err(error) = self.meta().submit(who, Change::Catalog(drop), None).await {
-                // It does no harm there, and the next one tries again.
-                tracing::debug!(%error, "what has expired stays in the catalog");
+                // An expired entry is harmless, and the next call tries again.
+                tracing::debug!(%error, "cannot remove an expired rule or silence from the catalog");
             }
         }
     }

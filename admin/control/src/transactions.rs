@@ -1,23 +1,23 @@
-//! Transactions over several shards: which wait for a decision, and a person's decision.
+//! Lists in-doubt distributed transactions and resolves them manually.
 
 use crate::Cluster;
-use admin_types::transaction::{SilentShard, TransactionList, TransactionView, WaitingBranch};
-use catalog::{Answer, Catalog, Change, Rejected};
+use admin_types::transaction::{UnreachableShard, TransactionList, TransactionView, InDoubtBranchView};
+use catalog::{ChangeResult, Catalog, Change, Rejected};
 use meta_client::MetaError;
 use txn::Gid;
 use txn::recovery::Decision;
-use txn::resolve::examine;
-use txn::unfinished::{self, Servers, Waiting};
+use txn::resolve::validate;
+use txn::unfinished::{self, ShardConnections, InDoubtBranch};
 
-/// An order to end a transaction.
-pub(crate) struct Ending {
-    /// Its name.
+/// A request to resolve an in-doubt transaction.
+pub(crate) struct ResolveParams {
+    /// The global transaction id.
     pub(crate) transaction: String,
-    /// What shards have of it stays; else nothing does.
+    /// True to commit the transaction's changes on the shards, false to roll them back.
     pub(crate) keep: bool,
-    /// For the audit.
+    /// The requesting user, for the audit log.
     pub(crate) who: String,
-    /// Only say what would happen.
+    /// Report what would happen; change nothing.
     pub(crate) dry_run: bool,
 }
 
@@ -29,71 +29,71 @@ fn gid(text: &str) -> Result<Gid, MetaError> {
     text.parse().map_err(refused)
 }
 
-/// Branches that wait for a decision.
+/// Lists the in-doubt branches on all shards.
 pub(crate) async fn list(cluster: &Cluster) -> TransactionList {
     let catalog = cluster.catalog();
-    let found = unfinished::list(&mut Servers::new(&cluster.shards, &catalog)).await;
-    let silent = found.silent.into_iter().map(|(shard, why)| SilentShard {
+    let found = unfinished::list(&mut ShardConnections::new(&cluster.shards, &catalog)).await;
+    let unreachable = found.unreachable.into_iter().map(|(shard, error)| UnreachableShard {
         shard: catalog.shard_name(shard).to_string(),
-        why,
+        error,
     });
     TransactionList {
         branches: found.branches.iter().map(|w| view(&catalog, w)).collect(),
-        silent: silent.collect(),
+        unreachable: unreachable.collect(),
     }
 }
 
-fn view(catalog: &Catalog, waiting: &Waiting) -> WaitingBranch {
+fn view(catalog: &Catalog, waiting: &InDoubtBranch) -> InDoubtBranchView {
     let xid = waiting.xid;
-    WaitingBranch {
+    InDoubtBranchView {
         transaction: xid.gid.to_string(),
-        home: catalog.shard_name(xid.gid.home()).to_string(),
+        coordinator: catalog.shard_name(xid.gid.coordinator()).to_string(),
         shard: catalog.shard_name(xid.shard).to_string(),
         age_ms: unfinished::age(xid.gid).as_millis() as u64,
         decision: waiting.text(),
     }
 }
 
-/// What became of one.
+/// Returns the outcome of one transaction, as recorded on its coordinator shard.
 pub(crate) async fn show(cluster: &Cluster, name: &str) -> Result<TransactionView, MetaError> {
     let (gid, catalog) = (gid(name)?, cluster.catalog());
-    let mut servers = Servers::new(&cluster.shards, &catalog);
-    let said = unfinished::home_of(&mut servers, gid).await;
-    let (status, meaning) = unfinished::status(gid, &said, cluster.decisions_kept);
+    let mut servers = ShardConnections::new(&cluster.shards, &catalog);
+    let record = unfinished::coordinator_state(&mut servers, gid).await;
+    let (status, description) = unfinished::status(gid, &record, cluster.decision_retention);
     Ok(TransactionView {
         transaction: gid.to_string(),
-        home: catalog.shard_name(gid.home()).to_string(),
+        coordinator: catalog.shard_name(gid.coordinator()).to_string(),
         status: status.to_string(),
-        meaning: meaning.to_string(),
+        description: description.to_string(),
     })
 }
 
-/// Ends one as ordered, if nobody else can.
+/// Commits or rolls back a transaction as requested, provided that automatic recovery cannot.
 pub(crate) async fn resolve(
     cluster: &Cluster,
-    ending: &Ending,
-) -> Result<(Answer, Vec<String>), MetaError> {
-    let (gid, catalog) = (gid(&ending.transaction)?, cluster.catalog());
-    let mut servers = Servers::new(&cluster.shards, &catalog);
-    let decision = match ending.keep {
+    request: &ResolveParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    let (gid, catalog) = (gid(&request.transaction)?, cluster.catalog());
+    let mut servers = ShardConnections::new(&cluster.shards, &catalog);
+    let decision = match request.keep {
         true => Decision::Committed,
         false => Decision::Aborted,
     };
-    let resolution = examine(&mut servers, gid, decision)
+    let resolution = validate(&mut servers, gid, decision)
         .await
         .map_err(refused)?;
-    if ending.dry_run {
+    if request.dry_run {
         let epoch = catalog.epoch;
-        return Ok((Answer::Done { epoch }, resolution.notes(&servers)));
+        return Ok((ChangeResult::Done { epoch }, resolution.notes(&servers)));
     }
     let change = Change::ResolveTransaction {
         transaction: gid.to_string(),
-        keep: ending.keep,
+        keep: request.keep,
     };
-    // Who decided what is known before it is done.
-    let answer = cluster.meta.submit(&ending.who, change, None).await?;
-    let resolved = resolution.carry_out(&mut servers).await.map_err(refused)?;
+    // Record who decided what before applying the decision.
+    let answer = cluster.meta.submit(&request.who, change, None).await?;
+    let resolved = resolution.apply(&mut servers).await.map_err(refused)?;
     let mut notes = resolved.notes;
-    notes.insert(0, format!("{} branches were ended", resolved.ended));
+    notes.insert(0, format!("{} branches were resolved", resolved.ended));
     Ok((answer, notes))
 }

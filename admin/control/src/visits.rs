@@ -1,26 +1,28 @@
-//! Visits to shards, made by a task on the thread that their connections live on, for callers on any.
+//! Runs admin tasks that access shards on the thread that owns the shard connections, for callers on any
+//! thread.
 
-use crate::import::{self, Imported, Wanted, WholeDatabase};
-use crate::refresh::{self, Refresh};
-use crate::transactions::{self, Ending};
+use crate::connection::PROBE_TIMEOUT;
+use crate::import::{self, DatabaseImportParams, ImportParams, ImportResult};
+use crate::refresh::{self, RefreshParams};
+use crate::transactions::{self, ResolveParams};
 use crate::{Cluster, ShardConfig, drift, inspect, owner, prepare, probe, reshard};
 use admin_types::report::{Finding, Report, Severity};
 use admin_types::transaction::{TransactionList, TransactionView};
-use catalog::{Answer, JobId};
+use catalog::{ChangeResult, JobId};
 use meta_client::{BoxFuture, MetaError};
-use rebalance::rehearse::Rehearsal;
+use rebalance::rehearse::DryRunReport;
 use schema::size::TableSizes;
 use shard::Timeouts;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Requests that may wait for the task.
+/// Capacity of the request queue.
 const WAITING_MAX: usize = 16;
 
-enum Ask {
+enum ShardTask {
     Probe {
-        as_guest: bool,
+        as_external: bool,
         account: Box<ShardConfig>,
         reply: oneshot::Sender<Vec<Finding>>,
     },
@@ -28,7 +30,7 @@ enum Ask {
         account: Box<ShardConfig>,
         reply: oneshot::Sender<Result<(), String>>,
     },
-    Take {
+    Claim {
         account: Box<ShardConfig>,
         reply: oneshot::Sender<Result<(), String>>,
     },
@@ -36,24 +38,24 @@ enum Ask {
         reply: oneshot::Sender<Report>,
     },
     Refresh {
-        wanted: Refresh,
-        reply: oneshot::Sender<Result<(Answer, Vec<String>), MetaError>>,
+        params: RefreshParams,
+        reply: oneshot::Sender<Result<(ChangeResult, Vec<String>), MetaError>>,
     },
     Reshard {
-        wanted: Box<reshard::Wanted>,
-        reply: oneshot::Sender<Result<(Answer, Vec<String>), MetaError>>,
+        params: Box<reshard::ReshardParams>,
+        reply: oneshot::Sender<Result<(ChangeResult, Vec<String>), MetaError>>,
     },
     Import {
-        wanted: Box<Wanted>,
-        reply: oneshot::Sender<Result<Imported, MetaError>>,
+        params: Box<ImportParams>,
+        reply: oneshot::Sender<Result<ImportResult, MetaError>>,
     },
-    Rehearse {
+    ValidateCutover {
         job: JobId,
-        reply: oneshot::Sender<Result<Rehearsal, MetaError>>,
+        reply: oneshot::Sender<Result<DryRunReport, MetaError>>,
     },
     ImportDatabase {
-        wanted: Box<WholeDatabase>,
-        reply: oneshot::Sender<Result<(Answer, Vec<String>), MetaError>>,
+        params: Box<DatabaseImportParams>,
+        reply: oneshot::Sender<Result<(ChangeResult, Vec<String>), MetaError>>,
     },
     Sizes {
         reply: oneshot::Sender<Arc<TableSizes>>,
@@ -66,22 +68,21 @@ enum Ask {
         reply: oneshot::Sender<Result<TransactionView, MetaError>>,
     },
     Resolve {
-        ending: Ending,
-        reply: oneshot::Sender<Result<(Answer, Vec<String>), MetaError>>,
+        params: ResolveParams,
+        reply: oneshot::Sender<Result<(ChangeResult, Vec<String>), MetaError>>,
     },
 }
 
-/// How the task is reached.
-pub(crate) struct Visits {
+/// Handle for sending requests to the shard task.
+pub(crate) struct ShardTasks {
     accounts: Vec<ShardConfig>,
     new_shards: Option<ShardConfig>,
-    ask: mpsc::Sender<Ask>,
+    sender: mpsc::Sender<ShardTask>,
 }
 
-impl Visits {
-    /// Starts the task. `new_shards` is the
-    /// account for shards that `accounts` does not name. Tables are compared with the catalog every
-    /// `drift_check`, or only by an inspection if it is zero.
+impl ShardTasks {
+    /// Starts the task. `new_shards` is the account for shards that `accounts` does not list. `drift_check`
+    /// is the interval of the schema drift check; if it is zero, only inspections check for drift.
     pub(crate) fn start(
         cluster: Arc<Cluster>,
         accounts: Vec<ShardConfig>,
@@ -93,17 +94,17 @@ impl Visits {
             let check = async move || drift::watch(&cluster, drift_check).await;
             supervisor::spawn_local("schema_drift_check", check);
         }
-        let (ask, mut asked) = mpsc::channel(WAITING_MAX);
-        let serve = async move || visit(cluster.clone(), &mut asked).await;
+        let (sender, mut requests) = mpsc::channel(WAITING_MAX);
+        let serve = async move || serve_requests(cluster.clone(), &mut requests).await;
         supervisor::spawn_local("admin_commands", serve);
         Self {
             accounts,
             new_shards,
-            ask,
+            sender,
         }
     }
 
-    /// The account for a shard at an address.
+    /// Returns the configured account for a shard, with the given address.
     fn account(&self, name: &str, host: &str, port: u16) -> Option<Box<ShardConfig>> {
         let own = self.accounts.iter().find(|a| a.name == name);
         let account = own.or(self.new_shards.as_ref())?.clone();
@@ -115,49 +116,49 @@ impl Visits {
         }))
     }
 
-    fn asked<T: Send + 'static>(
+    fn call<T: Send + 'static>(
         &self,
-        make: impl FnOnce(oneshot::Sender<T>) -> Ask,
+        make: impl FnOnce(oneshot::Sender<T>) -> ShardTask,
         lost: impl FnOnce(String) -> T + Send + 'static,
     ) -> BoxFuture<T> {
-        let (reply, answer) = oneshot::channel();
-        let (ask, request) = (self.ask.clone(), make(reply));
+        let (reply, response) = oneshot::channel();
+        let (sender, request) = (self.sender.clone(), make(reply));
         Box::pin(async move {
-            if ask.send(request).await.is_err() {
+            if sender.send(request).await.is_err() {
                 return lost("the proxy is shutting down".to_string());
             }
-            match answer.await {
+            match response.await {
                 Ok(value) => value,
                 Err(_) => lost("the inspection was interrupted".to_string()),
             }
         })
     }
 
-    /// Inspects a server that is to become a shard, or to take one's place.
+    /// Inspects a server that is to become a new shard or a shard's replacement.
     pub(crate) fn probe(
         &self,
         (name, host, port): (&str, &str, u16),
-        as_guest: bool,
+        as_external: bool,
     ) -> BoxFuture<Vec<Finding>> {
         let Some(account) = self.account(name, host, port) else {
-            let text = "this proxy has no account for it";
+            let text = "this proxy has no account for the server";
             let advice =
-                "put a [[shards]] entry or [new_shards] into the configuration of every proxy";
+                "add a [[shards]] entry or [new_shards] to the configuration of every proxy";
             let found = Finding::new(Severity::Critical, format!("shard {name}"), text, advice);
             return Box::pin(async move { vec![found] });
         };
         let subject = format!("shard {name}");
-        self.asked(
-            |reply| Ask::Probe {
+        self.call(
+            |reply| ShardTask::Probe {
                 account,
-                as_guest,
+                as_external,
                 reply,
             },
-            move |why| vec![unknown(&subject, why)],
+            move |why| vec![inspection_failed(&subject, why)],
         )
     }
 
-    /// Makes the databases of the others on a server that becomes a shard.
+    /// Copies the schema of the other shards to a server that becomes a shard.
     pub(crate) fn prepare(
         &self,
         name: &str,
@@ -165,209 +166,209 @@ impl Visits {
         port: u16,
     ) -> BoxFuture<Result<(), String>> {
         match self.account(name, host, port) {
-            Some(account) => self.asked(|reply| Ask::Prepare { account, reply }, Err),
-            None => Box::pin(async { Err("this proxy has no account for it".to_string()) }),
+            Some(account) => self.call(|reply| ShardTask::Prepare { account, reply }, Err),
+            None => Box::pin(async { Err("this proxy has no account for the server".to_string()) }),
         }
     }
 
-    /// Makes a server this cluster's, whatever rows it has: somebody has said so.
-    pub(crate) fn take(&self, name: &str, host: &str, port: u16) -> BoxFuture<Result<(), String>> {
+    /// Claims a server for this cluster regardless of its data, at the operator's request.
+    pub(crate) fn claim(&self, name: &str, host: &str, port: u16) -> BoxFuture<Result<(), String>> {
         match self.account(name, host, port) {
-            Some(account) => self.asked(|reply| Ask::Take { account, reply }, Err),
-            None => Box::pin(async { Err("this proxy has no account for it".to_string()) }),
+            Some(account) => self.call(|reply| ShardTask::Claim { account, reply }, Err),
+            None => Box::pin(async { Err("this proxy has no account for the server".to_string()) }),
         }
     }
 
-    /// Enters a table that the shards have already into the catalog.
-    pub(crate) fn import(&self, wanted: Wanted) -> BoxFuture<Result<Imported, MetaError>> {
-        let wanted = Box::new(wanted);
-        self.asked(
-            |reply| Ask::Import { wanted, reply },
+    /// Imports a table that already exists on the shards into the catalog.
+    pub(crate) fn import(&self, params: ImportParams) -> BoxFuture<Result<ImportResult, MetaError>> {
+        let params = Box::new(params);
+        self.call(
+            |reply| ShardTask::Import { params, reply },
             |why| Err(MetaError::Unknown(why)),
         )
     }
 
-    /// Enters all tables of a database that a shard has into the catalog.
+    /// Imports all tables of a database on one shard into the catalog.
     pub(crate) fn import_database(
         &self,
-        wanted: WholeDatabase,
-    ) -> BoxFuture<Result<(Answer, Vec<String>), MetaError>> {
-        let wanted = Box::new(wanted);
-        self.asked(
-            |reply| Ask::ImportDatabase { wanted, reply },
+        params: DatabaseImportParams,
+    ) -> BoxFuture<Result<(ChangeResult, Vec<String>), MetaError>> {
+        let params = Box::new(params);
+        self.call(
+            |reply| ShardTask::ImportDatabase { params, reply },
             |why| Err(MetaError::Unknown(why)),
         )
     }
 
-    /// What the switch of a redistribution would meet now.
-    pub(crate) fn rehearse(&self, job: JobId) -> BoxFuture<Result<Rehearsal, MetaError>> {
-        self.asked(
-            |reply| Ask::Rehearse { job, reply },
+    /// Checks what would block the cutover of a resharding job right now.
+    pub(crate) fn validate_cutover(&self, job: JobId) -> BoxFuture<Result<DryRunReport, MetaError>> {
+        self.call(
+            |reply| ShardTask::ValidateCutover { job, reply },
             |why| Err(MetaError::Unknown(why)),
         )
     }
 
-    /// Starts redistributions.
+    /// Starts resharding jobs.
     pub(crate) fn reshard(
         &self,
-        wanted: reshard::Wanted,
-    ) -> BoxFuture<Result<(Answer, Vec<String>), MetaError>> {
-        let wanted = Box::new(wanted);
-        self.asked(
-            |reply| Ask::Reshard { wanted, reply },
+        params: reshard::ReshardParams,
+    ) -> BoxFuture<Result<(ChangeResult, Vec<String>), MetaError>> {
+        let params = Box::new(params);
+        self.call(
+            |reply| ShardTask::Reshard { params, reply },
             |why| Err(MetaError::Unknown(why)),
         )
     }
 
-    /// Reads a table of the catalog again.
+    /// Refreshes a table's definition in the catalog from its shards.
     pub(crate) fn refresh(
         &self,
-        wanted: Refresh,
-    ) -> BoxFuture<Result<(Answer, Vec<String>), MetaError>> {
-        self.asked(
-            |reply| Ask::Refresh { wanted, reply },
+        params: RefreshParams,
+    ) -> BoxFuture<Result<(ChangeResult, Vec<String>), MetaError>> {
+        self.call(
+            |reply| ShardTask::Refresh { params, reply },
             |why| Err(MetaError::Unknown(why)),
         )
     }
 
-    /// Branches of transactions that wait for a decision.
+    /// Lists in-doubt transaction branches.
     pub(crate) fn transactions(&self) -> BoxFuture<Result<TransactionList, MetaError>> {
-        self.asked(
-            |reply| Ask::Transactions { reply },
+        self.call(
+            |reply| ShardTask::Transactions { reply },
             |why| Err(MetaError::Unavailable(why)),
         )
     }
 
-    /// How large tables are.
+    /// Returns estimated table sizes.
     pub(crate) fn sizes(&self) -> BoxFuture<Arc<TableSizes>> {
-        self.asked(|reply| Ask::Sizes { reply }, |_| Arc::default())
+        self.call(|reply| ShardTask::Sizes { reply }, |_| Arc::default())
     }
 
-    /// What became of one.
+    /// Returns the outcome of one distributed transaction.
     pub(crate) fn transaction(
         &self,
         name: String,
     ) -> BoxFuture<Result<TransactionView, MetaError>> {
-        self.asked(
-            |reply| Ask::Transaction { name, reply },
+        self.call(
+            |reply| ShardTask::Transaction { name, reply },
             |why| Err(MetaError::Unavailable(why)),
         )
     }
 
-    /// Ends one whose home is lost.
+    /// Resolves a transaction whose coordinator shard is lost.
     pub(crate) fn resolve(
         &self,
-        ending: Ending,
-    ) -> BoxFuture<Result<(Answer, Vec<String>), MetaError>> {
-        self.asked(
-            |reply| Ask::Resolve { ending, reply },
+        params: ResolveParams,
+    ) -> BoxFuture<Result<(ChangeResult, Vec<String>), MetaError>> {
+        self.call(
+            |reply| ShardTask::Resolve { params, reply },
             |why| Err(MetaError::Unknown(why)),
         )
     }
 
-    /// A health report of everything.
+    /// Inspects the whole cluster and returns a health report.
     pub(crate) fn inspect(&self) -> BoxFuture<Report> {
-        self.asked(
-            |reply| Ask::Inspect { reply },
-            |why| Report::new(vec![unknown("inspection", why)]),
+        self.call(
+            |reply| ShardTask::Inspect { reply },
+            |why| Report::new(vec![inspection_failed("inspection", why)]),
         )
     }
 }
 
-/// Does what is asked, one request after the other, but imports beside them.
-async fn visit(cluster: Arc<Cluster>, asked: &mut mpsc::Receiver<Ask>) {
-    while let Some(request) = asked.recv().await {
-        // Who asked may have gone away.
+/// Serves requests one at a time; slow ones, such as imports, run in their own tasks.
+async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<ShardTask>) {
+    while let Some(request) = requests.recv().await {
+        // Send errors are ignored, because the caller may have gone away.
         match request {
-            Ask::Probe {
+            ShardTask::Probe {
                 account,
-                as_guest,
+                as_external,
                 reply,
             } => {
-                let _ = reply.send(probe::probe(&cluster, &account, as_guest).await);
+                let _ = reply.send(probe::probe(&cluster, &account, as_external).await);
             }
-            Ask::Prepare { account, reply } => {
-                let _ = reply.send(fill(&cluster, &account).await);
+            ShardTask::Prepare { account, reply } => {
+                let _ = reply.send(provision(&cluster, &account).await);
             }
-            Ask::Take { account, reply } => {
-                let _ = reply.send(take(&cluster, &account).await);
+            ShardTask::Claim { account, reply } => {
+                let _ = reply.send(claim(&cluster, &account).await);
             }
-            Ask::Inspect { reply } => {
+            ShardTask::Inspect { reply } => {
                 let _ = reply.send(inspect::inspect(&cluster).await);
             }
-            Ask::Refresh { wanted, reply } => {
-                let _ = reply.send(refresh::refresh(&cluster, &wanted).await);
+            ShardTask::Refresh { params, reply } => {
+                let _ = reply.send(refresh::refresh(&cluster, &params).await);
             }
-            Ask::Reshard { wanted, reply } => {
+            ShardTask::Reshard { params, reply } => {
                 let cluster = cluster.clone();
                 tokio::task::spawn_local(async move {
-                    let _ = reply.send(reshard::start(&cluster, *wanted).await);
+                    let _ = reply.send(reshard::start(&cluster, *params).await);
                 });
             }
-            Ask::Import { wanted, reply } => {
-                // Every row is read: nobody else waits for that.
+            ShardTask::Import { params, reply } => {
+                // An import reads every row, so other requests must not wait for it.
                 let cluster = cluster.clone();
                 tokio::task::spawn_local(async move {
-                    let _ = reply.send(import::import(&cluster, *wanted).await);
+                    let _ = reply.send(import::import(&cluster, *params).await);
                 });
             }
-            Ask::Rehearse { job, reply } => {
+            ShardTask::ValidateCutover { job, reply } => {
                 let cluster = cluster.clone();
                 tokio::task::spawn_local(async move {
-                    let _ = reply.send(reshard::rehearsed(&cluster, job).await);
+                    let _ = reply.send(reshard::validate_cutover(&cluster, job).await);
                 });
             }
-            Ask::ImportDatabase { wanted, reply } => {
+            ShardTask::ImportDatabase { params, reply } => {
                 let cluster = cluster.clone();
                 tokio::task::spawn_local(async move {
-                    let _ = reply.send(import::import_database(&cluster, *wanted).await);
+                    let _ = reply.send(import::import_database(&cluster, *params).await);
                 });
             }
-            Ask::Sizes { reply } => {
-                // What takes long is there for the next one who asks.
+            ShardTask::Sizes { reply } => {
+                // If this outlasts the caller, the result is cached for the next one.
                 let cluster = cluster.clone();
                 tokio::task::spawn_local(async move {
                     let (shards, catalog) = (cluster.shards.all(), cluster.catalog());
                     let _ = reply.send(cluster.sizes.of(&shards, &catalog).await);
                 });
             }
-            Ask::Transactions { reply } => {
+            ShardTask::Transactions { reply } => {
                 let _ = reply.send(Ok(transactions::list(&cluster).await));
             }
-            Ask::Transaction { name, reply } => {
+            ShardTask::Transaction { name, reply } => {
                 let _ = reply.send(transactions::show(&cluster, &name).await);
             }
-            Ask::Resolve { ending, reply } => {
-                let _ = reply.send(transactions::resolve(&cluster, &ending).await);
+            ShardTask::Resolve { params, reply } => {
+                let _ = reply.send(transactions::resolve(&cluster, &params).await);
             }
         }
         supervisor::succeeded();
     }
 }
 
-async fn fill(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
-    // Whoever had it was looked for before.
+async fn provision(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
+    // The previous owner has already been checked.
     if !account.manager_user.is_empty() {
-        take(cluster, account).await?;
+        claim(cluster, account).await?;
     }
-    let login = account.strongest(Timeouts::connecting_within(probe::PROBE_TIME))?;
-    prepare::fill(&login, &cluster.catalog(), &cluster.shards.all()).await
+    let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT))?;
+    prepare::copy_schema(&login, &cluster.catalog(), &cluster.shards.all()).await
 }
 
-async fn take(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
-    let login = account.strongest(Timeouts::connecting_within(probe::PROBE_TIME))?;
+async fn claim(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
+    let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT))?;
     if account.manager_user.is_empty() {
         if cluster.catalog().shard_named(&account.name).is_some() {
             return Ok(());
         }
-        // Redistributions note there how far they are.
+        // Resharding jobs record their progress in the system database.
         let prepared = shard::account::prepare_system(&login).await;
         return prepared.map_err(|e| e.to_string());
     }
-    let taken = owner::take(&login, &cluster.catalog()).await;
-    taken.map_err(|e| e.to_string())
+    let claimed = owner::claim(&login, &cluster.catalog()).await;
+    claimed.map_err(|e| e.to_string())
 }
 
-fn unknown(subject: &str, why: String) -> Finding {
+fn inspection_failed(subject: &str, why: String) -> Finding {
     Finding::new(Severity::Critical, subject, why, "try again")
 }

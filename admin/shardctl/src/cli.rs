@@ -1,20 +1,20 @@
-//! Arguments of the command line.
+//! Command-line arguments of `shardctl`.
 
 use crate::noun::*;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// Inspect a Shardwright cluster and change it.
+/// Inspect and administer a Shardwright cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "shardctl",
     version,
     about,
-    after_help = "Exit codes: 0 done, 1 refused or failed, \
-    2 wrong arguments, 3 no answer (it may have happened).\n`inspect`: 0 ok, 10 warnings, 20 critical."
+    after_help = "Exit codes: 0 success, 1 refused or failed, 2 invalid arguments, 3 no response (the \
+        change may have been applied).\n`inspect`: 0 ok, 10 warnings, 20 critical."
 )]
 pub(crate) struct Cli {
-    /// Admin port of a proxy.
+    /// Address of a proxy's admin port.
     #[arg(
         long,
         global = true,
@@ -22,148 +22,148 @@ pub(crate) struct Cli {
         env = "SHARDWRIGHT_ENDPOINT"
     )]
     pub(crate) endpoint: String,
-    /// File with the token of the admin port; a quickstart needs none.
+    /// File containing the admin token; not needed for a quickstart cluster.
     #[arg(long, global = true, env = "SHARDWRIGHT_TOKEN_FILE")]
     pub(crate) token_file: Option<PathBuf>,
-    /// PEM file with the authority that signed the certificate of the admin port (admin.tls_cert); the port
-    /// is asked over TLS then. Needed beyond this machine.
+    /// PEM file of the CA that signed the admin port's certificate (admin.tls_cert). Enables TLS; required
+    /// for remote hosts.
     #[arg(long, global = true, env = "SHARDWRIGHT_TLS_CA")]
     pub(crate) tls_ca: Option<PathBuf>,
-    /// Tables for people, or JSON for programs.
+    /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Format::Table)]
     pub(crate) output: Format,
-    /// What to show or change.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// How answers are shown.
+/// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable tables.
     Table,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
 }
 
-/// How a change is made.
+/// Options shared by all subcommands that change the cluster.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct How {
-    /// Only say what would happen.
+pub(crate) struct ChangeOptions {
+    /// Validate the command and report what it would do, without changing anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask before a change that is hard to take back.
+    /// Skip the confirmation prompt for changes that are hard to reverse.
     #[arg(long, short)]
     pub(crate) yes: bool,
-    /// Only if the catalog is at this epoch (`shardctl version` shows it).
+    /// Apply the change only if the catalog is at this epoch (see `shardctl version`).
     #[arg(long)]
     pub(crate) expected_epoch: Option<u64>,
 }
 
-/// What there is.
+/// The top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// The nodes of the metadata service.
+    /// Manage the nodes of the metadata service.
     Cluster {
         #[command(subcommand)]
         verb: cluster::Verb,
     },
-    /// Shards.
+    /// Add, list and remove shards and external servers.
     Shard {
         #[command(subcommand)]
         verb: shard::Verb,
     },
-    /// Databases.
+    /// List and import databases.
     Database {
         #[command(subcommand)]
         verb: database::Verb,
     },
-    /// Tables and where they are.
+    /// List, import and refresh tables.
     Table {
         #[command(subcommand)]
         verb: table::Verb,
     },
-    /// Sharding rules for tables to come.
+    /// Manage sharding rules for tables that do not exist yet.
     Rule {
         #[command(subcommand)]
         verb: rule::Verb,
     },
-    /// Move rows to other shards while applications go on.
+    /// Move rows between shards online.
     Reshard {
         #[command(subcommand)]
         verb: reshard::Verb,
     },
-    /// Running proxies.
+    /// List, drain and fence proxies; show their counters and log levels.
     Proxy {
         #[command(subcommand)]
         verb: proxy::Verb,
     },
-    /// Clients' sessions, at every proxy.
+    /// List client sessions on all proxies.
     Session {
         #[command(subcommand)]
         verb: session::Verb,
     },
-    /// Transactions over several shards that wait for a decision.
+    /// List and resolve in-doubt distributed transactions.
     Txn {
         #[command(subcommand)]
         verb: txn::Verb,
     },
-    /// What is not as it should be, and who hears of it.
+    /// List and silence alerts.
     Alert {
         #[command(subcommand)]
         verb: alert::Verb,
     },
-    /// Statements that are refused or limited.
+    /// Block or throttle statements with traffic rules.
     Traffic {
         #[command(subcommand)]
         verb: traffic::Verb,
     },
-    /// Users of the cluster and what they may do.
+    /// Manage users and their privileges.
     User {
         #[command(subcommand)]
         verb: user::Verb,
     },
-    /// AUTO_INCREMENT of sharded tables.
+    /// List and raise the AUTO_INCREMENT sequences of sharded tables.
     Sequence {
         #[command(subcommand)]
         verb: sequence::Verb,
     },
-    /// Settings of the whole cluster.
+    /// Show and change cluster-wide settings.
     Settings {
         #[command(subcommand)]
         verb: settings::Verb,
     },
-    /// Who changed what, newest first.
+    /// Show the audit log of cluster changes, newest first.
     Audit {
-        /// How many.
+        /// Maximum number of records to show.
         #[arg(long, default_value_t = 20)]
         limit: usize,
         #[command(subcommand)]
         verb: Option<audit::Verb>,
     },
-    /// A health report of everything.
+    /// Run health checks on the whole cluster and print a report.
     #[command(
         after_help = "Examples:\n  shardctl inspect\n  shardctl inspect --markdown >report.md\n  \
         shardctl inspect --output json | jq '.findings[] | select(.severity != \"ok\")'"
     )]
     Inspect {
-        /// As a Markdown page.
+        /// Print the report as Markdown.
         #[arg(long)]
         markdown: bool,
     },
-    /// Versions, and the epoch of the catalog.
+    /// Show the shardctl and proxy versions and the catalog epoch.
     Version,
-    /// A completion script for a shell.
+    /// Print a shell completion script.
     #[command(
         after_help = "Example:\n  shardctl completions bash >/etc/bash_completion.d/shardctl"
     )]
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
-    /// Manual pages, into a folder.
+    /// Write man pages to a directory.
     Man {
-        /// The folder.
+        /// Output directory.
         dir: PathBuf,
     },
 }

@@ -1,10 +1,11 @@
-//! Requests to the admin port.
+//! HTTP client for the admin API.
 
-use crate::Failed;
-use crate::cli::{Cli, Format, How};
+use crate::CliError;
+use crate::cli::{Cli, Format, ChangeOptions};
 use crate::output;
-use admin_types::order::{Order, OrderReply, OrderRequest};
-use catalog::Answer;
+use crate::summary::Summary;
+use admin_types::order::{AdminCommand, CommandResponse, CommandRequest};
+use catalog::ChangeResult;
 use meta_client::http::{Http, HttpError};
 use meta_client::{ClusterView, MetaError};
 use serde::Serialize;
@@ -12,45 +13,45 @@ use serde::de::DeserializeOwned;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// How long reading may take.
-const READ_TIME: Duration = Duration::from_secs(30);
-/// How long a change may take; a node that joins is sent everything.
-const CHANGE_TIME: Duration = Duration::from_secs(90);
+/// Timeout for read requests.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for changes. It is longer because a joining metadata node receives the whole state.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// A connection to one admin port.
+/// Client for one proxy's admin port.
 pub(crate) struct Client {
     http: Http,
     has_tls: bool,
     has_no_token: bool,
     endpoint: String,
-    /// How answers are shown.
+    /// Output format.
     pub(crate) format: Format,
 }
 
-fn failed(e: HttpError, has_tls: bool) -> Failed {
+fn to_cli_error(e: HttpError, has_tls: bool) -> CliError {
     let code = match &e {
-        HttpError::NoAnswer { .. } | HttpError::Refused(MetaError::Unknown(_)) => 3,
+        HttpError::NoResponse { .. } | HttpError::Refused(MetaError::Unknown(_)) => 3,
         _ => 1,
     };
     let text = match e {
         HttpError::NotSent { at, why } => format!(
-            "cannot reach the admin port at {at}: {why}. Is the proxy running? --endpoint says where"
+            "cannot reach the admin port at {at}: {why}. Check that the proxy is running and that \
+             --endpoint is correct"
         ),
-        HttpError::NoAnswer { at, why } => {
+        HttpError::NoResponse { at, why } => {
             let tls = match has_tls {
                 true => "",
-                false => ". If the port speaks TLS, --tls-ca is missing",
+                false => ". If the port uses TLS, pass --tls-ca",
             };
-            format!("no answer from {at} ({why}); it may have happened{tls}")
+            format!("no response from {at} ({why}); the request may have been executed{tls}")
         }
         HttpError::Refused(MetaError::Unauthorized) => {
-            "the token is missing or wrong: --token-file names the file that admin.token_file of the \
-             proxy names"
+            "the admin token is missing or invalid: pass the proxy's admin.token_file with --token-file"
                 .to_string()
         }
         HttpError::Refused(e) => e.to_string(),
     };
-    Failed { text, code }
+    CliError { text, code }
 }
 
 fn is_loopback(at: &str) -> bool {
@@ -59,13 +60,13 @@ fn is_loopback(at: &str) -> bool {
     host == "localhost" || ip.is_some_and(|ip| ip.is_loopback())
 }
 
-/// Host and port, also of the address that a browser shows.
+/// Extracts `host:port` from an endpoint, which may also be a URL.
 fn address(endpoint: &str, has_tls: bool) -> Result<&str, String> {
     if let Some(at) = endpoint.strip_prefix("https://") {
         return match has_tls {
             true => Ok(at.trim_end_matches('/')),
             false => Err(format!(
-                "{endpoint}: --tls-ca is needed, the authority that signed its certificate"
+                "{endpoint} requires --tls-ca with the CA that signed its certificate"
             )),
         };
     }
@@ -74,7 +75,7 @@ fn address(endpoint: &str, has_tls: bool) -> Result<&str, String> {
 }
 
 impl Client {
-    pub(crate) fn new(cli: &Cli) -> Result<Self, Failed> {
+    pub(crate) fn new(cli: &Cli) -> Result<Self, CliError> {
         let token = match &cli.token_file {
             Some(path) => std::fs::read_to_string(path)
                 .map_err(|e| format!("{}: {e}", path.display()))?
@@ -84,10 +85,10 @@ impl Client {
         };
         let user = std::env::var("USER").unwrap_or_else(|_| "shardctl".to_string());
         let user: String = user.chars().filter(char::is_ascii_graphic).collect();
-        let tls = cli.tls_ca.as_deref().map(tls::trusting).transpose()?;
+        let tls = cli.tls_ca.as_deref().map(tls::client_config).transpose()?;
         let has_tls = tls.is_some();
         Ok(Self {
-            http: Http::new(&token, tls)?.in_name_of(&user),
+            http: Http::new(&token, tls)?.on_behalf_of(&user),
             has_tls,
             has_no_token: token.is_empty(),
             endpoint: address(&cli.endpoint, has_tls)?.to_string(),
@@ -95,74 +96,84 @@ impl Client {
         })
     }
 
-    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failed> {
-        self.may_hear(&self.endpoint)?;
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
+        self.check_encrypted(&self.endpoint)?;
         self.http
-            .get(&self.endpoint, path, READ_TIME)
+            .get(&self.endpoint, path, READ_TIMEOUT)
             .await
-            .map_err(|e| failed(e, self.has_tls))
+            .map_err(|e| to_cli_error(e, self.has_tls))
     }
 
     pub(crate) async fn post<B: Serialize, T: DeserializeOwned>(
         &self,
         path: &str,
         body: &B,
-    ) -> Result<T, Failed> {
-        self.may_hear(&self.endpoint)?;
+    ) -> Result<T, CliError> {
+        self.check_encrypted(&self.endpoint)?;
         self.http
-            .post(&self.endpoint, path, body, CHANGE_TIME)
+            .post(&self.endpoint, path, body, CHANGE_TIMEOUT)
             .await
-            .map_err(|e| failed(e, self.has_tls))
+            .map_err(|e| to_cli_error(e, self.has_tls))
     }
 
-    /// Founds the metadata service on a node, which is asked directly: there is no proxy yet.
-    pub(crate) async fn init(&self, node: &str) -> Result<ClusterView, Failed> {
-        self.may_hear(node)?;
+    /// Bootstraps the metadata service on `node`. The request goes directly to the node, because no proxy
+    /// exists yet.
+    pub(crate) async fn init(&self, node: &str) -> Result<ClusterView, CliError> {
+        self.check_encrypted(node)?;
         let nothing = serde_json::json!({});
-        let sent = self.http.post(node, "/v1/init", &nothing, CHANGE_TIME);
-        sent.await.map_err(|e| failed(e, self.has_tls))
+        let sent = self.http.post(node, "/v1/init", &nothing, CHANGE_TIMEOUT);
+        sent.await.map_err(|e| to_cli_error(e, self.has_tls))
     }
 
-    /// The token must not travel in clear.
-    fn may_hear(&self, at: &str) -> Result<(), Failed> {
+    /// Refuses to send the token unencrypted to a non-loopback address.
+    fn check_encrypted(&self, at: &str) -> Result<(), CliError> {
         if self.has_tls || self.has_no_token || is_loopback(at) {
             return Ok(());
         }
         let text = format!(
-            "{at} is not an address on loopback: --tls-ca is needed, so that the token does not travel in \
-             clear"
+            "refusing to send the token unencrypted to {at}, which is not a loopback address: pass --tls-ca"
         );
         Err(text.into())
     }
 
-    /// Gives an order and shows what came of it. `danger` is what a person is asked first.
-    pub(crate) async fn order(
+    /// Executes an admin command and prints its result. If `confirmation` is set, the user must confirm it
+    /// first, except in a dry run.
+    pub(crate) async fn execute(
         &self,
-        order: Order,
-        how: &How,
-        danger: Option<&str>,
-    ) -> Result<u8, Failed> {
-        if let Some(question) = danger.filter(|_| !how.dry_run) {
-            output::confirm(question, how.yes)?;
+        command: AdminCommand,
+        options: &ChangeOptions,
+        confirmation: Option<&str>,
+    ) -> Result<u8, CliError> {
+        let summary = Summary::of(&command);
+        self.execute_as(summary, command, options, confirmation)
+            .await
+    }
+
+    /// Like [`Client::execute`], but describes the command with `summary`.
+    pub(crate) async fn execute_as(
+        &self,
+        summary: Summary,
+        command: AdminCommand,
+        options: &ChangeOptions,
+        confirmation: Option<&str>,
+    ) -> Result<u8, CliError> {
+        if let Some(question) = confirmation.filter(|_| !options.dry_run) {
+            output::confirm(question, options.yes)?;
         }
-        let request = OrderRequest {
-            order,
-            dry_run: how.dry_run,
-            expected_epoch: how.expected_epoch,
+        let is_plan = options.dry_run && matches!(command, AdminCommand::Reshard { .. });
+        let request = CommandRequest {
+            command,
+            dry_run: options.dry_run,
+            expected_epoch: options.expected_epoch,
         };
-        let reply: OrderReply = self.post("/v1/orders", &request).await?;
+        let response: CommandResponse = self.post("/v1/commands", &request).await?;
         if self.format == Format::Json {
-            return output::json(&reply);
+            return output::json(&response);
         }
-        reply.notes.iter().for_each(|n| println!("note: {n}"));
-        let what = if reply.dry_run {
-            "would be done"
-        } else {
-            "done"
-        };
-        match reply.answer {
-            Answer::Done { epoch } => println!("{what}; the catalog is at epoch {epoch}"),
-            _ => println!("{what}"),
+        response.notes.iter().for_each(|n| println!("note: {n}"));
+        println!("{}", summary.message(response.dry_run));
+        if let (true, ChangeResult::Done { epoch }) = (is_plan, response.result) {
+            println!("Planned at catalog epoch {epoch} (see --expected-epoch).");
         }
         Ok(0)
     }

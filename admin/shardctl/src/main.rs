@@ -1,39 +1,41 @@
-//! The DBA's command line. Every verb is a request to the admin port of a proxy.
+//! `shardctl`, the administration CLI. Subcommands send requests to a proxy's admin port.
 //!
-//! Exit codes: 0 done, 1 refused or failed, 2 wrong arguments, 3 no answer (it may have happened);
-//! `inspect` ends with 0 ok, 10 warnings, 20 critical.
+//! Exit codes: 0 success, 1 refused or failed, 2 invalid arguments, 3 no response (the change may have been
+//! applied). `inspect` exits with 0 (ok), 10 (warnings) or 20 (critical).
 
 mod cli;
 mod client;
 mod noun;
 mod output;
 mod password;
+mod summary;
 
 use clap::{CommandFactory, Parser};
 use cli::{Cli, Command};
 use client::Client;
 use std::process::ExitCode;
 
-/// Something went wrong, and how to end.
-pub(crate) struct Failed {
-    /// For the person.
+/// An error that terminates the program.
+pub(crate) struct CliError {
+    /// Message printed to standard error.
     pub(crate) text: String,
-    /// For the shell.
+    /// Process exit code.
     pub(crate) code: u8,
 }
 
-/// The exit code of a verb that was carried out.
-pub(crate) type Shown = Result<u8, Failed>;
+/// Result of a subcommand; the success value is the exit code.
+pub(crate) type CliResult = Result<u8, CliError>;
 
-impl From<String> for Failed {
+impl From<String> for CliError {
     fn from(text: String) -> Self {
-        Failed { text, code: 1 }
+        CliError { text, code: 1 }
     }
 }
 
-/// A reader that goes away (`shardctl audit | head -3`) ends the command quietly, as it does others.
+/// Restores the default SIGPIPE action, so that `shardctl audit | head -3` exits quietly like other Unix
+/// tools.
 #[allow(unsafe_code)]
-fn end_with_the_reader() {
+fn restore_sigpipe() {
     // SAFETY: called before any other thread exists; SIG_DFL is a valid disposition for SIGPIPE.
     unsafe {
         libc::signal(libc::SIGPIPE, libc::SIG_DFL);
@@ -41,7 +43,7 @@ fn end_with_the_reader() {
 }
 
 fn main() -> ExitCode {
-    end_with_the_reader();
+    restore_sigpipe();
     let cli = Cli::parse();
     match &cli.command {
         Command::Completions { shell } => {
@@ -66,7 +68,7 @@ fn main() -> ExitCode {
     finish(runtime.block_on(run(&cli)))
 }
 
-fn finish(result: Result<u8, Failed>) -> ExitCode {
+fn finish(result: Result<u8, CliError>) -> ExitCode {
     match result {
         Ok(code) => code.into(),
         Err(e) => {
@@ -76,15 +78,15 @@ fn finish(result: Result<u8, Failed>) -> ExitCode {
     }
 }
 
-fn man_pages(dir: &std::path::Path) -> Result<u8, Failed> {
-    let failed = |e: std::io::Error| Failed::from(format!("{}: {e}", dir.display()));
+fn man_pages(dir: &std::path::Path) -> Result<u8, CliError> {
+    let failed = |e: std::io::Error| CliError::from(format!("{}: {e}", dir.display()));
     std::fs::create_dir_all(dir).map_err(failed)?;
     clap_mangen::generate_to(Cli::command(), dir).map_err(failed)?;
-    println!("man pages are in {}", dir.display());
+    println!("Wrote man pages to {}.", dir.display());
     Ok(0)
 }
 
-async fn run(cli: &Cli) -> Result<u8, Failed> {
+async fn run(cli: &Cli) -> Result<u8, CliError> {
     let client = Client::new(cli)?;
     match &cli.command {
         Command::Cluster { verb } => noun::cluster::run(&client, verb).await,

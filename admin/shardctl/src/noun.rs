@@ -1,4 +1,4 @@
-//! One file for each noun of the command line: its verbs, what they ask, how the answer is shown.
+//! One module per top-level subcommand, with its arguments, requests and output.
 
 pub(crate) mod alert;
 pub(crate) mod audit;

@@ -1,12 +1,12 @@
-//! Tables, JSON and questions.
+//! Terminal output: tables, JSON, timestamps and confirmation prompts.
 
-use crate::Failed;
-use admin_types::session::SilentProxy;
+use crate::CliError;
+use admin_types::session::UnreachableProxy;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use std::io::{BufRead, IsTerminal, Write};
 
-/// A table for people.
+/// Prints a table, or `none` if it has no rows.
 pub(crate) fn table(head: &[&str], rows: Vec<Vec<String>>) {
     if rows.is_empty() {
         println!("none");
@@ -21,35 +21,35 @@ pub(crate) fn table(head: &[&str], rows: Vec<Vec<String>>) {
     text.lines().for_each(|l| println!("{}", l.trim_end()));
 }
 
-/// The answer as it came, for programs.
-pub(crate) fn json<T: Serialize>(value: &T) -> Result<u8, Failed> {
+/// Prints a value as indented JSON and returns exit code 0.
+pub(crate) fn json<T: Serialize>(value: &T) -> Result<u8, CliError> {
     let text = serde_json::to_string_pretty(value).map_err(|e| e.to_string())?;
     println!("{text}");
     Ok(0)
 }
 
-/// Something that may not be known.
-pub(crate) fn maybe<T: ToString>(value: &Option<T>) -> String {
+/// Formats an optional value, with `-` for `None`.
+pub(crate) fn or_dash<T: ToString>(value: &Option<T>) -> String {
     value.as_ref().map_or_else(|| "-".to_string(), T::to_string)
 }
 
-/// What is missing in an answer of all proxies.
-pub(crate) fn silent(list: &[SilentProxy], stale: &Option<String>) {
+/// Prints to standard error why a cluster-wide result is incomplete.
+pub(crate) fn warn_incomplete(list: &[UnreachableProxy], stale: &Option<String>) {
     for s in list {
-        eprintln!("proxy {} ({}) {}", s.proxy, s.address, s.why);
+        eprintln!("proxy {} ({}) {}", s.proxy, s.address, s.error);
     }
     stale.iter().for_each(|why| eprintln!("{why}"));
 }
 
-/// Asks before a change that is hard to take back.
-pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failed> {
+/// Asks for confirmation unless `yes` is set. Fails if the user declines or standard input is not a terminal.
+pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
     if yes {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        return Err(format!("{question} Repeat it with --yes.").into());
+        return Err(format!("{question} Repeat the command with --yes to confirm.").into());
     }
-    eprint!("{question} Type yes to go on: ");
+    eprint!("{question} Type yes to continue: ");
     let _ = std::io::stderr().flush();
     let mut line = String::new();
     std::io::stdin()
@@ -58,11 +58,11 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failed> {
         .map_err(|e| e.to_string())?;
     match line.trim() {
         "yes" => Ok(()),
-        _ => Err("nothing was changed".to_string().into()),
+        _ => Err("cancelled; nothing was changed".to_string().into()),
     }
 }
 
-/// Milliseconds since 1970 as a time in UTC.
+/// Formats Unix milliseconds as a UTC timestamp.
 pub(crate) fn time(ms: u64) -> String {
     let (days, rest) = (ms / 86_400_000, ms / 1000 % 86_400);
     // Howard Hinnant's civil_from_days, for days since 1970.

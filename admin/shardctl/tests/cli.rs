@@ -1,4 +1,4 @@
-//! The command line without a cluster: arguments, files it writes, and exit codes.
+//! Tests of `shardctl` that need no cluster: argument parsing, generated files and exit codes.
 #![allow(clippy::unwrap_used)]
 
 use std::io::Read;
@@ -13,27 +13,27 @@ fn shardctl(args: &[&str]) -> Output {
 }
 
 #[test]
-fn wrong_arguments_end_with_2() {
+fn invalid_arguments_exit_with_2() {
     for args in [&["shard", "lst"][..], &["rule", "create", "shop.t"], &[]] {
         assert_eq!(shardctl(args).status.code(), Some(2), "{args:?}");
     }
-    let rights = shardctl(&["user", "grant", "app", "shop", "everything"]);
-    assert_eq!(rights.status.code(), Some(2));
+    let privileges = shardctl(&["user", "grant", "app", "shop", "everything"]);
+    assert_eq!(privileges.status.code(), Some(2));
 }
 
 #[test]
-fn a_port_that_nobody_listens_on_ends_with_1() {
+fn a_refused_connection_exits_with_1() {
     let free = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = free.local_addr().unwrap().to_string();
     drop(free);
     let out = shardctl(&["--endpoint", &at, "shard", "list"]);
-    let said = String::from_utf8(out.stderr).unwrap();
-    assert_eq!(out.status.code(), Some(1), "{said}");
-    assert!(said.contains("cannot reach the admin port"), "{said}");
+    let stderr = String::from_utf8(out.stderr).unwrap();
+    assert_eq!(out.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("cannot reach the admin port"), "{stderr}");
 }
 
 #[test]
-fn a_connection_that_ends_without_an_answer_ends_with_3() {
+fn a_connection_closed_without_a_response_exits_with_3() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = listener.local_addr().unwrap().to_string();
     let server = std::thread::spawn(move || {
@@ -42,13 +42,13 @@ fn a_connection_that_ends_without_an_answer_ends_with_3() {
     });
     let out = shardctl(&["--endpoint", &at, "settings", "set", "lease_ms", "5000"]);
     assert!(server.join().unwrap() > 0);
-    let said = String::from_utf8(out.stderr).unwrap();
-    assert_eq!(out.status.code(), Some(3), "{said}");
-    assert!(said.contains("it may have happened"), "{said}");
+    let stderr = String::from_utf8(out.stderr).unwrap();
+    assert_eq!(out.status.code(), Some(3), "{stderr}");
+    assert!(stderr.contains("may have been executed"), "{stderr}");
 }
 
 #[test]
-fn pages_and_completions() {
+fn man_pages_and_completions_are_generated() {
     let dir = std::env::temp_dir().join(format!("shardctl-man-{}", std::process::id()));
     let out = shardctl(&["man", dir.to_str().unwrap()]);
     assert!(out.status.success());

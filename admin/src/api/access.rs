@@ -1,6 +1,6 @@
-//! Who may use the API.
+//! Authentication and authorization for the admin API.
 
-use super::{App, Failed, failed};
+use super::{App, ApiError, api_error};
 use crate::host::is_local;
 use crate::role::{AccessRole, Tokens};
 use crate::wrong_token;
@@ -13,29 +13,29 @@ use catalog::Rejected;
 use meta_client::MetaError;
 use meta_client::http::USER_HEADER;
 
-/// Who may use the API.
+/// The access policy of the admin API and the dashboard.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ApiAccess {
-    /// Everybody who reaches the port, which is on loopback (a quickstart).
+    /// No token is required. Only for a port on loopback (quickstart).
     Open,
-    /// Whoever has a token, as far as its role goes.
+    /// A token is required, and its role limits what the caller may do.
     Tokens(Tokens),
-    /// Nobody: no token is configured.
+    /// All requests are refused, because no token is configured.
     Closed,
 }
 
-fn invalid(why: String) -> Failed {
-    failed(Rejected::Invalid(why).into())
+fn invalid(why: String) -> ApiError {
+    api_error(Rejected::Invalid(why).into())
 }
 
-/// What a role may not do.
-pub(super) fn beyond(role: AccessRole, needed: AccessRole) -> Failed {
+/// Builds the 403 response for a caller whose role is insufficient.
+pub(super) fn forbidden(role: AccessRole, needed: AccessRole) -> ApiError {
     let (role, needed) = (role.name(), needed.name());
-    let why = format!("this is for the role {needed}, and this token has the role {role}");
+    let why = format!("this request requires the role {needed}, but the token has the role {role}");
     (StatusCode::FORBIDDEN, Json(Rejected::Invalid(why).into()))
 }
 
-/// Lets a request through whose sender may send it; the role goes with it.
+/// Middleware that authorizes a request and stores the caller's role in its extensions.
 pub(super) async fn authorize(
     State(app): State<App>,
     mut request: Request,
@@ -49,26 +49,26 @@ pub(super) async fn authorize(
     let mut role = AccessRole::Admin;
     let refused = match &app.access {
         ApiAccess::Closed => Some(invalid(
-            "the administration of this process is closed: set admin.token_file".to_string(),
+            "the admin API of this process is disabled: set admin.token_file".to_string(),
         )),
         ApiAccess::Tokens(tokens) => match sent.and_then(|t| tokens.role_of(t)) {
             Some(known) => {
                 role = known;
-                let needed = AccessRole::of_request(request.method(), request.uri().path());
-                (role < needed).then(|| beyond(role, needed))
+                let needed = AccessRole::required_for_request(request.method(), request.uri().path());
+                (role < needed).then(|| forbidden(role, needed))
             }
             None => {
                 if authorization.is_some() {
-                    wrong_token::noted("API").await;
+                    wrong_token::record_failure("API").await;
                 }
-                Some(failed(MetaError::Unauthorized))
+                Some(api_error(MetaError::Unauthorized))
             }
         },
-        // A web page must not reach the port through somebody's browser: a header of our own makes the
-        // browser ask first, and the host must be this machine by name.
+        // Keep web pages from reaching the port through a browser: the custom header forces a CORS preflight,
+        // and the Host header must name the loopback interface.
         ApiAccess::Open if headers.contains_key(USER_HEADER) && is_local(headers) => None,
         ApiAccess::Open => Some(invalid(format!(
-            "send the header {USER_HEADER}, to 127.0.0.1"
+            "without a token, requests must be sent to 127.0.0.1 with the header {USER_HEADER}"
         ))),
     };
     match refused {

@@ -1,17 +1,17 @@
-//! Alerts of now and of before.
+//! `/v1/alerts`: firing alerts, alert history and silences.
 
 use super::App;
-use crate::openapi::{Read, Resource, Schema, Variant};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::alert::AlertView;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/alerts",
-        answer: "Alerts",
-        summary: "Alerts that there are, and when others began and ended",
+        response: "Alerts",
+        summary: "List firing alerts, alert history and silences",
     }],
     schemas: &[
         Schema {
@@ -38,13 +38,13 @@ pub(super) const RESOURCE: Resource = Resource {
             name: "Silence",
             fields: &[
                 ("number", "integer"),
-                ("of_what", "string"),
+                ("criteria", "string"),
                 ("until_ms", "integer"),
                 ("reason", "string"),
             ],
         },
     ],
-    orders: &[
+    commands: &[
         Variant {
             name: "put_silence",
             fields: &[
@@ -66,5 +66,5 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn list(State(app): State<App>) -> Json<AlertView> {
-    Json(app.orders.alerts())
+    Json(app.controller.alerts())
 }

@@ -1,21 +1,21 @@
-//! Changes and who made them, the newest first.
+//! `/v1/audit`: the log of cluster changes, newest first.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema};
 use axum::extract::{Query, State};
 use axum::routing::get;
 use axum::{Json, Router};
 use catalog::state::AuditRecord;
 use serde::Deserialize;
 
-/// Records of one answer unless asked for more.
+/// Default number of records in a response.
 const RECORDS_DEFAULT: usize = 100;
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/audit",
-        answer: "AuditRecord[]",
-        summary: "Changes, the newest first",
+        response: "AuditRecord[]",
+        summary: "List cluster changes, newest first (query parameter: limit)",
     }],
     schemas: &[Schema {
         name: "AuditRecord",
@@ -27,7 +27,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("epoch", "integer"),
         ],
     }],
-    orders: &[],
+    commands: &[],
 };
 
 pub(super) fn routes() -> Router<App> {
@@ -39,8 +39,8 @@ struct Limit {
     limit: Option<usize>,
 }
 
-async fn list(State(app): State<App>, Query(l): Query<Limit>) -> Reply<Vec<AuditRecord>> {
-    let state = app.orders.meta().state().await.map_err(failed)?;
+async fn list(State(app): State<App>, Query(l): Query<Limit>) -> ApiResult<Vec<AuditRecord>> {
+    let state = app.controller.meta().state().await.map_err(api_error)?;
     let newest = state.audit.into_iter().rev();
     let count = l.limit.unwrap_or(RECORDS_DEFAULT);
     Ok(Json(newest.take(count).collect()))

@@ -1,17 +1,17 @@
-//! The nodes of the metadata service.
+//! `/v1/cluster` and `/v1/members`: status and membership of the metadata service.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use axum::extract::State;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use meta_client::{ClusterView, MemberChange};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/cluster",
-        answer: "Cluster",
-        summary: "Nodes of the metadata service",
+        response: "Cluster",
+        summary: "Get the status of the metadata service and its nodes",
     }],
     schemas: &[
         Schema {
@@ -35,10 +35,10 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
     ],
-    orders: &[],
+    commands: &[],
 };
 
-/// What POST /v1/members takes: one of these.
+/// The alternative request bodies of `POST /v1/members`.
 pub(crate) const MEMBER_CHANGES: [Variant; 3] = [
     Variant {
         name: "add",
@@ -60,11 +60,11 @@ pub(super) fn routes() -> Router<App> {
         .route("/v1/members", post(change))
 }
 
-async fn status(State(app): State<App>) -> Reply<ClusterView> {
-    app.orders.meta().cluster().await.map(Json).map_err(failed)
+async fn status(State(app): State<App>) -> ApiResult<ClusterView> {
+    app.controller.meta().cluster().await.map(Json).map_err(api_error)
 }
 
-async fn change(State(app): State<App>, Json(c): Json<MemberChange>) -> Reply<ClusterView> {
-    let changed = app.orders.meta().change_members(c).await;
-    changed.map(Json).map_err(failed)
+async fn change(State(app): State<App>, Json(c): Json<MemberChange>) -> ApiResult<ClusterView> {
+    let changed = app.controller.meta().change_members(c).await;
+    changed.map(Json).map_err(api_error)
 }

@@ -1,24 +1,24 @@
-//! Counters of every proxy on one page.
+//! `/v1/counters`: the counters of all proxies.
 
 use super::App;
-use crate::openapi::{Read, Resource, Schema};
+use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::counters::CounterList;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/counters",
-        answer: "CounterList",
-        summary: "Counters of every proxy, and the proxies that do not answer",
+        response: "CounterList",
+        summary: "List the counters of every proxy, and the unreachable proxies",
     }],
     schemas: &[
         Schema {
             name: "CounterList",
             fields: &[
                 ("proxies", "ProxyCounters[]"),
-                ("silent", "SilentProxy[]"),
+                ("unreachable", "UnreachableProxy[]"),
                 ("stale", "string?"),
             ],
         },
@@ -37,7 +37,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
     ],
-    orders: &[],
+    commands: &[],
 };
 
 pub(super) fn routes() -> Router<App> {
@@ -45,5 +45,5 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn list(State(app): State<App>) -> Json<CounterList> {
-    Json(app.orders.proxies().counters().await)
+    Json(app.controller.proxies().counters().await)
 }

@@ -1,17 +1,17 @@
-//! Databases and the shard of their single tables.
+//! `/v1/databases`: databases and their default shards.
 
-use super::{App, Reply};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::database::DatabaseView;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/databases",
-        answer: "Database[]",
-        summary: "Databases",
+        response: "Database[]",
+        summary: "List databases",
     }],
     schemas: &[Schema {
         name: "Database",
@@ -21,7 +21,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("tables", "integer"),
         ],
     }],
-    orders: &[Variant {
+    commands: &[Variant {
         name: "import_database",
         fields: &[("name", "string"), ("shard", "string")],
     }],
@@ -31,7 +31,7 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/databases", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<DatabaseView>> {
+async fn list(State(app): State<App>) -> ApiResult<Vec<DatabaseView>> {
     let catalog = app.catalog();
     let view = |(name, d): (&String, &catalog::Database)| DatabaseView {
         name: name.clone(),

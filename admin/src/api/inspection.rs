@@ -1,17 +1,17 @@
-//! The health report.
+//! `/v1/inspect`: the cluster health report.
 
 use super::App;
-use crate::openapi::{Read, Resource, Schema};
+use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::report::Report;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/inspect",
-        answer: "Report",
-        summary: "Health of everything",
+        response: "Report",
+        summary: "Run health checks on the whole cluster",
     }],
     schemas: &[
         Schema {
@@ -28,7 +28,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
     ],
-    orders: &[],
+    commands: &[],
 };
 
 pub(super) fn routes() -> Router<App> {
@@ -36,5 +36,5 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn inspect(State(app): State<App>) -> Json<Report> {
-    Json(app.orders.inspect().await)
+    Json(app.controller.inspect().await)
 }

@@ -1,24 +1,24 @@
-//! What the proxies log, which can be changed while they run.
+//! `/v1/log`: reads and changes the proxies' log filters at runtime.
 
 use super::App;
-use crate::openapi::{Fields, Read, Resource, Schema};
+use crate::openapi::{Fields, GetEndpoint, Resource, Schema};
 use admin_types::log::{LogChange, LogList};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/log",
-        answer: "LogList",
-        summary: "What each proxy logs",
+        response: "LogList",
+        summary: "Get the log filter of every proxy",
     }],
     schemas: &[
         Schema {
             name: "LogList",
             fields: &[
                 ("proxies", "ProxyLog[]"),
-                ("silent", "SilentProxy[]"),
+                ("unreachable", "UnreachableProxy[]"),
                 ("stale", "string?"),
             ],
         },
@@ -31,10 +31,10 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
     ],
-    orders: &[],
+    commands: &[],
 };
 
-/// What POST /v1/log takes.
+/// The request body of `POST /v1/log`.
 pub(crate) const LOG_CHANGE: Fields = &[("filter", "string")];
 
 pub(super) fn routes() -> Router<App> {
@@ -42,9 +42,9 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn show(State(app): State<App>) -> Json<LogList> {
-    Json(app.orders.proxies().log(None).await)
+    Json(app.controller.proxies().log(None).await)
 }
 
 async fn change(State(app): State<App>, Json(change): Json<LogChange>) -> Json<LogList> {
-    Json(app.orders.proxies().log(Some(change.filter)).await)
+    Json(app.controller.proxies().log(Some(change.filter)).await)
 }

@@ -1,10 +1,11 @@
-//! Orders: every change of the cluster but those of its nodes. Each resource describes its own.
+//! `/v1/commands`: executes admin commands, which cover every cluster change except metadata service
+//! membership. Each resource describes its own commands.
 
-use super::access::beyond;
-use super::{App, Reply, failed};
+use super::access::forbidden;
+use super::{App, ApiResult, api_error};
 use crate::openapi::{Resource, Schema};
 use crate::role::AccessRole;
-use admin_types::order::{OrderReply, OrderRequest};
+use admin_types::order::{CommandResponse, CommandRequest};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::post;
@@ -12,33 +13,33 @@ use axum::{Extension, Json, Router};
 use meta_client::http::USER_HEADER;
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[],
+    endpoints: &[],
     schemas: &[Schema {
-        name: "OrderReply",
+        name: "CommandResponse",
         fields: &[
             ("dry_run", "boolean"),
-            ("answer", "any"),
+            ("result", "any"),
             ("notes", "string[]"),
         ],
     }],
-    orders: &[],
+    commands: &[],
 };
 
 pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/orders", post(carry_out))
+    Router::new().route("/v1/commands", post(execute))
 }
 
-async fn carry_out(
+async fn execute(
     State(app): State<App>,
     Extension(role): Extension<AccessRole>,
     headers: HeaderMap,
-    Json(request): Json<OrderRequest>,
-) -> Reply<OrderReply> {
-    let needed = AccessRole::of_order(&request.order);
+    Json(request): Json<CommandRequest>,
+) -> ApiResult<CommandResponse> {
+    let needed = AccessRole::required_for_command(&request.command);
     if role < needed {
-        return Err(beyond(role, needed));
+        return Err(forbidden(role, needed));
     }
     let who = headers.get(USER_HEADER).and_then(|v| v.to_str().ok());
-    let done = app.orders.carry_out(who.unwrap_or("api"), request).await;
-    done.map(Json).map_err(failed)
+    let done = app.controller.execute(who.unwrap_or("api"), request).await;
+    done.map(Json).map_err(api_error)
 }

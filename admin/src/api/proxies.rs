@@ -1,17 +1,17 @@
-//! Registered proxies.
+//! `/v1/proxies`: the registered proxies.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 use meta_client::ProxyView;
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/proxies",
-        answer: "Proxy[]",
-        summary: "Registered proxies",
+        response: "Proxy[]",
+        summary: "List registered proxies",
     }],
     schemas: &[
         Schema {
@@ -27,7 +27,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("draining", "boolean"),
                 ("peer", "PeerPort?"),
                 ("number", "integer"),
-                ("mover", "boolean"),
+                ("resharding_worker", "boolean"),
             ],
         },
         Schema {
@@ -35,7 +35,7 @@ pub(super) const RESOURCE: Resource = Resource {
             fields: &[("address", "string"), ("key", "string")],
         },
     ],
-    orders: &[
+    commands: &[
         Variant {
             name: "drain",
             fields: &[("incarnation", "integer"), ("draining", "boolean")],
@@ -51,6 +51,6 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/proxies", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<ProxyView>> {
-    app.orders.meta().proxies().await.map(Json).map_err(failed)
+async fn list(State(app): State<App>) -> ApiResult<Vec<ProxyView>> {
+    app.controller.meta().proxies().await.map(Json).map_err(api_error)
 }

@@ -1,40 +1,40 @@
-//! Redistributions: what moves, and how far it is.
+//! `/v1/reshards`: progress and history of resharding jobs, and balancing advice.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::reshard::{ReshardAdvice, ReshardView};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 use catalog::past::ReshardRecord;
-use catalog::{JobId, Reshard, State as Known};
+use catalog::{JobId, Reshard, State as MetaState};
 use std::time::Duration;
 
-/// How long advice waits for the sizes of tables; shardctl waits longer for the advice.
-const SIZES_TIME: Duration = Duration::from_secs(20);
+/// How long the advice endpoint waits for table sizes. Shorter than the read timeout of `shardctl`.
+const SIZES_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[
-        Read {
+    endpoints: &[
+        GetEndpoint {
             path: "/v1/reshards",
-            answer: "Reshard[]",
-            summary: "Redistributions that are not over",
+            response: "Reshard[]",
+            summary: "List unfinished resharding jobs",
         },
-        Read {
+        GetEndpoint {
             path: "/v1/reshards/advice",
-            answer: "ReshardAdvice[]",
-            summary: "How load and bytes of each table group are spread, and what would even them out",
+            response: "ReshardAdvice[]",
+            summary: "Get the load and size of each table group by shard, with suggested moves",
         },
-        Read {
+        GetEndpoint {
             path: "/v1/reshards/history",
-            answer: "ReshardRecord[]",
-            summary: "What became of the last redistributions, the newest first",
+            response: "ReshardRecord[]",
+            summary: "List recent resharding jobs and their outcomes, newest first",
         },
     ],
     schemas: &[
         Schema {
-            name: "ReshardWhat",
-            // Exactly one of them.
+            name: "ReshardOperation",
+            // Exactly one field must be set.
             fields: &[
                 ("spread", "any?"),
                 ("drain", "any?"),
@@ -46,8 +46,8 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
         Schema {
-            name: "GuestChoices",
-            fields: &[("collations", "any?"), ("to_guest", "boolean?")],
+            name: "ExternalServerOptions",
+            fields: &[("collations", "any?"), ("to_external", "boolean?")],
         },
         Schema {
             name: "ReshardAdvice",
@@ -65,8 +65,8 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("job", "integer"),
                 ("text", "string"),
                 ("who", "string"),
-                ("began_ms", "integer"),
-                ("switched_ms", "integer?"),
+                ("started_at_ms", "integer"),
+                ("cutover_at_ms", "integer?"),
                 ("ended", "any?"),
                 ("rows", "integer"),
                 ("pause_ms", "integer?"),
@@ -83,7 +83,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("work_percent_max", "integer?"),
                 ("streams_max", "integer?"),
                 ("pause_ms_max", "integer?"),
-                ("way_back_s", "integer?"),
+                ("rollback_window_s", "integer?"),
                 ("transaction_s_max", "integer?"),
                 ("between", "string?"),
             ],
@@ -95,7 +95,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("text", "string"),
                 ("phase", "string"),
                 ("stage", "string"),
-                ("joins", "boolean"),
+                ("adds_shard", "boolean"),
                 ("goal", "string"),
                 ("limits", "any"),
                 ("driver", "string"),
@@ -103,28 +103,28 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("rows_per_second", "integer"),
                 ("lag_ms", "integer"),
                 ("pause_ms", "integer?"),
-                ("attempts_given_up", "integer"),
-                ("transactions_ended", "integer"),
-                ("trouble", "string"),
+                ("aborted_cutovers", "integer"),
+                ("killed_transactions", "integer"),
+                ("last_error", "string"),
             ],
         },
     ],
-    orders: &[
+    commands: &[
         Variant {
             name: "reshard",
             fields: &[
-                ("what", "ReshardWhat"),
+                ("operation", "ReshardOperation"),
                 ("auto", "boolean"),
                 ("limits", "ReshardLimits"),
-                ("guests", "GuestChoices?"),
+                ("external", "ExternalServerOptions?"),
             ],
         },
         Variant {
-            name: "aim_reshard",
+            name: "set_reshard_goal",
             fields: &[("job", "integer"), ("goal", "string")],
         },
         Variant {
-            name: "limit_reshard",
+            name: "set_reshard_limits",
             fields: &[("job", "integer"), ("limits", "ReshardLimits")],
         },
     ],
@@ -137,21 +137,21 @@ pub(super) fn routes() -> Router<App> {
         .route("/v1/reshards/history", get(history))
 }
 
-async fn history(State(app): State<App>) -> Reply<Vec<ReshardRecord>> {
-    let state = app.orders.meta().state().await.map_err(failed)?;
-    let mut all: Vec<_> = state.past_reshards.into_iter().rev().collect();
-    // A record is brought up to date when the catalog changes; the pause is noted after the switch.
+async fn history(State(app): State<App>) -> ApiResult<Vec<ReshardRecord>> {
+    let state = app.controller.meta().state().await.map_err(api_error)?;
+    let mut all: Vec<_> = state.reshard_history.into_iter().rev().collect();
+    // A history record is updated only when the catalog changes, but the pause is reported after the cutover.
     for record in &mut all {
-        let noted = state.reshards.get(&record.job).and_then(|p| p.pause_ms);
-        record.pause_ms = noted.or(record.pause_ms);
+        let reported = state.reshards.get(&record.job).and_then(|p| p.pause_ms);
+        record.pause_ms = reported.or(record.pause_ms);
     }
     Ok(Json(all))
 }
 
 async fn advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
-    let loads = app.orders.proxies().partitions().await;
-    let catalog = app.orders.meta().watch().borrow().clone();
-    let sizes = app.orders.table_sizes(SIZES_TIME).await;
+    let loads = app.controller.proxies().partitions().await;
+    let catalog = app.controller.meta().watch().borrow().clone();
+    let sizes = app.controller.table_sizes(SIZES_TIMEOUT).await;
     Json(control::advise(
         &catalog,
         &loads,
@@ -159,41 +159,41 @@ async fn advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
     ))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<ReshardView>> {
-    let state = app.orders.meta().state().await.map_err(failed)?;
+async fn list(State(app): State<App>) -> ApiResult<Vec<ReshardView>> {
+    let state = app.controller.meta().state().await.map_err(api_error)?;
     Ok(Json(reshards(&state)))
 }
 
-/// The redistributions of a state.
-pub(crate) fn reshards(state: &Known) -> Vec<ReshardView> {
+/// Returns the unfinished resharding jobs in `state`.
+pub(crate) fn reshards(state: &MetaState) -> Vec<ReshardView> {
     let all = state.catalog.reshards.iter();
     all.map(|(id, r)| view(state, *id, r)).collect()
 }
 
-fn view(state: &Known, id: JobId, r: &Reshard) -> ReshardView {
-    let known = state.reshards.get(&id).cloned().unwrap_or_default();
+fn view(state: &MetaState, id: JobId, r: &Reshard) -> ReshardView {
+    let progress = state.reshards.get(&id).cloned().unwrap_or_default();
     let driver = state.incarnations.get(&r.driver);
     ReshardView {
         job: id.0,
-        text: r.asked.text.clone(),
+        text: r.spec.text.clone(),
         phase: r.phase.name().to_string(),
-        // It notes what it does now and then: small tables have moved before the first time.
-        stage: match (known.stage.is_empty(), r.driver, r.phase.is_switched()) {
-            (false, ..) => known.stage,
-            (true, _, true) => "done; the way back is open".to_string(),
-            (true, 0, false) => "waiting for a proxy to take it".to_string(),
+        // The driver reports its stage only periodically; small tables move before the first report.
+        stage: match (progress.stage.is_empty(), r.driver, r.phase.is_cut_over()) {
+            (false, ..) => progress.stage,
+            (true, _, true) => "done; the rollback window is open".to_string(),
+            (true, 0, false) => "waiting for a proxy to claim the job".to_string(),
             (true, _, false) => "preparing".to_string(),
         },
-        joins: !r.asked.joins.is_empty(),
-        goal: r.asked.goal,
-        limits: r.asked.limits.clone(),
+        adds_shard: !r.spec.joins.is_empty(),
+        goal: r.spec.goal,
+        limits: r.spec.limits.clone(),
         driver: driver.map(|i| i.name.clone()).unwrap_or_default(),
-        tables: known.tables,
-        rows_per_second: known.rows_per_second,
-        lag_ms: known.lag_ms,
-        pause_ms: known.pause_ms,
-        attempts_given_up: known.attempts_given_up,
-        transactions_ended: known.transactions_ended,
-        trouble: known.trouble,
+        tables: progress.tables,
+        rows_per_second: progress.rows_per_second,
+        lag_ms: progress.lag_ms,
+        pause_ms: progress.pause_ms,
+        aborted_cutovers: progress.aborted_cutovers,
+        killed_transactions: progress.killed_transactions,
+        last_error: progress.last_error,
     }
 }

@@ -1,7 +1,7 @@
-//! Sharding rules, which apply whenever their table is created.
+//! `/v1/rules`: sharding rules that apply whenever their table is created.
 
-use super::{App, Reply};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::rule::RuleView;
 use axum::extract::State;
 use axum::routing::get;
@@ -9,9 +9,9 @@ use axum::{Json, Router};
 use catalog::{PendingRule, TableName};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/rules",
-        answer: "Rule[]",
+        response: "Rule[]",
         summary: "List sharding rules",
     }],
     schemas: &[Schema {
@@ -22,7 +22,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("clause", "string"),
         ],
     }],
-    orders: &[
+    commands: &[
         Variant {
             name: "put_rule",
             fields: &[
@@ -42,7 +42,7 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/rules", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<RuleView>> {
+async fn list(State(app): State<App>) -> ApiResult<Vec<RuleView>> {
     let view = |(name, rule): (&TableName, &PendingRule)| RuleView {
         database: name.database.clone(),
         table: name.table.clone(),

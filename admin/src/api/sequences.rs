@@ -1,8 +1,8 @@
-//! Next ids of tables whose ids come from the metadata service.
+//! `/v1/sequences`: the AUTO_INCREMENT sequences that the metadata service manages.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
-use admin_types::sequence::{SequenceView, draws_ids};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
+use admin_types::sequence::{SequenceView, uses_sequence};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
@@ -10,10 +10,10 @@ use catalog::Table;
 use std::sync::Arc;
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/sequences",
-        answer: "Sequence[]",
-        summary: "Next ids of tables",
+        response: "Sequence[]",
+        summary: "List the next AUTO_INCREMENT value of each table",
     }],
     schemas: &[Schema {
         name: "Sequence",
@@ -23,7 +23,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("next", "integer"),
         ],
     }],
-    orders: &[Variant {
+    commands: &[Variant {
         name: "raise_sequence",
         fields: &[
             ("database", "string"),
@@ -37,9 +37,9 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/sequences", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<SequenceView>> {
-    let state = app.orders.meta().state().await.map_err(failed)?;
-    let with_ids = state.catalog.tables.values().filter(|t| draws_ids(t));
+async fn list(State(app): State<App>) -> ApiResult<Vec<SequenceView>> {
+    let state = app.controller.meta().state().await.map_err(api_error)?;
+    let with_ids = state.catalog.tables.values().filter(|t| uses_sequence(t));
     let view = |t: &Arc<Table>| SequenceView {
         database: t.name.database.clone(),
         table: t.name.table.clone(),

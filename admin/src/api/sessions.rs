@@ -1,24 +1,24 @@
-//! Clients' sessions at every proxy.
+//! `/v1/sessions`: client sessions on all proxies.
 
 use super::App;
-use crate::openapi::{Read, Resource, Schema};
+use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::session::SessionList;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/sessions",
-        answer: "SessionList",
-        summary: "Clients' sessions at every proxy, and the proxies that do not answer",
+        response: "SessionList",
+        summary: "List client sessions on all proxies, and the unreachable proxies",
     }],
     schemas: &[
         Schema {
             name: "SessionList",
             fields: &[
                 ("sessions", "ClientSession[]"),
-                ("silent", "SilentProxy[]"),
+                ("unreachable", "UnreachableProxy[]"),
                 ("stale", "string?"),
             ],
         },
@@ -38,15 +38,15 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
         Schema {
-            name: "SilentProxy",
+            name: "UnreachableProxy",
             fields: &[
                 ("proxy", "string"),
                 ("address", "string"),
-                ("why", "string"),
+                ("error", "string"),
             ],
         },
     ],
-    orders: &[],
+    commands: &[],
 };
 
 pub(super) fn routes() -> Router<App> {
@@ -54,5 +54,5 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn list(State(app): State<App>) -> Json<SessionList> {
-    Json(app.orders.proxies().sessions().await)
+    Json(app.controller.proxies().sessions().await)
 }

@@ -1,7 +1,7 @@
-//! Settings of the whole cluster.
+//! `/v1/settings`: cluster-wide settings.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::setting::SettingView;
 use axum::extract::State;
 use axum::routing::get;
@@ -9,10 +9,10 @@ use axum::{Json, Router};
 use catalog::settings::{SETTINGS, Setting};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/settings",
-        answer: "Setting[]",
-        summary: "Settings of the cluster",
+        response: "Setting[]",
+        summary: "List cluster settings",
     }],
     schemas: &[Schema {
         name: "Setting",
@@ -24,7 +24,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("help", "string"),
         ],
     }],
-    orders: &[Variant {
+    commands: &[Variant {
         name: "set",
         fields: &[("name", "string"), ("value", "string?")],
     }],
@@ -34,8 +34,8 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/settings", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<SettingView>> {
-    let state = app.orders.meta().state().await.map_err(failed)?;
+async fn list(State(app): State<App>) -> ApiResult<Vec<SettingView>> {
+    let state = app.controller.meta().state().await.map_err(api_error)?;
     let view = |s: &Setting| SettingView {
         name: s.name.to_string(),
         value: state.setting(s.name).unwrap_or(s.default).to_string(),

@@ -1,7 +1,7 @@
-//! Shards.
+//! `/v1/shards`: shards and external servers.
 
-use super::{App, Reply};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::shard::ShardView;
 use axum::extract::State;
 use axum::routing::get;
@@ -9,10 +9,10 @@ use axum::{Json, Router};
 use catalog::{Catalog, Placement, Shard};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/shards",
-        answer: "Shard[]",
-        summary: "Shards",
+        response: "Shard[]",
+        summary: "List shards and external servers",
     }],
     schemas: &[Schema {
         name: "Shard",
@@ -24,10 +24,10 @@ pub(super) const RESOURCE: Resource = Resource {
             ("tables", "integer"),
             ("own_tables", "integer"),
             ("leaving", "boolean"),
-            ("guest", "boolean"),
+            ("external", "boolean"),
         ],
     }],
-    orders: &[
+    commands: &[
         Variant {
             name: "put_shard",
             fields: &[
@@ -35,7 +35,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("host", "string"),
                 ("port", "integer"),
                 ("force", "boolean?"),
-                ("guest", "boolean?"),
+                ("external", "boolean?"),
             ],
         },
         Variant {
@@ -49,7 +49,7 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/shards", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<ShardView>> {
+async fn list(State(app): State<App>) -> ApiResult<Vec<ShardView>> {
     let catalog = app.catalog();
     let view = |s: &Shard| ShardView {
         name: s.name.clone(),
@@ -62,15 +62,15 @@ async fn list(State(app): State<App>) -> Reply<Vec<ShardView>> {
             .filter(|t| !t.is_view())
             .count(),
         leaving: catalog.is_leaving(s.id),
-        guest: catalog.guests.contains_key(&s.id),
+        external: catalog.external_servers.contains_key(&s.id),
     };
-    let all = catalog.shards.values().chain(catalog.guests.values());
+    let all = catalog.shards.values().chain(catalog.external_servers.values());
     Ok(Json(all.map(view).collect()))
 }
 
 fn tables_on(catalog: &Catalog, shard: &Shard) -> usize {
     let is_shard = catalog.shards.contains_key(&shard.id);
     let all = catalog.tables.values();
-    let copies = all.filter(|t| t.placement == Placement::Reference && is_shard);
-    copies.count() + catalog.tables_only_on(shard.id).count()
+    let references = all.filter(|t| t.placement == Placement::Reference && is_shard);
+    references.count() + catalog.tables_only_on(shard.id).count()
 }

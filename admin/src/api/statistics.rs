@@ -1,37 +1,38 @@
-//! What all proxies know of statements: by digest, slow ones, and the load of the last minutes.
+//! `/v1/digests`, `/v1/slow` and `/v1/load`: statement statistics, slow statements and recent load, merged
+//! from all proxies.
 
 use super::App;
-use crate::openapi::{Read, Resource, Schema};
+use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::statistics::{DigestList, LoadList, SlowList};
 use axum::extract::{Query, State};
 use axum::routing::get;
 use axum::{Json, Router};
-use peers::Whose;
-use peers::call::{DigestsAsked, SlowAsked};
+use peers::SessionScope;
+use peers::call::{DigestsRequest, SlowLogRequest};
 use serde::Deserialize;
 use stats::{DigestId, DigestOrder};
 
-/// Digests and slow statements of one answer unless asked for more.
+/// Default number of digests or slow statements in a response.
 const LIMIT_DEFAULT: usize = 100;
-/// The most of them.
+/// Maximum number of digests or slow statements in a response.
 const LIMIT_MAX: usize = 2_000;
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[
-        Read {
+    endpoints: &[
+        GetEndpoint {
             path: "/v1/digests",
-            answer: "DigestList",
-            summary: "Statements without values, and what they took; ?order=, limit=, digest=",
+            response: "DigestList",
+            summary: "List statement digests with their statistics (query parameters: order, limit, digest)",
         },
-        Read {
+        GetEndpoint {
             path: "/v1/slow",
-            answer: "SlowList",
-            summary: "Slow statements, the newest first, at all proxies; ?limit=, digest=",
+            response: "SlowList",
+            summary: "List slow statements on all proxies, newest first (query parameters: limit, digest)",
         },
-        Read {
+        GetEndpoint {
             path: "/v1/load",
-            answer: "LoadList",
-            summary: "The load of all proxies, second by second; ?behind_s=",
+            response: "LoadList",
+            summary: "Get the per-second load of all proxies (query parameter: since_s, in Unix seconds)",
         },
     ],
     schemas: &[
@@ -43,15 +44,15 @@ pub(super) const RESOURCE: Resource = Resource {
         LOAD_LIST,
         SECOND,
     ],
-    orders: &[],
+    commands: &[],
 };
 
 const DIGEST_LIST: Schema = Schema {
     name: "DigestList",
     fields: &[
         ("digests", "Digest[]"),
-        ("others", "Figures"),
-        ("silent", "SilentProxy[]"),
+        ("others", "StatementTotals"),
+        ("unreachable", "UnreachableProxy[]"),
         ("stale", "string?"),
     ],
 };
@@ -62,7 +63,7 @@ const DIGEST: Schema = Schema {
         ("id", "string"),
         ("database", "string"),
         ("text", "string"),
-        ("figures", "Figures"),
+        ("totals", "StatementTotals"),
         ("latency", "any"),
         ("shards", "any"),
         ("more_shards", "integer"),
@@ -71,7 +72,7 @@ const DIGEST: Schema = Schema {
 };
 
 const FIGURES: Schema = Schema {
-    name: "Figures",
+    name: "StatementTotals",
     fields: &[
         ("count", "integer"),
         ("errors", "integer"),
@@ -95,7 +96,7 @@ const SLOW_LIST: Schema = Schema {
     name: "SlowList",
     fields: &[
         ("statements", "SlowStatement[]"),
-        ("silent", "SilentProxy[]"),
+        ("unreachable", "UnreachableProxy[]"),
         ("stale", "string?"),
     ],
 };
@@ -132,7 +133,7 @@ const LOAD_LIST: Schema = Schema {
     fields: &[
         ("seconds", "LoadSecond[]"),
         ("proxies", "integer"),
-        ("silent", "SilentProxy[]"),
+        ("unreachable", "UnreachableProxy[]"),
         ("stale", "string?"),
     ],
 };
@@ -154,43 +155,43 @@ pub(super) fn routes() -> Router<App> {
 }
 
 #[derive(Deserialize)]
-struct Asked {
+struct ListParams {
     #[serde(default)]
     order: DigestOrder,
     limit: Option<usize>,
     digest: Option<DigestId>,
 }
 
-impl Asked {
+impl ListParams {
     fn limit(&self) -> usize {
         self.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX)
     }
 }
 
-async fn digests(State(app): State<App>, Query(asked): Query<Asked>) -> Json<DigestList> {
-    let asked = DigestsAsked {
-        order: asked.order,
-        limit: asked.limit(),
-        only: asked.digest,
+async fn digests(State(app): State<App>, Query(params): Query<ListParams>) -> Json<DigestList> {
+    let params = DigestsRequest {
+        order: params.order,
+        limit: params.limit(),
+        only: params.digest,
     };
-    Json(app.orders.proxies().digests(asked).await)
+    Json(app.controller.proxies().digests(params).await)
 }
 
-async fn slow(State(app): State<App>, Query(asked): Query<Asked>) -> Json<SlowList> {
-    let asked = SlowAsked {
-        visible_to: Whose::Anybodys,
-        digest: asked.digest,
-        limit: asked.limit(),
+async fn slow(State(app): State<App>, Query(params): Query<ListParams>) -> Json<SlowList> {
+    let params = SlowLogRequest {
+        visible_to: SessionScope::All,
+        digest: params.digest,
+        limit: params.limit(),
     };
-    Json(app.orders.proxies().slow_statements(asked).await)
+    Json(app.controller.proxies().slow_statements(params).await)
 }
 
 #[derive(Deserialize)]
-struct Behind {
+struct LoadParams {
     #[serde(default)]
-    behind_s: u64,
+    since_s: u64,
 }
 
-async fn load(State(app): State<App>, Query(asked): Query<Behind>) -> Json<LoadList> {
-    Json(app.orders.proxies().load(asked.behind_s).await)
+async fn load(State(app): State<App>, Query(params): Query<LoadParams>) -> Json<LoadList> {
+    Json(app.controller.proxies().load(params.since_s).await)
 }

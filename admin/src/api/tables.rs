@@ -1,7 +1,7 @@
-//! Tables and where they are.
+//! `/v1/tables`: tables and their placement.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::table::TableView;
 use axum::extract::{Path, State};
 use axum::routing::get;
@@ -9,16 +9,16 @@ use axum::{Json, Router};
 use catalog::Rejected;
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[
-        Read {
+    endpoints: &[
+        GetEndpoint {
             path: "/v1/tables",
-            answer: "Table[]",
-            summary: "Tables and where they are",
+            response: "Table[]",
+            summary: "List tables and their shards",
         },
-        Read {
+        GetEndpoint {
             path: "/v1/tables/{database}/{table}",
-            answer: "Table",
-            summary: "One table",
+            response: "Table",
+            summary: "Get one table",
         },
     ],
     schemas: &[Schema {
@@ -35,7 +35,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("auto_increment", "string?"),
         ],
     }],
-    orders: &[
+    commands: &[
         Variant {
             name: "import_table",
             fields: &[
@@ -57,7 +57,7 @@ pub(super) fn routes() -> Router<App> {
         .route("/v1/tables/{database}/{table}", get(one))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<TableView>> {
+async fn list(State(app): State<App>) -> ApiResult<Vec<TableView>> {
     let catalog = app.catalog();
     let tables = catalog.tables.values();
     Ok(Json(tables.map(|t| TableView::new(&catalog, t)).collect()))
@@ -66,12 +66,12 @@ async fn list(State(app): State<App>) -> Reply<Vec<TableView>> {
 async fn one(
     State(app): State<App>,
     Path((database, table)): Path<(String, String)>,
-) -> Reply<TableView> {
+) -> ApiResult<TableView> {
     let catalog = app.catalog();
-    let [database, table] = [database, table].map(|name| app.orders.name_as_kept(&name));
+    let [database, table] = [database, table].map(|name| app.controller.normalize_name(&name));
     let Some(found) = catalog.table(&database, &table) else {
         let missing = Rejected::Missing(format!("table {database}.{table}"));
-        return Err(failed(missing.into()));
+        return Err(api_error(missing.into()));
     };
     Ok(Json(TableView::new(&catalog, found)))
 }

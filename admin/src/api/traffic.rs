@@ -1,30 +1,30 @@
-//! Traffic rules: statements that are refused or limited.
+//! `/v1/traffic`: the traffic rules that block or throttle statements.
 
 use super::App;
-use crate::openapi::{Read, Resource, Schema, Variant};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::traffic::TrafficRuleView;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/traffic",
-        answer: "TrafficRule[]",
-        summary: "Statements that are refused or limited",
+        response: "TrafficRule[]",
+        summary: "List traffic rules and their hit counts",
     }],
     schemas: &[Schema {
         name: "TrafficRule",
         fields: &[
             ("number", "integer"),
-            ("whose", "string"),
+            ("criteria", "string"),
             ("effect", "string"),
             ("reason", "string"),
             ("until_ms", "integer?"),
             ("hits", "integer"),
         ],
     }],
-    orders: &[
+    commands: &[
         Variant {
             name: "put_traffic_rule",
             fields: &[
@@ -32,8 +32,8 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("user", "string?"),
                 ("database", "string?"),
                 ("client", "string?"),
-                ("running_max", "integer?"),
-                ("per_second_max", "integer?"),
+                ("concurrency_max", "integer?"),
+                ("qps_max", "integer?"),
                 ("minutes", "integer?"),
                 ("only_count", "boolean?"),
                 ("reason", "string?"),
@@ -51,5 +51,5 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn list(State(app): State<App>) -> Json<Vec<TrafficRuleView>> {
-    Json(app.orders.traffic_rules().await)
+    Json(app.controller.traffic_rules().await)
 }

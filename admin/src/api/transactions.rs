@@ -1,55 +1,55 @@
-//! Transactions over several shards that wait for a decision, and what became of one.
+//! `/v1/transactions`: in-doubt branches and outcomes of distributed transactions.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::transaction::{TransactionList, TransactionView};
 use axum::extract::{Path, State};
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[
-        Read {
+    endpoints: &[
+        GetEndpoint {
             path: "/v1/transactions",
-            answer: "TransactionList",
-            summary: "Branches of transactions over several shards that wait for a decision",
+            response: "TransactionList",
+            summary: "List the in-doubt branches of distributed transactions",
         },
-        Read {
+        GetEndpoint {
             path: "/v1/transactions/{name}",
-            answer: "Transaction",
-            summary: "What became of a transaction over several shards",
+            response: "Transaction",
+            summary: "Get the outcome of a distributed transaction",
         },
     ],
     schemas: &[
         Schema {
             name: "TransactionList",
-            fields: &[("branches", "WaitingBranch[]"), ("silent", "SilentShard[]")],
+            fields: &[("branches", "InDoubtBranch[]"), ("unreachable", "UnreachableShard[]")],
         },
         Schema {
-            name: "WaitingBranch",
+            name: "InDoubtBranch",
             fields: &[
                 ("transaction", "string"),
-                ("home", "string"),
+                ("coordinator", "string"),
                 ("shard", "string"),
                 ("age_ms", "integer"),
                 ("decision", "string"),
             ],
         },
         Schema {
-            name: "SilentShard",
-            fields: &[("shard", "string"), ("why", "string")],
+            name: "UnreachableShard",
+            fields: &[("shard", "string"), ("error", "string")],
         },
         Schema {
             name: "Transaction",
             fields: &[
                 ("transaction", "string"),
-                ("home", "string"),
+                ("coordinator", "string"),
                 ("status", "string"),
-                ("meaning", "string"),
+                ("description", "string"),
             ],
         },
     ],
-    orders: &[Variant {
+    commands: &[Variant {
         name: "resolve_transaction",
         fields: &[("transaction", "string"), ("keep", "boolean")],
     }],
@@ -61,11 +61,11 @@ pub(super) fn routes() -> Router<App> {
         .route("/v1/transactions/{name}", get(show))
 }
 
-async fn list(State(app): State<App>) -> Reply<TransactionList> {
-    app.orders.transactions().await.map(Json).map_err(failed)
+async fn list(State(app): State<App>) -> ApiResult<TransactionList> {
+    app.controller.transactions().await.map(Json).map_err(api_error)
 }
 
-async fn show(State(app): State<App>, Path(name): Path<String>) -> Reply<TransactionView> {
-    let found = app.orders.transaction(name).await;
-    found.map(Json).map_err(failed)
+async fn show(State(app): State<App>, Path(name): Path<String>) -> ApiResult<TransactionView> {
+    let found = app.controller.transaction(name).await;
+    found.map(Json).map_err(api_error)
 }

@@ -1,27 +1,27 @@
-//! Users of the cluster and what they may do.
+//! `/v1/users`: cluster users and their privileges.
 
-use super::{App, Reply, failed};
-use crate::openapi::{Read, Resource, Schema, Variant};
+use super::{App, ApiResult, api_error};
+use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::user::{GrantView, UserView};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
-use catalog::{Rights, User};
+use catalog::{PrivilegeSet, User};
 
-/// Fields of the two orders that bring a password.
-const PASSWORD: &[(&str, &str)] = &[("name", "string"), ("password", "string[]")];
-/// Fields of the two orders about rights.
-const RIGHTS: &[(&str, &str)] = &[
+/// Fields of the `create_user` and `set_password` commands.
+const PASSWORD_FIELDS: &[(&str, &str)] = &[("name", "string"), ("password", "string[]")];
+/// Fields of the `grant` and `revoke` commands.
+const GRANT_FIELDS: &[(&str, &str)] = &[
     ("name", "string"),
     ("database", "string"),
-    ("rights", "string"),
+    ("privileges", "string"),
 ];
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/users",
-        answer: "User[]",
-        summary: "Users of the cluster and what they may do",
+        response: "User[]",
+        summary: "List cluster users and their privileges",
     }],
     schemas: &[
         Schema {
@@ -30,17 +30,17 @@ pub(super) const RESOURCE: Resource = Resource {
         },
         Schema {
             name: "Grant",
-            fields: &[("database", "string"), ("rights", "string")],
+            fields: &[("database", "string"), ("privileges", "string")],
         },
     ],
-    orders: &[
+    commands: &[
         Variant {
             name: "create_user",
-            fields: PASSWORD,
+            fields: PASSWORD_FIELDS,
         },
         Variant {
             name: "set_password",
-            fields: PASSWORD,
+            fields: PASSWORD_FIELDS,
         },
         Variant {
             name: "drop_user",
@@ -48,11 +48,11 @@ pub(super) const RESOURCE: Resource = Resource {
         },
         Variant {
             name: "grant",
-            fields: RIGHTS,
+            fields: GRANT_FIELDS,
         },
         Variant {
             name: "revoke",
-            fields: RIGHTS,
+            fields: GRANT_FIELDS,
         },
     ],
 };
@@ -61,12 +61,12 @@ pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/users", get(list))
 }
 
-async fn list(State(app): State<App>) -> Reply<Vec<UserView>> {
-    // The newest, so that a DBA sees what another one did at another proxy.
-    let state = app.orders.meta().state().await.map_err(failed)?;
-    let grant = |(database, rights): (&String, &Rights)| GrantView {
+async fn list(State(app): State<App>) -> ApiResult<Vec<UserView>> {
+    // Read the latest state, so that changes made through another proxy are visible.
+    let state = app.controller.meta().state().await.map_err(api_error)?;
+    let grant = |(database, privileges): (&String, &PrivilegeSet)| GrantView {
         database: database.clone(),
-        rights: *rights,
+        privileges: *privileges,
     };
     let view = |(name, user): (&String, &User)| UserView {
         name: name.clone(),

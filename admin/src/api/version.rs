@@ -1,30 +1,30 @@
-//! Versions.
+//! `/v1/version`: the process version and its catalog epoch.
 
-use super::{App, Reply};
-use crate::openapi::{Read, Resource, Schema};
+use super::{App, ApiResult};
+use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::version::VersionView;
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 
 pub(super) const RESOURCE: Resource = Resource {
-    reads: &[Read {
+    endpoints: &[GetEndpoint {
         path: "/v1/version",
-        answer: "Version",
-        summary: "Version of the process and epoch of its catalog",
+        response: "Version",
+        summary: "Get the process version and its catalog epoch",
     }],
     schemas: &[Schema {
         name: "Version",
         fields: &[("version", "string"), ("epoch", "integer")],
     }],
-    orders: &[],
+    commands: &[],
 };
 
 pub(super) fn routes() -> Router<App> {
     Router::new().route("/v1/version", get(show))
 }
 
-async fn show(State(app): State<App>) -> Reply<VersionView> {
+async fn show(State(app): State<App>) -> ApiResult<VersionView> {
     Ok(Json(VersionView {
         version: env!("CARGO_PKG_VERSION").to_string(),
         epoch: app.catalog().epoch,

@@ -1,8 +1,8 @@
-//! Who may see the pages and press their buttons.
+//! Login, authorization and CSRF protection for the dashboard.
 //!
-//! A quickstart lets in whoever is on this machine. Elsewhere the token of the admin port is typed in once,
-//! and a cookie stands for it then. A button works only where the page that has it came from here: its form
-//! carries a secret that no other site can read, and the browser says from where it was sent.
+//! A quickstart admits every local client. Otherwise the user enters an admin token once and receives a
+//! session cookie. A form is accepted only if it carries this process's CSRF secret, which other sites cannot
+//! read, and its Origin header matches this host.
 
 use super::Dashboard;
 use crate::api::ApiAccess;
@@ -20,46 +20,46 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A login is forgotten after so long.
-const LOGIN_TIME: Duration = Duration::from_secs(12 * 3_600);
-/// Logins at once; the oldest give way.
+/// Lifetime of a login session.
+const LOGIN_LIFETIME: Duration = Duration::from_secs(12 * 3_600);
+/// Maximum number of login sessions; the oldest is evicted.
 const LOGINS_MAX: usize = 1_000;
-/// Longest form.
+/// Maximum size of a form body.
 const FORM_BYTES_MAX: usize = 64 << 10;
 const COOKIE: &str = "shardwright";
 
 tokio::task_local! {
-    /// Who asks for the page that is being made.
+    /// Role of the user whose request is being handled.
     static ROLE: AccessRole;
 }
 
-/// Who asks for the page that is being made.
+/// Returns the role of the user whose request is being handled.
 pub(super) fn role() -> AccessRole {
     ROLE.try_with(|role| *role).unwrap_or(AccessRole::Viewer)
 }
 
-/// 128 random bits as hexadecimal digits; `None` if the system has none.
+/// Returns 128 random bits in hexadecimal, or `None` if no random source is available.
 fn secret() -> Option<String> {
     let mut random = [0; 16];
     rand::fill(&mut random).ok()?;
     Some(random.iter().map(|b| format!("{b:02x}")).collect())
 }
 
-/// Compares every byte, so that the time which it takes says nothing.
+/// Compares two secrets in constant time.
 fn same_secret(sent: &str, secret: &str) -> bool {
     constant_time::verify_slices_are_equal(sent.as_bytes(), secret.as_bytes()).is_ok()
 }
 
-/// Who is logged in.
+/// The dashboard's login sessions.
 pub(super) struct Logins {
-    /// Until when, and as whom, by what stands in the cookie.
+    /// Expiry time and role, by cookie value.
     known: Mutex<HashMap<String, (Instant, AccessRole)>>,
-    /// What every form of this process carries.
+    /// CSRF secret that every form served by this process carries.
     pub(super) form_secret: String,
 }
 
 impl Logins {
-    /// Nobody yet; `None` if the system has no randomness.
+    /// Creates an empty session store. Returns `None` if no random source is available.
     pub(super) fn new() -> Option<Self> {
         Some(Self {
             known: Mutex::default(),
@@ -88,7 +88,7 @@ impl Logins {
             let oldest = oldest.0.clone();
             known.remove(&oldest);
         }
-        known.insert(id.clone(), (now + LOGIN_TIME, role));
+        known.insert(id.clone(), (now + LOGIN_LIFETIME, role));
         Some(id)
     }
 }
@@ -102,15 +102,15 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
     pairs.find(|(name, _)| *name == COOKIE).map(|(_, v)| v)
 }
 
-/// True if the browser says that a page of this port sent the request.
-fn is_from_here(headers: &HeaderMap) -> bool {
+/// Returns true if the request's Origin header matches its Host header.
+fn is_same_origin(headers: &HeaderMap) -> bool {
     let text = |name| headers.get(name).and_then(|v| v.to_str().ok());
     let (origin, host) = (text(header::ORIGIN), text(header::HOST));
     let origin = origin.and_then(|o| o.split_once("://")).map(|(_, at)| at);
     origin.is_some() && origin == host
 }
 
-/// Lets a request for a page through, or says why not.
+/// Middleware that authorizes a dashboard request and checks forms for CSRF.
 pub(super) async fn check(
     State(dashboard): State<Dashboard>,
     request: Request,
@@ -120,7 +120,7 @@ pub(super) async fn check(
     let role = match &dashboard.access {
         ApiAccess::Closed => return dashboard.closed().into_response(),
         ApiAccess::Open if !is_local(headers) => {
-            let why = "the dashboard of a quickstart is for this machine: open http://127.0.0.1";
+            let why = "the quickstart dashboard is available only on this machine: open http://127.0.0.1";
             return (StatusCode::MISDIRECTED_REQUEST, why).into_response();
         }
         ApiAccess::Open => AccessRole::Admin,
@@ -136,10 +136,10 @@ pub(super) async fn check(
             }
         },
     };
-    let needed = AccessRole::of_request(request.method(), request.uri().path());
+    let needed = AccessRole::required_for_request(request.method(), request.uri().path());
     if role < needed {
         let (role, needed) = (role.name(), needed.name());
-        let why = format!("this is for the role {needed}; you are logged in as {role}");
+        let why = format!("this action requires the role {needed}; you are logged in as {role}");
         return (StatusCode::FORBIDDEN, why).into_response();
     }
     if request.method() == Method::GET {
@@ -148,15 +148,15 @@ pub(super) async fn check(
     match with_form_secret(&dashboard, request).await {
         Some(request) => ROLE.scope(role, next.run(request)).await,
         None => {
-            let why = "this form is old, or of another site: open the page again";
+            let why = "this form has expired or was sent from another site: reload the page";
             (StatusCode::FORBIDDEN, why).into_response()
         }
     }
 }
 
-/// The request, if it comes from a form of ours.
+/// Returns the request if it is same-origin and carries the CSRF secret.
 async fn with_form_secret(dashboard: &Dashboard, request: Request) -> Option<Request> {
-    if !is_from_here(request.headers()) {
+    if !is_same_origin(request.headers()) {
         return None;
     }
     let (head, body) = request.into_parts();
@@ -173,7 +173,7 @@ pub(super) struct Login {
     token: String,
 }
 
-/// The form for the token.
+/// Serves the login form.
 pub(super) async fn form(State(dashboard): State<Dashboard>) -> Response {
     match dashboard.access {
         ApiAccess::Tokens(_) => dashboard.login(false).into_response(),
@@ -181,7 +181,7 @@ pub(super) async fn form(State(dashboard): State<Dashboard>) -> Response {
     }
 }
 
-/// Takes the token, and gives a cookie for it.
+/// Verifies the submitted token and sets a session cookie.
 pub(super) async fn log_in(
     State(dashboard): State<Dashboard>,
     headers: HeaderMap,
@@ -191,21 +191,21 @@ pub(super) async fn log_in(
         return Redirect::to("/").into_response();
     };
     let role = tokens.role_of(login.token.trim());
-    let Some(role) = role.filter(|_| is_from_here(&headers)) else {
-        wrong_token::noted("dashboard").await;
+    let Some(role) = role.filter(|_| is_same_origin(&headers)) else {
+        wrong_token::record_failure("dashboard").await;
         return (StatusCode::UNAUTHORIZED, dashboard.login(true)).into_response();
     };
     let Some(id) = dashboard.logins.add(role) else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     };
-    let age = LOGIN_TIME.as_secs();
-    // Over TLS a browser must not send it in clear to another port of this host.
+    let age = LOGIN_LIFETIME.as_secs();
+    // With TLS, keep the browser from sending the cookie unencrypted to another port of this host.
     let secure = if dashboard.has_tls { "; Secure" } else { "" };
     let cookie = format!("{COOKIE}={id}; HttpOnly; SameSite=Strict; Path=/; Max-Age={age}{secure}");
     ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response()
 }
 
-/// Forgets the login.
+/// Ends the login session.
 pub(super) async fn log_out(State(dashboard): State<Dashboard>, headers: HeaderMap) -> Redirect {
     if let Some(id) = cookie(&headers) {
         dashboard.logins.known().remove(id);
@@ -224,18 +224,18 @@ mod tests {
     }
 
     #[test]
-    fn only_pages_of_this_port_send_forms() {
+    fn only_same_origin_forms_are_accepted() {
         let host = (header::HOST, "127.0.0.1:8080");
-        let from = |origin| is_from_here(&headers(&[host.clone(), (header::ORIGIN, origin)]));
+        let from = |origin| is_same_origin(&headers(&[host.clone(), (header::ORIGIN, origin)]));
         assert!(from("http://127.0.0.1:8080"));
         for other in ["http://127.0.0.1:81", "https://evil.example", "null", ""] {
             assert!(!from(other), "{other}");
         }
-        assert!(!is_from_here(&headers(&[host])));
+        assert!(!is_same_origin(&headers(&[host])));
     }
 
     #[test]
-    fn a_login_is_known_by_its_cookie_and_their_number_is_bounded() {
+    fn logins_are_found_by_cookie_and_bounded_in_number() {
         let logins = Logins::new().unwrap();
         let first = logins.add(AccessRole::Operator).unwrap();
         let sends = |id: &str| headers(&[(header::COOKIE, &format!("a=b; {COOKIE}={id}"))]);
@@ -245,6 +245,6 @@ mod tests {
         }
         (0..LOGINS_MAX).for_each(|_| drop(logins.add(AccessRole::Viewer)));
         assert_eq!(logins.known().len(), LOGINS_MAX);
-        assert_eq!(logins.role_of(&sends(&first)), None, "the oldest gives way");
+        assert_eq!(logins.role_of(&sends(&first)), None, "the oldest session is evicted");
     }
 }

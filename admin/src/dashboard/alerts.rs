@@ -1,10 +1,10 @@
-//! Alerts that there are, and what became of others.
+//! The Alerts page: firing alerts, silences and alert history.
 
-use super::page::{Frame, html};
-use super::settings::WHO;
+use super::page::{Layout, html};
+use super::settings::AUDIT_USER;
 use super::{Dashboard, live, shown};
-use admin_types::alert::{AlertEvent, SilenceOrder, SilenceView};
-use admin_types::order::{Order, OrderRequest};
+use admin_types::alert::{AlertEvent, SilenceCommand, SilenceView};
+use admin_types::order::{AdminCommand, CommandRequest};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
@@ -19,12 +19,12 @@ struct AlertRow {
 #[derive(Template)]
 #[template(path = "alerts.html")]
 struct Alerts {
-    frame: Frame,
+    layout: Layout,
     firing: Vec<AlertRow>,
     history: Vec<AlertRow>,
     silences: Vec<SilenceRow>,
-    /// What came of a button, if one was pressed.
-    said: Option<Result<String, String>>,
+    /// Success or error message of the submitted form, if any.
+    notice: Option<Result<String, String>>,
 }
 
 struct SilenceRow {
@@ -36,8 +36,8 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     page(&dashboard, None)
 }
 
-fn page(dashboard: &Dashboard, said: Option<Result<String, String>>) -> Response {
-    let (alerts, now_ms) = (dashboard.orders.alerts(), live::now_ms());
+fn page(dashboard: &Dashboard, notice: Option<Result<String, String>>) -> Response {
+    let (alerts, now_ms) = (dashboard.controller.alerts(), live::now_ms());
     let row = |alert: AlertEvent| AlertRow {
         since: shown::ago(alert.since_ms, now_ms),
         until: alert.until_ms.map(|until| shown::ago(until, now_ms)),
@@ -48,15 +48,15 @@ fn page(dashboard: &Dashboard, said: Option<Result<String, String>>) -> Response
         silence,
     };
     html(&Alerts {
-        frame: dashboard.frame("Alerts", "/alerts"),
+        layout: dashboard.layout("Alerts", "/alerts"),
         firing: alerts.firing.into_iter().map(row).collect(),
         history: alerts.history.into_iter().map(row).collect(),
         silences: alerts.silences.into_iter().map(silence).collect(),
-        said,
+        notice,
     })
 }
 
-/// What the form sends: an empty field names nothing.
+/// The form that creates a silence. An empty field matches every alert.
 #[derive(Deserialize)]
 pub(super) struct NewSilence {
     alert: String,
@@ -70,44 +70,44 @@ pub(super) async fn put(
     Form(silence): Form<NewSilence>,
 ) -> Response {
     let given = |text: &str| Some(text.trim().to_string()).filter(|t| !t.is_empty());
-    let said = match silence.minutes.trim().parse() {
+    let notice = match silence.minutes.trim().parse() {
         Ok(minutes) => {
-            let order = SilenceOrder::PutSilence {
+            let command = SilenceCommand::PutSilence {
                 alert: given(&silence.alert),
                 subject: given(&silence.subject),
                 minutes,
                 reason: given(&silence.reason),
             };
-            carry_out(&dashboard, order, "It is quiet from now on.").await
+            execute(&dashboard, command, "Created the silence.").await
         }
-        Err(_) => Err("give the time in whole minutes".to_string()),
+        Err(_) => Err("The duration must be a whole number of minutes.".to_string()),
     };
-    page(&dashboard, Some(said))
+    page(&dashboard, Some(notice))
 }
 
-/// What a silence's button sends.
+/// The form that removes a silence.
 #[derive(Deserialize)]
-pub(super) struct Hear {
+pub(super) struct Unsilence {
     number: u64,
 }
 
-pub(super) async fn hear(State(dashboard): State<Dashboard>, Form(hear): Form<Hear>) -> Response {
-    let number = hear.number;
-    let order = SilenceOrder::DropSilence { number };
-    let said = carry_out(&dashboard, order, "The silence is over.").await;
-    page(&dashboard, Some(said))
+pub(super) async fn unsilence(State(dashboard): State<Dashboard>, Form(form): Form<Unsilence>) -> Response {
+    let number = form.number;
+    let command = SilenceCommand::DropSilence { number };
+    let notice = execute(&dashboard, command, "Removed the silence.").await;
+    page(&dashboard, Some(notice))
 }
 
-async fn carry_out(
+async fn execute(
     dashboard: &Dashboard,
-    order: SilenceOrder,
+    command: SilenceCommand,
     done: &str,
 ) -> Result<String, String> {
-    let request = OrderRequest {
-        order: Order::Silence(order),
+    let request = CommandRequest {
+        command: AdminCommand::Silence(command),
         dry_run: false,
         expected_epoch: None,
     };
-    let reply = dashboard.orders.carry_out(WHO, request).await;
+    let reply = dashboard.controller.execute(AUDIT_USER, request).await;
     reply.map(|_| done.to_string()).map_err(|e| e.to_string())
 }

@@ -1,15 +1,15 @@
-//! Style and script of the pages, which are part of the program.
+//! The dashboard's style sheet and script, embedded in the binary.
 
 use axum::http::header;
 use axum::response::IntoResponse;
 
-/// Browsers ask again after a while: another version may run here by then.
-const KEEP: &str = "max-age=300";
+/// Assets are cached only briefly, because the proxy may be upgraded.
+const CACHE_POLICY: &str = "max-age=300";
 
 pub(super) async fn style() -> impl IntoResponse {
     let headers = [
         (header::CONTENT_TYPE, "text/css; charset=utf-8"),
-        (header::CACHE_CONTROL, KEEP),
+        (header::CACHE_CONTROL, CACHE_POLICY),
     ];
     (headers, include_str!("../../assets/page.css"))
 }
@@ -17,7 +17,7 @@ pub(super) async fn style() -> impl IntoResponse {
 pub(super) async fn script() -> impl IntoResponse {
     let headers = [
         (header::CONTENT_TYPE, "text/javascript; charset=utf-8"),
-        (header::CACHE_CONTROL, KEEP),
+        (header::CACHE_CONTROL, CACHE_POLICY),
     ];
     (headers, include_str!("../../assets/page.js"))
 }

@@ -1,12 +1,12 @@
-//! Who changed what of the cluster, the newest first.
+//! The Audit page: cluster changes and who made them, newest first.
 
-use super::page::{Frame, html};
+use super::page::{Layout, html};
 use super::{Dashboard, shown};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
 
-/// Changes on the page.
+/// Maximum number of changes shown.
 const ROWS_MAX: usize = 200;
 
 struct ChangeRow {
@@ -19,28 +19,28 @@ struct ChangeRow {
 #[derive(Template)]
 #[template(path = "audit.html")]
 struct Audit {
-    frame: Frame,
+    layout: Layout,
     changes: Vec<ChangeRow>,
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let mut frame = dashboard.frame("Audit", "/audit");
-    let records = match dashboard.orders.meta().state().await {
+    let mut layout = dashboard.layout("Audit", "/audit");
+    let records = match dashboard.controller.meta().state().await {
         Ok(state) => state.audit,
         Err(e) => {
-            frame.missing.push(format!("changes: {e}"));
+            layout.warnings.push(format!("changes: {e}"));
             Default::default()
         }
     };
     let newest = records.into_iter().rev().take(ROWS_MAX);
     let changes = newest.map(|r| ChangeRow {
-        at: shown::moment(r.at_ms),
+        at: shown::timestamp(r.at_ms),
         who: r.who,
         what: r.what,
         epoch: r.epoch,
     });
     html(&Audit {
-        frame,
+        layout,
         changes: changes.collect(),
     })
 }

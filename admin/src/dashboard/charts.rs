@@ -1,4 +1,4 @@
-//! Charts as SVG. Colours of texts are the page's, so that one chart fits light and dark.
+//! Renders SVG line charts. Text colours come from the page, so one chart suits both themes.
 
 use super::shown;
 use charts_rs::{Align, Box, Color, LegendCategory, LineChart, Series, Symbol};
@@ -6,15 +6,15 @@ use stats::LoadSecond;
 
 const WIDTH: f32 = 640.0;
 const HEIGHT: f32 = 200.0;
-/// Points of a line; more would be closer than the eye can tell.
+/// Maximum number of points per line; more would not be distinguishable.
 const POINTS_MAX: usize = 150;
 const BLUE: (u8, u8, u8) = (59, 130, 246);
 const AMBER: (u8, u8, u8) = (245, 158, 11);
 const RED: (u8, u8, u8) = (239, 68, 68);
-/// Visible on white and on black.
+/// Grid colour, visible on both light and dark backgrounds.
 const GRID: (u8, u8, u8, u8) = (128, 128, 128, 48);
 
-/// Seconds in steps that make no more points than a chart can show.
+/// Groups the samples into at most `POINTS_MAX` buckets.
 fn steps(seconds: &[LoadSecond]) -> impl Iterator<Item = &[LoadSecond]> {
     let step = seconds.len().div_ceil(POINTS_MAX).max(1);
     seconds.chunks(step)
@@ -53,7 +53,7 @@ fn draw(lines: Vec<(&str, Vec<f32>)>, colors: &[(u8, u8, u8)], times: Vec<String
         axis.split_number = 4;
         axis.min = Some(0.0);
     }
-    // A chart that cannot be drawn leaves its place empty; the numbers stand beside it.
+    // If rendering fails, leave the chart empty; the page also shows the numbers.
     chart.svg().unwrap_or_default()
 }
 
@@ -62,7 +62,7 @@ fn times(seconds: &[LoadSecond]) -> Vec<String> {
     last.map(|s| shown::time_of_day(s.at_s * 1_000)).collect()
 }
 
-/// Statements a second.
+/// Renders the QPS chart.
 pub(super) fn throughput(seconds: &[LoadSecond]) -> String {
     let rate = |step: &[LoadSecond]| {
         let n: u64 = step.iter().map(|s| s.load.latency.count()).sum();
@@ -72,7 +72,7 @@ pub(super) fn throughput(seconds: &[LoadSecond]) -> String {
     draw(vec![("statements/s", line)], &[BLUE], times(seconds))
 }
 
-/// What half, 95 and 99 percent of the statements do not exceed, in milliseconds.
+/// Renders the p50, p95 and p99 latency chart, in milliseconds.
 pub(super) fn latency(seconds: &[LoadSecond]) -> String {
     let merged = |step: &[LoadSecond]| {
         let mut all = step[0].load.latency.clone();
@@ -88,7 +88,7 @@ pub(super) fn latency(seconds: &[LoadSecond]) -> String {
     draw(lines, &[BLUE, AMBER, RED], times(seconds))
 }
 
-/// Errors a second.
+/// Renders the chart of errors per second.
 pub(super) fn errors(seconds: &[LoadSecond]) -> String {
     let rate = |step: &[LoadSecond]| {
         let n: u64 = step.iter().map(|s| s.load.errors).sum();

@@ -1,33 +1,34 @@
-//! One digest: its figures, where its time goes, what may be wrong, and its slow statements with their plans.
+//! The detail page of one statement digest: statistics, latency breakdown, tuning hints, and slow executions
+//! with their plans.
 
 use super::hints::{Hint, hints};
-use super::page::{Frame, html};
+use super::page::{Layout, html};
 use super::{Dashboard, live, shown, statements};
 use admin_types::statistics::SlowView;
 use askama::Template;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use peers::Whose;
-use peers::call::{DigestsAsked, SlowAsked};
-use stats::{DigestId, DigestOrder, DigestView, Figures, ShardTally, ShardTime, SlowStatement};
+use peers::SessionScope;
+use peers::call::{DigestsRequest, SlowLogRequest};
+use stats::{DigestId, DigestOrder, DigestView, StatementTotals, ShardTotals, ShardTime, SlowStatement};
 
-/// Slow statements that are shown.
+/// Maximum number of slow executions shown.
 const SLOW_MAX: usize = 20;
 
-/// A share of the time.
+/// One component of the latency breakdown.
 struct Share {
     name: &'static str,
     percent: u64,
     time: String,
 }
 
-/// A slow statement.
+/// One slow execution, formatted for display.
 struct Slow {
     at: String,
     time: String,
-    split: String,
-    /// Shards and how long each was waited for, where there are several.
+    breakdown: String,
+    /// Shard, percentage and wait time. Empty unless the statement used several shards.
     waits: Vec<(String, u64, String)>,
     user: String,
     host: String,
@@ -44,7 +45,7 @@ struct Slow {
 #[derive(Template)]
 #[template(path = "digest.html")]
 struct Page {
-    frame: Frame,
+    layout: Layout,
     id: String,
     text: String,
     database: String,
@@ -62,34 +63,34 @@ pub(super) async fn show(
     Path(digest): Path<String>,
 ) -> Response {
     let Ok(id) = digest.parse::<DigestId>() else {
-        return (StatusCode::NOT_FOUND, "there is no such digest").into_response();
+        return (StatusCode::NOT_FOUND, "invalid digest id").into_response();
     };
-    let proxies = dashboard.orders.proxies();
+    let proxies = dashboard.controller.proxies();
     let (list, slow) = tokio::join!(
-        proxies.digests(DigestsAsked {
+        proxies.digests(DigestsRequest {
             order: DigestOrder::Time,
             limit: 1,
             only: Some(id),
         }),
-        proxies.slow_statements(SlowAsked {
-            visible_to: Whose::Anybodys,
+        proxies.slow_statements(SlowLogRequest {
+            visible_to: SessionScope::All,
             digest: Some(id),
             limit: SLOW_MAX,
         })
     );
     let Some(d) = list.digests.first() else {
-        let why = "nothing is known of this digest any more: others have taken more time since";
+        let why = "no statistics for this digest: it was evicted by digests with more total time";
         return (StatusCode::NOT_FOUND, why).into_response();
     };
-    let catalog = dashboard.orders.meta().watch().borrow().clone();
+    let catalog = dashboard.controller.meta().watch().borrow().clone();
     let last = slow.statements.iter().map(|s| &s.statement);
     let planned = last.clone().find(|s| !s.plan.is_empty());
     let hints = hints(d, planned.or(last.clone().next()), &catalog);
-    let f = &d.figures;
+    let f = &d.totals;
     html(&Page {
-        frame: dashboard
-            .frame("Statement", "/statements")
-            .misses(&list.silent, list.stale.as_ref()),
+        layout: dashboard
+            .layout("Statement", "/statements")
+            .warn_unreachable(&list.unreachable, list.stale.as_ref()),
         id: id.to_string(),
         text: d.text.clone(),
         database: d.database.clone(),
@@ -99,8 +100,8 @@ pub(super) async fn show(
             ("p50", d.latency.quantile(500)),
             ("p95", d.latency.quantile(950)),
             ("p99", d.latency.quantile(990)),
-            ("fastest", f.min_us),
-            ("slowest", f.max_us),
+            ("min", f.min_us),
+            ("max", f.max_us),
         ]
         .map(|(name, us)| (name, shown::duration(us)))
         .into(),
@@ -113,47 +114,48 @@ pub(super) async fn show(
 }
 
 fn facts(d: &DigestView) -> Vec<(&'static str, String)> {
-    let (f, now_ms) = (&d.figures, live::now_ms());
+    let (f, now_ms) = (&d.totals, live::now_ms());
     let users: Vec<_> = d.users.iter().map(String::as_str).collect();
     let n = f.count.max(1);
     vec![
-        ("Statements", shown::count(f.count)),
+        ("Executions", shown::count(f.count)),
         ("Total time", shown::duration(f.total_us)),
         ("Errors", shown::count(f.errors)),
-        ("Rows sent, each", shown::each(f.rows_sent, n)),
-        ("Rows changed, each", shown::each(f.rows_changed, n)),
-        ("Bytes, each", shown::bytes(f.bytes / n)),
-        ("Shards, each", statements::shards(f.shards, f.count)),
+        ("Avg rows sent", shown::average(f.rows_sent, n)),
+        ("Avg rows changed", shown::average(f.rows_changed, n)),
+        ("Avg bytes", shown::bytes(f.bytes / n)),
+        ("Avg shards", statements::shards(f.shards, f.count)),
         ("Users", users.join(", ")),
         ("First seen", shown::ago(f.first_ms, now_ms)),
         ("Last seen", shown::ago(f.last_ms, now_ms)),
     ]
 }
 
-fn shares(f: &Figures) -> Vec<Share> {
+fn shares(f: &StatementTotals) -> Vec<Share> {
     let share = |name, us| Share {
         name,
         percent: shown::percent(us, f.total_us),
         time: shown::duration(us / f.count.max(1)),
     };
     vec![
-        share("waiting for a connection", f.wait_us),
-        share("on the shards", f.shards_us()),
-        share("putting their answers together", f.merge_us),
-        share("until the client took it", f.client_us),
+        share("connection wait", f.wait_us),
+        share("shard execution", f.shards_us()),
+        share("result merging", f.merge_us),
+        share("sending to client", f.client_us),
     ]
 }
 
-/// Shards with their share of the statements, and how often they took part and how long that took.
+/// Returns each shard's name, its percentage of the executions, and its execution count and mean latency as
+/// text.
 fn by_shard(d: &DigestView) -> Vec<(String, u64, String)> {
     let all = d.shards.values().map(|t| t.count).sum::<u64>() + d.more_shards;
-    let row = |(name, t): (&String, &ShardTally)| {
-        let said = format!(
+    let row = |(name, t): (&String, &ShardTotals)| {
+        let summary = format!(
             "{}, {}",
             shown::count(t.count),
             shown::duration(t.mean_us())
         );
-        (name.clone(), shown::percent(t.count, all), said)
+        (name.clone(), shown::percent(t.count, all), summary)
     };
     let mut rows: Vec<_> = d.shards.iter().map(row).collect();
     if d.more_shards > 0 {
@@ -166,13 +168,13 @@ fn by_shard(d: &DigestView) -> Vec<(String, u64, String)> {
     rows
 }
 
-/// Where the time of a slow statement went.
-fn split(s: &SlowStatement) -> String {
+/// Formats the latency breakdown of a slow execution.
+fn breakdown(s: &SlowStatement) -> String {
     let parts = [
-        (s.wait_us, "waiting"),
-        (s.shards_us(), "on the shards"),
-        (s.merge_us, "putting answers together"),
-        (s.client_us, "for the client"),
+        (s.wait_us, "connection wait"),
+        (s.shards_us(), "shard execution"),
+        (s.merge_us, "result merging"),
+        (s.client_us, "sending to client"),
     ];
     let parts = parts.iter().filter(|(us, _)| *us > 0);
     let parts: Vec<_> = parts
@@ -188,9 +190,9 @@ fn row(s: SlowView) -> Slow {
         (t.to_string(), percent, shown::duration(t.waited_us))
     };
     Slow {
-        at: shown::moment(s.at_ms),
+        at: shown::timestamp(s.at_ms),
         time: shown::duration(s.total_us),
-        split: split(&s),
+        breakdown: breakdown(&s),
         waits: match s.waits.len() {
             0 | 1 => Vec::new(),
             _ => s.waits.iter().map(wait).collect(),

@@ -1,97 +1,97 @@
-//! What may be wrong with a digest, and what to do about it, from its figures and the plan of its last slow
-//! statement.
+//! Tuning hints for a digest, derived from its statistics and the plan of its latest slow execution.
 
 use super::shown;
 use catalog::{Catalog, Placement};
 use stats::{DigestView, SlowStatement};
 
-/// A share of the time, in percent, from which on it is worth a word.
+/// Percentage of the total time from which a latency component gets a hint.
 const SHARE: u64 = 30;
-/// Rows of one answer that hardly anybody reads.
+/// Average row count from which a result is considered too large.
 const MANY_ROWS: u64 = 10_000;
-/// A statement that takes this long for few rows reads more of them than it gives.
+/// Mean latency from which a statement with a small result probably scans too many rows.
 const LONG_US: u64 = 50_000;
-/// A shard that takes so many times as long as any other holds a statement up.
-const TIMES_AS_LONG: u64 = 3;
-/// Below this a slow shard is not worth a word.
+/// A shard is a straggler if it takes this many times as long as the next slowest shard.
+const STRAGGLER_FACTOR: u64 = 3;
+/// Mean latency below which a shard is never reported as a straggler.
 const SLOW_SHARD_US: u64 = 10_000;
-/// Few rows.
+/// Average row count below which a result is considered small.
 const FEW_ROWS: u64 = 1_000;
 
-/// A hint.
+/// A finding about a digest, with advice.
 pub(super) struct Hint {
-    pub(super) what: String,
+    pub(super) finding: String,
     pub(super) advice: String,
 }
 
-fn hint(what: impl Into<String>, advice: impl Into<String>) -> Hint {
+fn hint(finding: impl Into<String>, advice: impl Into<String>) -> Hint {
     Hint {
-        what: what.into(),
+        finding: finding.into(),
         advice: advice.into(),
     }
 }
 
-/// Everything that stands out.
+/// Returns all hints that apply to a digest.
 pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Catalog) -> Vec<Hint> {
-    let f = &d.figures;
+    let f = &d.totals;
     let plan = slow.map_or(&[][..], |s| &s.plan);
     let kind = plan.iter().find(|(item, _)| item == "kind");
     let kind = kind.map_or("", |(_, kind)| kind.as_str());
     let mut out = Vec::new();
     if f.shards > f.count && catalog.shards.len() > 1 {
-        out.push(spread(d, plan, kind, catalog));
+        out.push(cross_shard_hint(d, plan, kind, catalog));
     }
     out.extend(slow_shard(d));
     if shown::percent(f.wait_us, f.total_us) >= SHARE {
         out.push(hint(
             format!(
-                "{} % of its time it waits for a server connection",
+                "{} % of the time is spent waiting for a server connection",
                 shown::percent(f.wait_us, f.total_us)
             ),
-            "Look under Running for long transactions that hold connections; if there are none, raise \
+            "Check the Running page for long transactions that hold connections. If there are none, raise \
              max_connections on the shards.",
         ));
     }
     if shown::percent(f.client_us, f.total_us) >= SHARE {
         out.push(hint(
             format!(
-                "{} % of its time the client does not take the answer",
+                "{} % of the time is spent waiting for the client to read the result",
                 shown::percent(f.client_us, f.total_us)
             ),
-            "The application reads slowly, or asks for more rows than it uses.",
+            "The application reads slowly, or fetches more rows than it uses.",
         ));
     }
     let (mean, rows) = (f.mean_us(), f.rows_sent / f.count.max(1));
     if rows >= MANY_ROWS {
         out.push(hint(
-            format!("An answer has {} rows on average", shown::count(rows)),
-            "Ask for a page of them (WHERE key > last ORDER BY key LIMIT n), or let the server add up.",
+            format!("The result has {} rows on average", shown::count(rows)),
+            "Paginate (WHERE key > last ORDER BY key LIMIT n), or aggregate in SQL.",
         ));
     } else if mean >= LONG_US && rows < FEW_ROWS && f.shards > 0 {
         let shard = d.shards.iter().max_by_key(|(_, t)| t.waited_us);
         let shard = shard.map_or("a shard", |(name, _)| name.as_str());
         out.push(hint(
-            format!("It takes {} for few rows", shown::duration(mean)),
+            format!("The statement takes {} but returns few rows", shown::duration(mean)),
             format!(
-                "The server probably reads far more rows than it gives: run EXPLAIN with it on {shard}, and \
-                 see whether an index serves its WHERE and ORDER BY."
+                "The server probably examines far more rows than it returns. Run EXPLAIN on {shard} and \
+                 check that an index covers the WHERE and ORDER BY clauses."
             ),
         ));
     }
     if f.errors * 20 >= f.count && f.errors > 0 {
         out.push(hint(
             format!(
-                "{} % of its statements fail, the last one with error {}",
+                "{} % of executions fail, most recently with error {}",
                 shown::percent(f.errors, f.count),
                 f.last_error
             ),
-            "docs/reference/errors.md says what errors of the proxy mean; others are a server's.",
+            "Proxy errors are explained in docs/reference/errors.md; all others come from the database \
+             server.",
         ));
     }
     out
 }
 
-/// One of its shards is waited for much longer than the others.
+/// Returns a hint if one shard is much slower than the others.
 fn slow_shard(d: &DigestView) -> Option<Hint> {
     let mut by_mean: Vec<_> = d
         .shards
@@ -102,30 +102,30 @@ fn slow_shard(d: &DigestView) -> Option<Hint> {
     let [(slowest, name), (next, _), ..] = by_mean[..] else {
         return None;
     };
-    let stands_out = slowest >= SLOW_SHARD_US && slowest >= next.saturating_mul(TIMES_AS_LONG);
+    let stands_out = slowest >= SLOW_SHARD_US && slowest >= next.saturating_mul(STRAGGLER_FACTOR);
     stands_out.then(|| {
         hint(
             format!(
-                "It waits {} for {name}, and {} for the next slowest shard",
+                "The statement waits {} for {name}, and {} for the next slowest shard",
                 shown::duration(slowest),
                 shown::duration(next)
             ),
             format!(
-                "See under Topology whether {name} is well, and under Partitions whether it holds more rows \
-                 than the others. If neither is so, an index may be missing there."
+                "Check the health of {name} on the Topology page and its row count on the Partitions page. \
+                 If both are normal, it may be missing an index."
             ),
         )
     })
 }
 
-/// It runs on more shards than one: which key is missing?
-fn spread(d: &DigestView, plan: &[(String, String)], kind: &str, catalog: &Catalog) -> Hint {
-    let shards = super::statements::shards(d.figures.shards, d.figures.count);
-    let what = match kind {
-        "gather" => format!("Rows of {shards} shards are copied to one to answer it"),
+/// Builds the hint for a cross-shard statement, naming the sharding keys that it does not filter by.
+fn cross_shard_hint(d: &DigestView, plan: &[(String, String)], kind: &str, catalog: &Catalog) -> Hint {
+    let shards = super::statements::shards(d.totals.shards, d.totals.count);
+    let finding = match kind {
+        "gather" => format!("Rows from {shards} shards are gathered on one shard to compute the result"),
         _ => format!("Each statement runs on {shards} shards"),
     };
-    // A line of a plan: `shop.orders (hash)`.
+    // A plan line has the form `shop.orders (hash)`.
     let tables = plan.iter().filter(|(item, _)| item == "table");
     let names = tables.filter_map(|(_, value)| value.split_once(" (")?.0.split_once('.'));
     let keys = names.filter_map(|(database, table)| {
@@ -138,41 +138,41 @@ fn spread(d: &DigestView, plan: &[(String, String)], kind: &str, catalog: &Catal
     });
     let keys: Vec<_> = keys.collect();
     let advice = match keys.is_empty() {
-        true => "If it gives the sharding key of its tables as a value, one shard answers it."
+        true => "Filter by a constant sharding key to route the statement to a single shard."
             .to_string(),
         false => format!(
-            "Its WHERE does not say a value of the sharding key ({}). With one, a single shard answers it; \
-             if most statements cannot give it, another key may suit the table better.",
+            "The WHERE clause has no value for the sharding key ({}). Add one to route the statement to a \
+             single shard. If most statements cannot, consider a different sharding key.",
             keys.join("; ")
         ),
     };
-    hint(what, advice)
+    hint(finding, advice)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stats::{Digest, DigestTable, Measured};
+    use stats::{Digest, DigestTable, Measurement};
     use std::rc::Rc;
 
     #[test]
-    fn a_shard_that_holds_the_others_up_is_named() {
-        let said = |times: &[(u32, u64)]| {
+    fn a_straggler_shard_is_named() {
+        let hint_for = |times: &[(u32, u64)]| {
             let mut table = DigestTable::new(0);
             let digest = Rc::new(Digest::new("shop", "SELECT ?".to_string()));
-            let m = Measured {
+            let m = Measurement {
                 total_us: 100_000,
                 shards: times,
                 ..Default::default()
             };
             table.add(&digest, &m);
             let sums = table.report(Default::default(), 1, None, |s| format!("s{s}"));
-            slow_shard(&sums.digests[0]).map(|h| h.what)
+            slow_shard(&sums.digests[0]).map(|h| h.finding)
         };
-        let what = said(&[(1, 2_000), (2, 90_000), (3, 0)]).unwrap();
-        assert!(what.contains("for s2,"), "{what}");
-        assert_eq!(said(&[(1, 40_000), (2, 90_000)]), None);
-        assert_eq!(said(&[(1, 1_000), (2, 9_000)]), None);
-        assert_eq!(said(&[(2, 90_000)]), None);
+        let finding = hint_for(&[(1, 2_000), (2, 90_000), (3, 0)]).unwrap();
+        assert!(finding.contains("for s2,"), "{finding}");
+        assert_eq!(hint_for(&[(1, 40_000), (2, 90_000)]), None);
+        assert_eq!(hint_for(&[(1, 1_000), (2, 9_000)]), None);
+        assert_eq!(hint_for(&[(2, 90_000)]), None);
     }
 }

@@ -1,10 +1,10 @@
-//! Jobs that are not finished: rows on their way to other shards, changes of structure, imports.
+//! The Jobs page: unfinished resharding jobs, schema changes and imports.
 
-use super::live::Moment;
-use super::page::{Frame, html};
-use super::settings::WHO;
+use super::live::Snapshot;
+use super::page::{Layout, html};
+use super::settings::AUDIT_USER;
 use super::{Dashboard, shown};
-use admin_types::order::{Order, OrderRequest};
+use admin_types::order::{AdminCommand, CommandRequest};
 use admin_types::reshard::{LimitChange, ReshardView};
 use askama::Template;
 use axum::extract::{Form, State};
@@ -13,7 +13,7 @@ use catalog::Job;
 use catalog::reshard::Goal;
 use serde::Deserialize;
 
-/// A change of structure or an import.
+/// A schema change or import job, formatted for display.
 struct JobRow {
     id: u64,
     what: String,
@@ -21,24 +21,24 @@ struct JobRow {
     shards: Vec<(String, String)>,
 }
 
-/// Rows on their way.
+/// A resharding job, formatted for display.
 struct ReshardRow {
     view: ReshardView,
     percent: u64,
     rows: String,
     facts: Vec<(&'static str, String)>,
-    /// Which buttons make sense.
-    is_switched: bool,
+    /// Together with `is_paused`, selects the buttons to show.
+    is_cut_over: bool,
     is_paused: bool,
 }
 
 #[derive(Template)]
 #[template(path = "jobs.html")]
 struct Jobs {
-    frame: Frame,
+    layout: Layout,
     live: String,
-    /// What came of a button, if one was pressed.
-    said: Option<Result<String, String>>,
+    /// Success or error message of the submitted form, if any.
+    notice: Option<Result<String, String>>,
 }
 
 #[derive(Template)]
@@ -49,8 +49,8 @@ struct Live {
     secret: String,
 }
 
-fn part(dashboard: &Dashboard, moment: &Moment) -> String {
-    let catalog = dashboard.orders.meta().watch().borrow().clone();
+fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
+    let catalog = dashboard.controller.meta().watch().borrow().clone();
     let row = |job: &Job| {
         let objects: Vec<_> = job.objects.iter().map(|o| o.to_string()).collect();
         let shards = job.progress().into_iter();
@@ -63,7 +63,7 @@ fn part(dashboard: &Dashboard, moment: &Moment) -> String {
         }
     };
     let live = Live {
-        reshards: moment.reshards.iter().map(reshard).collect(),
+        reshards: snapshot.reshards.iter().map(reshard).collect(),
         jobs: catalog.jobs.values().map(row).collect(),
         secret: dashboard.logins.form_secret.clone(),
     };
@@ -74,34 +74,34 @@ fn reshard(view: &ReshardView) -> ReshardRow {
     let (copied, total) = view.rows();
     let mut facts = vec![
         ("Phase", view.phase.replace('_', " ")),
-        ("Rows a second", shown::count(view.rows_per_second)),
-        ("Behind by", shown::duration(view.lag_ms * 1_000)),
+        ("Rows per second", shown::count(view.rows_per_second)),
+        ("Lag", shown::duration(view.lag_ms * 1_000)),
     ];
     if let Some(ms) = view.pause_ms {
         facts.push((
-            "Statements waited for the switch",
+            "Cutover pause",
             shown::duration(ms * 1_000),
         ));
     }
     if !view.driver.is_empty() {
-        facts.push(("Driven by", view.driver.clone()));
+        facts.push(("Driver", view.driver.clone()));
     }
     ReshardRow {
         percent: shown::percent(copied, total),
         rows: format!("{} of about {}", shown::count(copied), shown::count(total)),
         facts,
-        is_switched: view.is_switched(),
+        is_cut_over: view.is_cut_over(),
         is_paused: view.limits.paused,
         view: view.clone(),
     }
 }
 
-async fn page(dashboard: Dashboard, said: Option<Result<String, String>>) -> Response {
-    let moment = dashboard.moment().await;
+async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
+    let snapshot = dashboard.snapshot().await;
     html(&Jobs {
-        frame: dashboard.frame("Jobs", "/jobs"),
-        live: part(&dashboard, &moment),
-        said,
+        layout: dashboard.layout("Jobs", "/jobs"),
+        live: render_live(&dashboard, &snapshot),
+        notice,
     })
 }
 
@@ -110,52 +110,52 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
 }
 
 pub(super) async fn live(State(dashboard): State<Dashboard>) -> impl IntoResponse {
-    dashboard.send_live(part)
+    dashboard.send_live(render_live)
 }
 
-/// What the buttons of a redistribution do.
+/// The action of a resharding job's button.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Turn {
-    Switch,
-    Back,
-    End,
+enum JobAction {
+    Cutover,
+    Rollback,
+    Finish,
     Pause,
     Resume,
 }
 
-/// What a button sends.
+/// The form that a resharding job's buttons submit.
 #[derive(Deserialize)]
-pub(super) struct Steering {
+pub(super) struct JobForm {
     job: u64,
-    turn: Turn,
+    job_action: JobAction,
 }
 
-pub(super) async fn steer(
+pub(super) async fn update(
     State(dashboard): State<Dashboard>,
-    Form(Steering { job, turn }): Form<Steering>,
+    Form(JobForm { job, job_action }): Form<JobForm>,
 ) -> Response {
-    let aim = |goal| Order::AimReshard { job, goal };
+    let set_goal = |goal| AdminCommand::SetReshardGoal { job, goal };
     let pause = |paused| {
         let limits = LimitChange {
             paused: Some(paused),
             ..Default::default()
         };
-        Order::LimitReshard { job, limits }
+        AdminCommand::SetReshardLimits { job, limits }
     };
-    let order = match turn {
-        Turn::Switch => aim(Goal::Switched),
-        Turn::Back => aim(Goal::SwitchedBack),
-        Turn::End => aim(Goal::Ended),
-        Turn::Pause => pause(true),
-        Turn::Resume => pause(false),
+    let command = match job_action {
+        JobAction::Cutover => set_goal(Goal::CutOver),
+        JobAction::Rollback => set_goal(Goal::RolledBack),
+        JobAction::Finish => set_goal(Goal::Finished),
+        JobAction::Pause => pause(true),
+        JobAction::Resume => pause(false),
     };
-    let request = OrderRequest {
-        order,
+    let request = CommandRequest {
+        command,
         dry_run: false,
         expected_epoch: None,
     };
-    let done = dashboard.orders.carry_out(WHO, request).await;
-    let said = done.map(|_| format!("Job {job} has its new goal."));
-    page(dashboard, Some(said.map_err(|e| e.to_string()))).await
+    let done = dashboard.controller.execute(AUDIT_USER, request).await;
+    let notice = done.map(|_| format!("Updated resharding job {job}."));
+    page(dashboard, Some(notice.map_err(|e| e.to_string()))).await
 }

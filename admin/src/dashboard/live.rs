@@ -1,5 +1,5 @@
-//! Parts of pages that are sent again each second. However many pages are open, the proxies are asked once a
-//! second; when none is, nobody is asked.
+//! Live page sections, pushed once a second as server-sent events. The proxies are polled once a second
+//! however many pages are open, and not at all if none is.
 
 use super::Dashboard;
 use crate::api::reshards;
@@ -9,77 +9,77 @@ use admin_types::statistics::{DigestList, LoadList};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::Stream;
 use futures_util::stream::unfold;
-use peers::call::DigestsAsked;
+use peers::call::DigestsRequest;
 use stats::DigestOrder;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
-/// Time between two sendings, and the age of what they show at most.
+/// Interval between updates, and the maximum age of their data.
 const SECOND: Duration = Duration::from_secs(1);
-/// Digests that the overview names.
+/// Number of digests on the overview page.
 const DIGESTS: usize = 5;
-/// Seconds of the charts.
+/// Time range of the charts, in seconds.
 const CHARTS_S: u64 = 300;
 
-/// What the proxies said in this second.
-pub(super) struct Moment {
+/// Data collected from all proxies at one point in time.
+pub(super) struct Snapshot {
     pub(super) now_ms: u64,
     pub(super) load: LoadList,
     pub(super) sessions: SessionList,
-    /// Those that take the most time.
+    /// The digests with the most total time.
     pub(super) digests: DigestList,
-    /// Rows on their way to other shards.
+    /// The unfinished resharding jobs.
     pub(super) reshards: Vec<ReshardView>,
 }
 
-/// The last moment, for all pages that are open.
+/// Caches the latest snapshot for all open pages.
 #[derive(Default)]
-pub(super) struct Shared(tokio::sync::Mutex<Option<(Instant, Arc<Moment>)>>);
+pub(super) struct SnapshotCache(tokio::sync::Mutex<Option<(Instant, Arc<Snapshot>)>>);
 
-/// Milliseconds since 1970.
+/// Returns the current time in Unix milliseconds.
 pub(super) fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     now.map_or(0, |t| t.as_millis() as u64)
 }
 
 impl Dashboard {
-    /// What the proxies say now, or said less than a second ago.
-    pub(super) async fn moment(&self) -> Arc<Moment> {
-        let mut last = self.shared.0.lock().await;
-        if let Some((at, moment)) = &*last
+    /// Returns the cached snapshot, or polls the proxies if it is about a second old.
+    pub(super) async fn snapshot(&self) -> Arc<Snapshot> {
+        let mut last = self.snapshots.0.lock().await;
+        if let Some((at, snapshot)) = &*last
             && at.elapsed() < SECOND * 9 / 10
         {
-            return moment.clone();
+            return snapshot.clone();
         }
         let now_ms = now_ms();
-        let digests = DigestsAsked {
+        let digests = DigestsRequest {
             order: DigestOrder::Time,
             limit: DIGESTS,
             only: None,
         };
-        let proxies = self.orders.proxies();
+        let proxies = self.controller.proxies();
         let (load, sessions, digests) = tokio::join!(
             proxies.load(now_ms / 1_000 - CHARTS_S),
             proxies.sessions(),
             proxies.digests(digests)
         );
-        let moment = Arc::new(Moment {
+        let snapshot = Arc::new(Snapshot {
             reshards: self.reshards().await,
             now_ms,
             load,
             sessions,
             digests,
         });
-        // From the answers on: a proxy that is silent makes them late.
-        *last = Some((Instant::now(), moment.clone()));
-        moment
+        // Measure the age from the replies, because an unreachable proxy delays them.
+        *last = Some((Instant::now(), snapshot.clone()));
+        snapshot
     }
 
-    /// The redistributions; the metadata service is asked only if there are any.
+    /// Returns the unfinished resharding jobs. Queries the metadata service only if the catalog has any.
     async fn reshards(&self) -> Vec<ReshardView> {
-        let meta = self.orders.meta();
+        let meta = self.controller.meta();
         if meta.watch().borrow().reshards.is_empty() {
             return Vec::new();
         }
@@ -87,17 +87,17 @@ impl Dashboard {
         state.map_or_else(|_| Vec::new(), |state| reshards(&state))
     }
 
-    /// Sends what `part` makes of each second, for as long as the browser listens.
+    /// Streams the HTML that `render` builds from each second's snapshot, until the browser disconnects.
     pub(super) fn send_live(
         self,
-        part: impl Fn(&Dashboard, &Moment) -> String + Send + 'static,
+        render: impl Fn(&Dashboard, &Snapshot) -> String + Send + 'static,
     ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-        let seconds = unfold((self, part), |(dashboard, part)| async move {
+        let seconds = unfold((self, render), |(dashboard, render)| async move {
             tokio::time::sleep(SECOND).await;
-            let moment = dashboard.moment().await;
-            // No event may have a carriage return.
-            let html = part(&dashboard, &moment).replace('\r', "");
-            Some((Ok(Event::default().data(html)), (dashboard, part)))
+            let snapshot = dashboard.snapshot().await;
+            // A server-sent event must not contain a carriage return.
+            let html = render(&dashboard, &snapshot).replace('\r', "");
+            Some((Ok(Event::default().data(html)), (dashboard, render)))
         });
         Sse::new(seconds).keep_alive(KeepAlive::default())
     }

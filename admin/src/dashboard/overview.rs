@@ -1,36 +1,36 @@
-//! The first page: how much happens, how fast, and what stands out.
+//! The Overview page: throughput, latency, errors, long-running statements and top digests.
 
-use super::live::Moment;
-use super::page::{Frame, html};
+use super::live::Snapshot;
+use super::page::{Layout, html};
 use super::running::{Row, rows};
 use super::{Dashboard, charts, shown, statements};
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use stats::{LoadSecond, LoadSums};
+use stats::{LoadSecond, LoadTotals};
 
-/// The numbers are of the last so many seconds.
-const NOW_S: usize = 10;
-/// Statements that run for longer are named.
+/// Window for the current rates and latencies, in seconds.
+const CURRENT_WINDOW_S: usize = 10;
+/// Statements that have run for at least this many seconds are listed.
 const LONG_S: u64 = 1;
-/// How many of them.
+/// Maximum number of long-running statements listed.
 const LONG_MAX: usize = 8;
 
-/// A number with a name.
+/// A headline metric.
 struct Tile {
     name: &'static str,
     value: String,
     unit: &'static str,
     note: String,
-    /// How it looks: empty, warning or critical.
+    /// CSS class: empty, `warning` or `critical`.
     state: &'static str,
 }
 
 #[derive(Template)]
 #[template(path = "overview.html")]
 struct Overview {
-    frame: Frame,
+    layout: Layout,
     live: String,
 }
 
@@ -42,75 +42,75 @@ struct Live {
     latency: String,
     errors: String,
     has_errors: bool,
-    is_quiet: bool,
+    is_idle: bool,
     digests: Vec<statements::Row>,
     running: Vec<Row>,
-    troubles: Vec<String>,
+    shard_errors: Vec<String>,
     secret: String,
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let moment = dashboard.moment().await;
-    let load = &moment.load;
-    let frame = dashboard.frame("Overview", "/");
+    let snapshot = dashboard.snapshot().await;
+    let load = &snapshot.load;
+    let layout = dashboard.layout("Overview", "/");
     html(&Overview {
-        frame: frame.misses(&load.silent, load.stale.as_ref()),
-        live: part(&dashboard, &moment),
+        layout: layout.warn_unreachable(&load.unreachable, load.stale.as_ref()),
+        live: render_live(&dashboard, &snapshot),
     })
 }
 
 pub(super) async fn live(State(dashboard): State<Dashboard>) -> impl IntoResponse {
-    dashboard.send_live(part)
+    dashboard.send_live(render_live)
 }
 
-fn part(dashboard: &Dashboard, moment: &Moment) -> String {
-    let seconds = &moment.load.seconds[..];
-    let shards = dashboard.orders.shard_health();
-    let mut running = rows(&moment.sessions, LONG_S);
+fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
+    let seconds = &snapshot.load.seconds[..];
+    let shards = dashboard.controller.shard_health();
+    let mut running = rows(&snapshot.sessions, LONG_S);
     running.truncate(LONG_MAX);
-    let total = moment.digests.digests.iter().map(|d| d.figures.total_us);
-    let total = total.sum::<u64>() + moment.digests.others.total_us;
-    let digests = moment.digests.digests.iter();
-    let trouble = |s: &ShardHealth| {
-        let trouble = s.trouble.as_ref()?;
-        Some(format!("shard {}: {trouble}", s.name))
+    let total = snapshot.digests.digests.iter().map(|d| d.totals.total_us);
+    let total = total.sum::<u64>() + snapshot.digests.others.total_us;
+    let digests = snapshot.digests.digests.iter();
+    let error = |s: &ShardHealth| {
+        let error = s.error.as_ref()?;
+        Some(format!("shard {}: {error}", s.name))
     };
     let live = Live {
-        tiles: tiles(moment, &shards),
+        tiles: tiles(snapshot, &shards),
         throughput: charts::throughput(seconds),
         latency: charts::latency(seconds),
         errors: charts::errors(seconds),
         has_errors: seconds.iter().any(|s| s.load.errors > 0),
-        is_quiet: seconds.iter().all(|s| s.load.latency.count() == 0),
+        is_idle: seconds.iter().all(|s| s.load.latency.count() == 0),
         digests: digests
-            .map(|d| statements::Row::new(d, total, moment.now_ms))
+            .map(|d| statements::Row::new(d, total, snapshot.now_ms))
             .collect(),
         running,
-        troubles: shards.iter().filter_map(trouble).collect(),
+        shard_errors: shards.iter().filter_map(error).collect(),
         secret: dashboard.logins.form_secret.clone(),
     };
     live.render().unwrap_or_default()
 }
 
-fn sum(seconds: &[LoadSecond]) -> LoadSums {
-    let mut sum = LoadSums::default();
+fn sum(seconds: &[LoadSecond]) -> LoadTotals {
+    let mut sum = LoadTotals::default();
     seconds.iter().for_each(|s| sum.merge(&s.load));
     sum
 }
 
-/// What 99 percent of the statements do not exceed, and what fewer.
-fn latency(now: &LoadSums) -> (String, String) {
+/// Returns the p99 latency, and a note with p50 and p95.
+fn latency(now: &LoadTotals) -> (String, String) {
     let quantile = |thousandths| shown::duration(now.latency.quantile(thousandths));
     if now.latency.count() == 0 {
-        return ("–".to_string(), "nothing ran".to_string());
+        return ("–".to_string(), "no statements".to_string());
     }
     let others = format!("p50 {}, p95 {}", quantile(500), quantile(950));
     (quantile(990), others)
 }
 
-fn tiles(moment: &Moment, shards: &[ShardHealth]) -> Vec<Tile> {
-    let seconds = &moment.load.seconds;
-    let last = &seconds[seconds.len().saturating_sub(NOW_S)..];
+fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
+    let seconds = &snapshot.load.seconds;
+    let last = &seconds[seconds.len().saturating_sub(CURRENT_WINDOW_S)..];
     let (now, all) = (sum(last), sum(seconds));
     let n = now.latency.count();
     let plain = |name, value, unit, note| Tile {
@@ -122,10 +122,10 @@ fn tiles(moment: &Moment, shards: &[ShardHealth]) -> Vec<Tile> {
     };
     let latency = latency(&now);
     let sessions = seconds.last().map_or(0, |s| s.sessions);
-    let busy = moment.sessions.sessions.iter();
+    let busy = snapshot.sessions.sessions.iter();
     let busy = busy.filter(|s| s.statement.is_some()).count() as u64;
-    let up = shards.iter().filter(|s| s.trouble.is_none()).count();
-    let (answering, silent) = (moment.load.proxies, moment.load.silent.len());
+    let up = shards.iter().filter(|s| s.error.is_none()).count();
+    let (reachable, unreachable) = (snapshot.load.proxies, snapshot.load.unreachable.len());
     vec![
         plain(
             "Statements",
@@ -156,7 +156,7 @@ fn tiles(moment: &Moment, shards: &[ShardHealth]) -> Vec<Tile> {
             "Sessions",
             shown::count(sessions),
             "",
-            format!("{} run a statement", shown::count(busy)),
+            format!("{} active", shown::count(busy)),
         ),
         Tile {
             state: if up < shards.len() { "critical" } else { "" },
@@ -164,10 +164,10 @@ fn tiles(moment: &Moment, shards: &[ShardHealth]) -> Vec<Tile> {
                 "Shards up",
                 format!("{up} of {}", shards.len()),
                 "",
-                match (silent, answering) {
-                    (0, 1) => "one proxy answers".to_string(),
-                    (0, _) => format!("{answering} proxies answer"),
-                    (silent, _) => format!("proxies: {answering} answer, {silent} do not"),
+                match (unreachable, reachable) {
+                    (0, 1) => "1 proxy up".to_string(),
+                    (0, _) => format!("{reachable} proxies up"),
+                    (unreachable, _) => format!("proxies: {reachable} up, {unreachable} unreachable"),
                 },
             )
         },

@@ -1,13 +1,13 @@
-//! What every page has around its contents, and pages that have hardly more.
+//! The layout shared by all pages, and the simple login and message pages.
 
 use super::Dashboard;
 use crate::api::ApiAccess;
-use admin_types::session::SilentProxy;
+use admin_types::session::UnreachableProxy;
 use askama::Template;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-/// Pages in the order of the menu: address and name.
+/// Path and title of each page, in menu order.
 pub(super) const PAGES: [(&str, &str); 11] = [
     ("/", "Overview"),
     ("/statements", "Slow SQL"),
@@ -22,60 +22,60 @@ pub(super) const PAGES: [(&str, &str); 11] = [
     ("/audit", "Audit"),
 ];
 
-/// What stands around the contents.
-pub(super) struct Frame {
+/// Data for the shared page layout (`base.html`).
+pub(super) struct Layout {
     pub(super) title: String,
-    /// Address of the menu's entry that the page belongs to.
+    /// Path of the menu entry to highlight.
     pub(super) at: &'static str,
     pub(super) pages: &'static [(&'static str, &'static str)],
-    /// What forms carry.
+    /// CSRF secret for forms.
     pub(super) secret: String,
     pub(super) has_login: bool,
-    /// Who looks; the style sheet hides what that role may not press.
+    /// The user's role; the style sheet hides the controls that it may not use.
     pub(super) role: &'static str,
-    /// What the page cannot show, and why.
-    pub(super) missing: Vec<String>,
+    /// Warnings about data that the page could not load.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Dashboard {
-    /// The frame of a page.
-    pub(super) fn frame(&self, title: impl Into<String>, at: &'static str) -> Frame {
-        Frame {
+    /// Builds the layout data for a page.
+    pub(super) fn layout(&self, title: impl Into<String>, at: &'static str) -> Layout {
+        Layout {
             title: title.into(),
             at,
             pages: &PAGES,
             secret: self.logins.form_secret.clone(),
             has_login: matches!(self.access, ApiAccess::Tokens(_)),
             role: super::access::role().name(),
-            missing: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 
-    /// The page for an administration that nobody has opened.
+    /// Renders the page shown when no admin token is configured.
     pub(super) fn closed(&self) -> Response {
         let page = Message {
-            title: "The dashboard is closed",
-            text: "No token is configured, so that nobody may see what this proxy knows.",
-            advice: "Write a long random token to a file that only the proxy can read, name it as \
-                     admin.token_file in the configuration, and start the proxy again.",
+            title: "The dashboard is disabled",
+            text: "No admin token is configured for this proxy.",
+            advice: "Write a long random token to a file that only the proxy can read, set admin.token_file \
+                to its path, and restart the proxy.",
         };
         (StatusCode::FORBIDDEN, html(&page)).into_response()
     }
 
-    /// The form for the token.
+    /// Renders the login form.
     pub(super) fn login(&self, wrong: bool) -> Response {
         html(&Login { wrong })
     }
 }
 
-impl Frame {
-    /// Names the proxies whose part is missing.
-    pub(super) fn misses(mut self, silent: &[SilentProxy], stale: Option<&String>) -> Self {
-        let named = silent
+impl Layout {
+    /// Adds a warning for each unreachable proxy, and one if the list of proxies is stale.
+    pub(super) fn warn_unreachable(mut self, unreachable: &[UnreachableProxy], stale: Option<&String>) -> Self {
+        let named = unreachable
             .iter()
-            .map(|s| format!("proxy {} {}", s.proxy, s.why));
-        self.missing.extend(named);
-        self.missing.extend(stale.cloned());
+            .map(|s| format!("proxy {} {}", s.proxy, s.error));
+        self.warnings.extend(named);
+        self.warnings.extend(stale.cloned());
         self
     }
 }
@@ -94,12 +94,12 @@ struct Login {
     wrong: bool,
 }
 
-/// A template as an answer.
+/// Renders a template as an HTML response.
 pub(super) fn html(page: &impl Template) -> Response {
     match page.render() {
         Ok(text) => {
             let kind = (header::CONTENT_TYPE, "text/html; charset=utf-8");
-            // What is shown is of this moment, and of who is logged in.
+            // Pages must not be cached: they show current data and depend on the login.
             ([kind, (header::CACHE_CONTROL, "no-store")], text).into_response()
         }
         Err(e) => (StatusCode::INTERNAL_SERVER_ERROR, e.to_string()).into_response(),

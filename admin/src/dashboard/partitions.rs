@@ -1,11 +1,11 @@
-//! Table groups, their partitions, and where these are.
+//! The Partitions page: table groups with the placement, load and size of their partitions.
 
-use super::page::{Frame, html};
+use super::page::{Layout, html};
 use super::{Dashboard, shown};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use catalog::function::Upper;
+use catalog::function::BoundLiteral;
 use catalog::group::{Bounds, Partition, TableGroup};
 use catalog::{Catalog, Placement, ShardId, Table};
 use schema::size::TableSizes;
@@ -15,59 +15,59 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the page waits for the sizes of tables.
-const SIZES_TIME: Duration = Duration::from_millis(250);
+/// How long the page waits for table sizes.
+const SIZES_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Partitions of a group that are listed: the busiest, if there are more.
+/// Maximum number of partitions listed per group; the busiest are chosen.
 const ROWS_MAX: usize = 64;
-/// Cells of a strip; where there are more partitions, neighbours share one.
+/// Maximum number of cells in a strip; beyond that, adjacent partitions share a cell.
 const CELLS_MAX: usize = 200;
-/// Shards have as many colours.
+/// Number of distinct shard colours.
 const COLORS: usize = 8;
-/// Values of a list partition that are shown.
+/// Maximum number of values shown for a LIST partition.
 const VALUES_MAX: usize = 8;
 
 struct PartitionRow {
     name: String,
     bounds: String,
     shard: String,
-    /// Which colour the shard has.
+    /// Index of the shard's colour.
     color: usize,
-    /// Its part of the group's statements, in percent, and how many it had.
+    /// The partition's percentage of the group's statements.
     share: u64,
     reads: String,
     writes: String,
-    /// Rows and bytes on its shard.
+    /// Rows of the group on the partition's shard.
     rows: String,
     bytes: String,
 }
 
-/// A part of the strips above the list.
+/// One cell of the placement, load and size strips above the table.
 #[derive(Default)]
 struct StripCell {
     name: String,
     color: usize,
-    /// Its width: slots of a hash function, else equal parts.
+    /// Relative width: the slot count of a hash partition, otherwise 1.
     weight: u64,
     load: u64,
     bytes: u64,
-    /// Load and size beside the cell that has the most, in percent.
+    /// Load (`heat`) and size (`fill`) as a percentage of the largest cell's.
     heat: u64,
     fill: u64,
 }
 
-/// What there is to say of a partition.
-struct Measured<'a> {
+/// Load and size of one partition.
+struct PartitionStats<'a> {
     partition: &'a Partition,
     load: PartitionLoad,
-    /// Rows and bytes of the group on the partition's shard, if it has said them.
+    /// Rows and bytes of the group on the partition's shard, if the shard reported them.
     size: Option<(u64, u64)>,
-    /// Partitions of the group on the same shard.
-    beside: u64,
+    /// Number of the group's partitions on the same shard, including this one.
+    partitions_on_shard: u64,
 }
 
-/// What is known of all partitions.
-struct Known<'a> {
+/// The catalog, loads and sizes from which the page is built.
+struct PartitionData<'a> {
     catalog: &'a Catalog,
     loads: BTreeMap<PartitionKey, PartitionLoad>,
     sizes: Option<Arc<TableSizes>>,
@@ -78,11 +78,11 @@ struct Group {
     function: String,
     strip: Vec<StripCell>,
     partitions: Vec<PartitionRow>,
-    /// Partitions that are not listed.
+    /// Number of partitions that are not listed.
     more: usize,
 }
 
-struct Single {
+struct UnshardedRow {
     database: String,
     shard: String,
     tables: usize,
@@ -91,25 +91,25 @@ struct Single {
 #[derive(Template)]
 #[template(path = "partitions.html")]
 struct Partitions {
-    frame: Frame,
+    layout: Layout,
     groups: Vec<Group>,
-    singles: Vec<Single>,
+    unsharded: Vec<UnshardedRow>,
     references: Vec<String>,
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let catalog = dashboard.orders.meta().watch().borrow().clone();
-    let proxies = dashboard.orders.proxies();
+    let catalog = dashboard.controller.meta().watch().borrow().clone();
+    let proxies = dashboard.controller.proxies();
     let (loads, sizes) = tokio::join!(
         proxies.partitions(),
-        dashboard.orders.table_sizes(SIZES_TIME)
+        dashboard.controller.table_sizes(SIZES_TIMEOUT)
     );
-    let mut frame = dashboard.frame("Partitions", "/partitions");
+    let mut layout = dashboard.layout("Partitions", "/partitions");
     if sizes.is_none() {
-        let why = "sizes: the shards are still counting, look again in a moment";
-        frame.missing.push(why.to_string());
+        let why = "table sizes are still being collected; reload the page in a moment";
+        layout.warnings.push(why.to_string());
     }
-    let known = Known {
+    let known = PartitionData {
         catalog: &catalog,
         loads,
         sizes,
@@ -117,14 +117,14 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     let references = catalog.tables.values();
     let references = references.filter(|t| t.placement == Placement::Reference);
     html(&Partitions {
-        frame,
+        layout,
         groups: catalog.groups.values().map(|g| known.group(g)).collect(),
-        singles: singles(&catalog),
+        unsharded: unsharded(&catalog),
         references: references.map(|t| t.name.to_string()).collect(),
     })
 }
 
-impl Known<'_> {
+impl PartitionData<'_> {
     fn group(&self, group: &TableGroup) -> Group {
         let of_group = |t: &&Arc<Table>| t.sharding().is_some_and(|s| s.group.id == group.id);
         let tables: Vec<_> = self.catalog.tables.values().filter(of_group).collect();
@@ -133,7 +133,7 @@ impl Known<'_> {
             s.key.iter().map(|k| k.name.as_str()).collect()
         });
         let names: Vec<_> = tables.iter().map(|t| t.name.to_string()).collect();
-        let mut all = self.measured(group, &tables);
+        let mut all = self.partition_stats(group, &tables);
         let mut sum = PartitionLoad::default();
         all.iter().for_each(|m| sum.merge(&m.load));
         let strip = self.strip(&all);
@@ -153,7 +153,7 @@ impl Known<'_> {
         }
     }
 
-    fn measured<'g>(&self, group: &'g TableGroup, tables: &[&Arc<Table>]) -> Vec<Measured<'g>> {
+    fn partition_stats<'g>(&self, group: &'g TableGroup, tables: &[&Arc<Table>]) -> Vec<PartitionStats<'g>> {
         let mut on_shard: BTreeMap<ShardId, u64> = BTreeMap::new();
         for p in group.partitions() {
             *on_shard.entry(p.shard).or_default() += 1;
@@ -167,19 +167,19 @@ impl Known<'_> {
             })
         };
         let of_shard: BTreeMap<_, _> = on_shard.keys().map(|s| (*s, size(*s))).collect();
-        let measured = |partition: &'g Partition| {
+        let partition_stats = |partition: &'g Partition| {
             let key = PartitionKey {
                 group: group.id.0,
                 partition: partition.id.0,
             };
-            Measured {
+            PartitionStats {
                 partition,
                 load: self.loads.get(&key).copied().unwrap_or_default(),
                 size: of_shard.get(&partition.shard).copied().flatten(),
-                beside: on_shard.get(&partition.shard).copied().unwrap_or(1),
+                partitions_on_shard: on_shard.get(&partition.shard).copied().unwrap_or(1),
             }
         };
-        group.partitions().iter().map(measured).collect()
+        group.partitions().iter().map(partition_stats).collect()
     }
 
     fn color(&self, shard: ShardId) -> usize {
@@ -187,9 +187,9 @@ impl Known<'_> {
         place.unwrap_or(0) % COLORS
     }
 
-    fn strip(&self, all: &[Measured<'_>]) -> Vec<StripCell> {
+    fn strip(&self, all: &[PartitionStats<'_>]) -> Vec<StripCell> {
         let together = all.len().div_ceil(CELLS_MAX).max(1);
-        let cell = |part: &[Measured<'_>]| StripCell {
+        let cell = |part: &[PartitionStats<'_>]| StripCell {
             name: match part {
                 [one] => one.partition.name.clone(),
                 _ => String::new(),
@@ -197,7 +197,7 @@ impl Known<'_> {
             color: part.first().map_or(0, |m| self.color(m.partition.shard)),
             weight: part.iter().map(|m| weight(&m.partition.bounds)).sum(),
             load: part.iter().map(|m| m.load.reads + m.load.writes).sum(),
-            bytes: part.iter().map(Measured::bytes).sum(),
+            bytes: part.iter().map(PartitionStats::bytes).sum(),
             ..Default::default()
         };
         let mut cells: Vec<_> = all.chunks(together).map(cell).collect();
@@ -210,16 +210,16 @@ impl Known<'_> {
         cells
     }
 
-    fn row(&self, m: &Measured<'_>, sum: PartitionLoad) -> PartitionRow {
+    fn row(&self, m: &PartitionStats<'_>, sum: PartitionLoad) -> PartitionRow {
         let (p, load) = (m.partition, m.load);
-        // Servers know tables, not partitions.
-        let shared = match m.beside {
+        // Servers report sizes per table, not per partition.
+        let shared = match m.partitions_on_shard {
             0 | 1 => String::new(),
-            n => format!(" in {n}"),
+            n => format!(" ({n} partitions)"),
         };
         let size = |of: fn((u64, u64)) -> String| {
-            let said = m.size.map(|s| of(s) + &shared);
-            said.unwrap_or("–".to_string())
+            let text = m.size.map(|s| of(s) + &shared);
+            text.unwrap_or("–".to_string())
         };
         PartitionRow {
             name: p.name.clone(),
@@ -235,10 +235,10 @@ impl Known<'_> {
     }
 }
 
-impl Measured<'_> {
-    /// About how large it is: the partitions of a shard count as equal.
+impl PartitionStats<'_> {
+    /// Estimates the partition's size, assuming that the partitions on a shard are equally large.
     fn bytes(&self) -> u64 {
-        self.size.map_or(0, |(_, bytes)| bytes / self.beside.max(1))
+        self.size.map_or(0, |(_, bytes)| bytes / self.partitions_on_shard.max(1))
     }
 }
 
@@ -256,7 +256,7 @@ fn bounds(bounds: &Bounds) -> String {
             let ranges: Vec<_> = ranges.iter().map(range).collect();
             format!("slots {}", ranges.join(", "))
         }
-        Bounds::Below(upper) => format!("below {}", key(upper)),
+        Bounds::Below(upper) => format!("less than {}", key(upper)),
         Bounds::Values(values) => {
             let mut shown: Vec<_> = values.iter().take(VALUES_MAX).map(|v| key(v)).collect();
             if values.len() > VALUES_MAX {
@@ -268,23 +268,23 @@ fn bounds(bounds: &Bounds) -> String {
     }
 }
 
-fn key(values: &[Upper]) -> String {
-    let one = |v: &Upper| match v {
-        Upper::Null => "NULL".to_string(),
-        Upper::Number(n) => n.clone(),
-        Upper::Text(t) => format!("'{t}'"),
-        Upper::MaxValue => "everything".to_string(),
+fn key(values: &[BoundLiteral]) -> String {
+    let one = |v: &BoundLiteral| match v {
+        BoundLiteral::Null => "NULL".to_string(),
+        BoundLiteral::Number(n) => n.clone(),
+        BoundLiteral::Text(t) => format!("'{t}'"),
+        BoundLiteral::MaxValue => "MAXVALUE".to_string(),
     };
     let values: Vec<_> = values.iter().map(one).collect();
     values.join(", ")
 }
 
-fn singles(catalog: &Catalog) -> Vec<Single> {
+fn unsharded(catalog: &Catalog) -> Vec<UnshardedRow> {
     let of = |(name, database): (&String, &catalog::Database)| {
         let single = |t: &&Arc<Table>| {
             t.name.database == *name && matches!(t.placement, Placement::Single(_))
         };
-        Single {
+        UnshardedRow {
             database: name.clone(),
             shard: catalog.shard_name(database.default_shard).to_string(),
             tables: catalog.tables.values().filter(single).count(),

@@ -1,10 +1,10 @@
-//! Traffic rules: those that count, and forms for new ones.
+//! The Traffic rules page: active rules and the form that creates one.
 
-use super::page::{Frame, html};
-use super::settings::WHO;
+use super::page::{Layout, html};
+use super::settings::AUDIT_USER;
 use super::{Dashboard, live, shown};
-use admin_types::order::{Order, OrderRequest};
-use admin_types::traffic::{TrafficOrder, TrafficRuleView};
+use admin_types::order::{AdminCommand, CommandRequest};
+use admin_types::traffic::{TrafficCommand, TrafficRuleView};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
@@ -18,28 +18,28 @@ struct RuleRow {
 #[derive(Template)]
 #[template(path = "rules.html")]
 struct Rules {
-    frame: Frame,
+    layout: Layout,
     rules: Vec<RuleRow>,
-    /// What came of a button, if one was pressed.
-    said: Option<Result<String, String>>,
+    /// Success or error message of the submitted form, if any.
+    notice: Option<Result<String, String>>,
 }
 
-async fn page(dashboard: Dashboard, said: Option<Result<String, String>>) -> Response {
+async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
     let now_ms = live::now_ms();
-    let rules = dashboard.orders.traffic_rules().await;
+    let rules = dashboard.controller.traffic_rules().await;
     let row = |rule: TrafficRuleView| {
         let left = rule
             .until_ms
             .map(|until| until.saturating_sub(now_ms) / 1_000);
-        let until = left.map_or("until it is dropped".to_string(), |s| {
-            format!("for {} more", shown::span(s))
+        let until = left.map_or("never".to_string(), |s| {
+            format!("in {}", shown::span(s))
         });
         RuleRow { rule, until }
     };
     html(&Rules {
-        frame: dashboard.frame("Traffic rules", "/rules"),
+        layout: dashboard.layout("Traffic rules", "/rules"),
         rules: rules.into_iter().map(row).collect(),
-        said,
+        notice,
     })
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     page(dashboard, None).await
 }
 
-/// What the form sends: an empty field names nothing.
+/// The form that creates a rule. An empty field sets no criterion or limit.
 #[derive(Deserialize)]
 #[serde(default)]
 #[derive(Default)]
@@ -56,8 +56,8 @@ pub(super) struct NewRule {
     user: String,
     database: String,
     client: String,
-    running: String,
-    per_second: String,
+    concurrency_max: String,
+    qps_max: String,
     minutes: String,
     reason: String,
     only_count: String,
@@ -69,21 +69,21 @@ fn number(name: &str, text: &str) -> Result<Option<u32>, String> {
         text => text
             .parse()
             .map(Some)
-            .map_err(|_| format!("{name} is a whole number, not {text}")),
+            .map_err(|_| format!("{name} must be a whole number, not {text}.")),
     }
 }
 
 impl NewRule {
-    fn order(&self) -> Result<TrafficOrder, String> {
+    fn to_command(&self) -> Result<TrafficCommand, String> {
         let given = |text: &String| Some(text.trim().to_string()).filter(|t| !t.is_empty());
-        Ok(TrafficOrder::PutTrafficRule {
+        Ok(TrafficCommand::PutTrafficRule {
             digest: given(&self.digest),
             user: given(&self.user),
             database: given(&self.database),
             client: given(&self.client),
-            running_max: number("how many run at once", &self.running)?,
-            per_second_max: number("how many begin in a second", &self.per_second)?,
-            minutes: number("the time in minutes", &self.minutes)?,
+            concurrency_max: number("Max concurrency", &self.concurrency_max)?,
+            qps_max: number("Max QPS", &self.qps_max)?,
+            minutes: number("The duration in minutes", &self.minutes)?,
             only_count: Some(!self.only_count.is_empty()),
             reason: given(&self.reason),
         })
@@ -91,37 +91,37 @@ impl NewRule {
 }
 
 pub(super) async fn put(State(dashboard): State<Dashboard>, Form(rule): Form<NewRule>) -> Response {
-    let said = match rule.order() {
-        Ok(order) => carry_out(&dashboard, order, "The rule counts from now on.").await,
+    let notice = match rule.to_command() {
+        Ok(command) => execute(&dashboard, command, "Created the traffic rule.").await,
         Err(why) => Err(why),
     };
-    page(dashboard, Some(said)).await
+    page(dashboard, Some(notice)).await
 }
 
-/// What a rule's button sends.
+/// The form that drops a rule.
 #[derive(Deserialize)]
 pub(super) struct Drop {
     number: u64,
 }
 
 pub(super) async fn drop(State(dashboard): State<Dashboard>, Form(rule): Form<Drop>) -> Response {
-    let order = TrafficOrder::DropTrafficRule {
+    let command = TrafficCommand::DropTrafficRule {
         number: rule.number,
     };
-    let said = carry_out(&dashboard, order, "The rule is gone.").await;
-    page(dashboard, Some(said)).await
+    let notice = execute(&dashboard, command, "Dropped the traffic rule.").await;
+    page(dashboard, Some(notice)).await
 }
 
-async fn carry_out(
+async fn execute(
     dashboard: &Dashboard,
-    order: TrafficOrder,
+    command: TrafficCommand,
     done: &str,
 ) -> Result<String, String> {
-    let request = OrderRequest {
-        order: Order::Traffic(order),
+    let request = CommandRequest {
+        command: AdminCommand::Traffic(command),
         dry_run: false,
         expected_epoch: None,
     };
-    let reply = dashboard.orders.carry_out(WHO, request).await;
+    let reply = dashboard.controller.execute(AUDIT_USER, request).await;
     reply.map(|_| done.to_string()).map_err(|e| e.to_string())
 }

@@ -1,7 +1,7 @@
-//! Statements that run now, and the button that ends one.
+//! The Running page: active sessions, with buttons to kill a query or a session.
 
-use super::live::Moment;
-use super::page::{Frame, html};
+use super::live::Snapshot;
+use super::page::{Layout, html};
 use super::{Dashboard, shown};
 use admin_types::session::{ClientSession, SessionList};
 use askama::Template;
@@ -9,10 +9,10 @@ use axum::extract::{Form, State};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
-/// Sessions on the page; the longest statements come first.
+/// Maximum number of sessions listed; the longest-running statements come first.
 const ROWS_MAX: usize = 200;
 
-/// A session that runs a statement, or holds something while it does not.
+/// A session that is running a statement, or is idle with an open transaction or a pinned connection.
 pub(super) struct Row {
     pub(super) id: u32,
     pub(super) proxy: String,
@@ -28,10 +28,10 @@ pub(super) struct Row {
 #[derive(Template)]
 #[template(path = "running.html")]
 struct Running {
-    frame: Frame,
+    layout: Layout,
     live: String,
-    /// What came of a button, if one was pressed.
-    said: Option<Result<String, String>>,
+    /// Success or error message of the submitted form, if any.
+    notice: Option<Result<String, String>>,
 }
 
 #[derive(Template)]
@@ -42,7 +42,8 @@ struct Live {
     secret: String,
 }
 
-/// Sessions that run a statement, or hold a transaction or pins, for so many seconds, the longest first.
+/// Returns the sessions that have had a running statement, an open transaction or a pinned connection for at
+/// least `seconds`, longest first.
 pub(super) fn rows(list: &SessionList, seconds: u64) -> Vec<Row> {
     let busy = |s: &&ClientSession| {
         (s.statement.is_some() || s.in_transaction || !s.pins.is_empty()) && s.seconds >= seconds
@@ -55,7 +56,7 @@ pub(super) fn rows(list: &SessionList, seconds: u64) -> Vec<Row> {
 fn row(s: &ClientSession) -> Row {
     let mut state = Vec::new();
     if s.in_transaction {
-        state.push("in a transaction");
+        state.push("in transaction");
     }
     if !s.pins.is_empty() {
         state.push(&s.pins);
@@ -73,23 +74,23 @@ fn row(s: &ClientSession) -> Row {
     }
 }
 
-fn part(dashboard: &Dashboard, moment: &Moment) -> String {
-    let rows = rows(&moment.sessions, 0);
+fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
+    let rows = rows(&snapshot.sessions, 0);
     let live = Live {
-        idle: moment.sessions.sessions.len() - rows.len(),
+        idle: snapshot.sessions.sessions.len() - rows.len(),
         rows,
         secret: dashboard.logins.form_secret.clone(),
     };
     live.render().unwrap_or_default()
 }
 
-async fn page(dashboard: Dashboard, said: Option<Result<String, String>>) -> Response {
-    let moment = dashboard.moment().await;
-    let (silent, stale) = (&moment.sessions.silent, moment.sessions.stale.as_ref());
+async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
+    let snapshot = dashboard.snapshot().await;
+    let (unreachable, stale) = (&snapshot.sessions.unreachable, snapshot.sessions.stale.as_ref());
     html(&Running {
-        frame: dashboard.frame("Running", "/running").misses(silent, stale),
-        live: part(&dashboard, &moment),
-        said,
+        layout: dashboard.layout("Running", "/running").warn_unreachable(unreachable, stale),
+        live: render_live(&dashboard, &snapshot),
+        notice,
     })
 }
 
@@ -98,28 +99,28 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
 }
 
 pub(super) async fn live(State(dashboard): State<Dashboard>) -> impl IntoResponse {
-    dashboard.send_live(part)
+    dashboard.send_live(render_live)
 }
 
-/// What the button sends.
+/// The form that the kill buttons submit.
 #[derive(Deserialize)]
 pub(super) struct Kill {
     id: u32,
-    /// `session` ends the whole session, anything else its statement.
-    what: String,
+    /// `session` kills the whole session; any other value kills only its query.
+    scope: String,
 }
 
 pub(super) async fn kill(State(dashboard): State<Dashboard>, Form(kill): Form<Kill>) -> Response {
-    let query = kill.what != "session";
-    let killed = dashboard.orders.proxies().kill(kill.id, query).await;
+    let query = kill.scope != "session";
+    let killed = dashboard.controller.proxies().kill(kill.id, query).await;
     let what = if query {
-        "the statement of session"
+        "the query of session"
     } else {
         "session"
     };
-    let said = killed.map(|()| format!("Ended {what} {}.", kill.id));
-    if said.is_ok() {
+    let notice = killed.map(|()| format!("Killed {what} {}.", kill.id));
+    if notice.is_ok() {
         tracing::info!(session = kill.id, query, "killed from the dashboard");
     }
-    page(dashboard, Some(said)).await
+    page(dashboard, Some(notice)).await
 }

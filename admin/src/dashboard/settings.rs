@@ -1,16 +1,16 @@
-//! Settings of the cluster, each with its range, and a form to change it.
+//! The Settings page: cluster settings with their ranges, and forms to change them.
 
 use super::Dashboard;
-use super::page::{Frame, html};
-use admin_types::order::{Order, OrderRequest};
+use super::page::{Layout, html};
+use admin_types::order::{AdminCommand, CommandRequest};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
 use catalog::settings::{SETTINGS, Setting};
 use serde::Deserialize;
 
-/// Who changes something here, in the audit.
-pub(super) const WHO: &str = "dashboard";
+/// User name that the audit log records for changes made in the dashboard.
+pub(super) const AUDIT_USER: &str = "dashboard";
 
 struct SettingRow {
     name: &'static str,
@@ -23,15 +23,15 @@ struct SettingRow {
 #[derive(Template)]
 #[template(path = "settings.html")]
 struct Settings {
-    frame: Frame,
+    layout: Layout,
     settings: Vec<SettingRow>,
-    /// What came of a change, if one was sent.
-    said: Option<Result<String, String>>,
+    /// Success or error message of the submitted form, if any.
+    notice: Option<Result<String, String>>,
 }
 
-async fn page(dashboard: Dashboard, said: Option<Result<String, String>>) -> Response {
-    let mut frame = dashboard.frame("Settings", "/settings");
-    let settings = match dashboard.orders.meta().state().await {
+async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
+    let mut layout = dashboard.layout("Settings", "/settings");
+    let settings = match dashboard.controller.meta().state().await {
         Ok(state) => {
             let row = |s: &Setting| SettingRow {
                 name: s.name,
@@ -43,14 +43,14 @@ async fn page(dashboard: Dashboard, said: Option<Result<String, String>>) -> Res
             SETTINGS.iter().map(row).collect()
         }
         Err(e) => {
-            frame.missing.push(format!("settings: {e}"));
+            layout.warnings.push(format!("settings: {e}"));
             Vec::new()
         }
     };
     html(&Settings {
-        frame,
+        layout,
         settings,
-        said,
+        notice,
     })
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     page(dashboard, None).await
 }
 
-/// What the form sends; without a value the default counts again.
+/// The form that changes a setting. An empty value restores the default.
 #[derive(Deserialize)]
 pub(super) struct Change {
     name: String,
@@ -70,18 +70,18 @@ pub(super) async fn change(
     Form(change): Form<Change>,
 ) -> Response {
     let value = change.value.trim();
-    let request = OrderRequest {
-        order: Order::Set {
+    let request = CommandRequest {
+        command: AdminCommand::Set {
             name: change.name.clone(),
             value: (!value.is_empty()).then(|| value.to_string()),
         },
         dry_run: false,
         expected_epoch: None,
     };
-    let done = dashboard.orders.carry_out(WHO, request).await;
-    let said = match done {
-        Ok(_) => Ok(format!("{} is changed.", change.name)),
+    let done = dashboard.controller.execute(AUDIT_USER, request).await;
+    let notice = match done {
+        Ok(_) => Ok(format!("Updated {}.", change.name)),
         Err(e) => Err(e.to_string()),
     };
-    page(dashboard, Some(said)).await
+    page(dashboard, Some(notice)).await
 }

@@ -1,8 +1,8 @@
-//! Numbers with their units, as people read them.
+//! Formats numbers, durations, sizes and timestamps for display.
 
-use stats::Moment;
+use stats::UtcTimestamp;
 
-/// Three digits that matter: 0.42, 1.25, 12.5, 125.
+/// Formats a value with about three significant digits: 0.42, 1.25, 12.5, 125.
 fn short(value: f64) -> String {
     match value {
         v if v >= 99.95 => format!("{v:.0}"),
@@ -20,7 +20,7 @@ fn scaled(value: f64, step: f64, units: &[&str]) -> String {
     format!("{} {}", short(value), units[unit])
 }
 
-/// Microseconds as a duration.
+/// Formats microseconds as a duration.
 pub(super) fn duration(us: u64) -> String {
     match us {
         0..1_000 => format!("{us} µs"),
@@ -29,7 +29,7 @@ pub(super) fn duration(us: u64) -> String {
     }
 }
 
-/// Seconds as a rough span.
+/// Formats seconds as an approximate duration.
 pub(super) fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds} s"),
@@ -46,15 +46,15 @@ pub(super) fn count(n: u64) -> String {
     }
 }
 
-/// How many each of several has, on average.
-pub(super) fn each(sum: u64, of: u64) -> String {
+/// Formats the average `sum / of`.
+pub(super) fn average(sum: u64, of: u64) -> String {
     match (sum, of.max(1)) {
         (sum, of) if sum % of == 0 || sum >= 10 * of => count(sum / of),
         (sum, of) => format!("{:.1}", sum as f64 / of as f64),
     }
 }
 
-/// Digits in groups of three.
+/// Formats a number with thousands separators.
 fn grouped(n: u64) -> String {
     match n {
         0..1_000 => n.to_string(),
@@ -62,7 +62,7 @@ fn grouped(n: u64) -> String {
     }
 }
 
-/// Things in a second.
+/// Formats `n` events in `seconds` as a rate per second.
 pub(super) fn rate(n: u64, seconds: u64) -> String {
     let rate = n as f64 / seconds.max(1) as f64;
     match rate {
@@ -79,12 +79,12 @@ pub(super) fn bytes(n: u64) -> String {
     }
 }
 
-/// One part in a whole, in percent.
+/// Returns `part` as a rounded percentage of `whole`.
 pub(super) fn percent(part: u64, whole: u64) -> u64 {
     (part as f64 * 100.0 / whole.max(1) as f64).round() as u64
 }
 
-/// How long ago a moment was.
+/// Formats how long ago `at_ms` was.
 pub(super) fn ago(at_ms: u64, now_ms: u64) -> String {
     match now_ms.saturating_sub(at_ms) / 1_000 {
         0..2 => "now".to_string(),
@@ -92,15 +92,15 @@ pub(super) fn ago(at_ms: u64, now_ms: u64) -> String {
     }
 }
 
-/// The time of day, in UTC.
+/// Formats the UTC time of day.
 pub(super) fn time_of_day(at_ms: u64) -> String {
-    let (h, m, s) = Moment(at_ms).time();
+    let (h, m, s) = UtcTimestamp(at_ms).time();
     format!("{h:02}:{m:02}:{s:02}")
 }
 
-/// A whole moment, in UTC.
-pub(super) fn moment(at_ms: u64) -> String {
-    let (y, m, d) = Moment(at_ms).date();
+/// Formats the UTC date and time.
+pub(super) fn timestamp(at_ms: u64) -> String {
+    let (y, m, d) = UtcTimestamp(at_ms).date();
     format!("{y:04}-{m:02}-{d:02} {}", time_of_day(at_ms))
 }
 
@@ -142,6 +142,6 @@ mod tests {
         );
         assert_eq!([ago(9_000, 10_000), ago(0, 300_000)], ["now", "5 min ago"]);
         assert_eq!(percent(1, 3), 33);
-        assert_eq!([each(9, 3), each(8, 9), each(105, 10)], ["3", "0.9", "10"]);
+        assert_eq!([average(9, 3), average(8, 9), average(105, 10)], ["3", "0.9", "10"]);
     }
 }

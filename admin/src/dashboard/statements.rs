@@ -1,27 +1,27 @@
-//! Statements by digest: which take the time.
+//! The Slow SQL page: statement digests, filtered and sorted by their statistics.
 
-use super::page::{Frame, html};
+use super::page::{Layout, html};
 use super::{Dashboard, live, shown};
 use askama::Template;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use peers::call::DigestsAsked;
+use peers::call::DigestsRequest;
 use serde::Deserialize;
 use stats::{DigestOrder, DigestView};
 
-/// Digests that are looked through.
-const ASKED_MAX: usize = 2_000;
-/// Rows of a page.
+/// Number of digests fetched before filtering.
+const FETCH_MAX: usize = 2_000;
+/// Maximum number of digests listed.
 const ROWS_MAX: usize = 100;
-/// Characters of a statement in a row.
+/// Maximum number of characters of statement text in a row.
 const TEXT_CHARS_MAX: usize = 240;
 
-/// A digest in a list.
+/// A digest, formatted for a table row.
 pub(super) struct Row {
     pub(super) id: String,
     pub(super) text: String,
     pub(super) database: String,
-    /// Percent of all time.
+    /// Percentage of the total time of all statements.
     pub(super) share: u64,
     pub(super) total: String,
     pub(super) count: String,
@@ -31,15 +31,15 @@ pub(super) struct Row {
     pub(super) errors: String,
     pub(super) rows: String,
     pub(super) shards: String,
-    /// It runs on several shards.
-    pub(super) is_spread: bool,
+    /// True if the statement uses more than one shard on average.
+    pub(super) is_cross_shard: bool,
     pub(super) last: String,
 }
 
 impl Row {
-    /// `total_us` is the time of all statements.
+    /// Formats a digest. `total_us` is the total time of all statements.
     pub(super) fn new(d: &DigestView, total_us: u64, now_ms: u64) -> Self {
-        let f = &d.figures;
+        let f = &d.totals;
         let text = match d.text.char_indices().nth(TEXT_CHARS_MAX) {
             Some((end, _)) => format!("{} …", &d.text[..end]),
             None => d.text.clone(),
@@ -58,23 +58,23 @@ impl Row {
                 0 => String::new(),
                 n => shown::count(n),
             },
-            rows: shown::each(f.rows_sent + f.rows_changed, f.count),
+            rows: shown::average(f.rows_sent + f.rows_changed, f.count),
             shards: shards(f.shards, f.count),
-            is_spread: f.shards > f.count,
+            is_cross_shard: f.shards > f.count,
             last: shown::ago(f.last_ms, now_ms),
         }
     }
 }
 
-/// Shards of one statement, on average.
+/// Formats the average number of shards per execution.
 pub(super) fn shards(shards: u64, count: u64) -> String {
     match shards {
         0 => "–".to_string(),
-        n => shown::each(n, count),
+        n => shown::average(n, count),
     }
 }
 
-/// An entry of a list to choose from.
+/// An option of a drop-down list.
 struct Choice {
     value: &'static str,
     name: &'static str,
@@ -83,27 +83,27 @@ struct Choice {
 
 const ORDERS: [(&str, &str); 8] = [
     ("time", "total time"),
-    ("slowest", "slowest"),
-    ("mean", "average time"),
-    ("count", "how often"),
+    ("slowest", "max latency"),
+    ("mean", "average latency"),
+    ("count", "execution count"),
     ("errors", "errors"),
     ("rows", "rows"),
-    ("shards", "shards of a statement"),
+    ("shards", "shards per execution"),
     ("latest", "last seen"),
 ];
 
-/// How long ago a statement ran at last, in minutes.
+/// Options of the "last seen" filter: minutes and label.
 const SINCE: [(&str, &str); 4] = [
-    ("", "since the start"),
+    ("", "any time"),
     ("60", "last hour"),
     ("10", "last 10 minutes"),
     ("1", "last minute"),
 ];
 
-/// What the form above the list sends.
+/// The filter form above the list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Asked {
+pub(super) struct FilterParams {
     order: String,
     text: String,
     database: String,
@@ -112,20 +112,20 @@ pub(super) struct Asked {
     since: String,
 }
 
-impl Asked {
+impl FilterParams {
     fn order(&self) -> DigestOrder {
         let at = ORDERS.iter().position(|(value, _)| *value == self.order);
         DigestOrder::ALL[at.unwrap_or(0)]
     }
 
-    fn takes(&self, d: &DigestView, now_ms: u64) -> bool {
+    fn matches(&self, d: &DigestView, now_ms: u64) -> bool {
         let has = |all: &str, part: &str| all.to_lowercase().contains(&part.trim().to_lowercase());
         let minutes = self.since.parse().unwrap_or(u64::MAX / 60_000);
         has(&d.text, &self.text)
             && (self.database.is_empty() || d.database == self.database.trim())
             && (self.user.is_empty() || d.users.contains(self.user.trim()))
             && (self.shard.is_empty() || d.shards.contains_key(self.shard.trim()))
-            && now_ms.saturating_sub(d.figures.last_ms) <= minutes * 60_000
+            && now_ms.saturating_sub(d.totals.last_ms) <= minutes * 60_000
     }
 
     fn is_filter(&self) -> bool {
@@ -143,12 +143,12 @@ impl Asked {
 #[derive(Template)]
 #[template(path = "statements.html")]
 struct Statements {
-    frame: Frame,
-    asked: Asked,
+    layout: Layout,
+    params: FilterParams,
     orders: Vec<Choice>,
     since: Vec<Choice>,
     rows: Vec<Row>,
-    /// Digests that the form lets through.
+    /// Number of digests that match the filter.
     found: usize,
     is_filtered: bool,
     others: Option<(String, String)>,
@@ -165,34 +165,34 @@ fn choices(all: &[(&'static str, &'static str)], chosen: &str) -> Vec<Choice> {
 
 pub(super) async fn show(
     State(dashboard): State<Dashboard>,
-    Query(asked): Query<Asked>,
+    Query(params): Query<FilterParams>,
 ) -> Response {
-    let list = dashboard.orders.proxies().digests(DigestsAsked {
-        order: asked.order(),
-        limit: ASKED_MAX,
+    let list = dashboard.controller.proxies().digests(DigestsRequest {
+        order: params.order(),
+        limit: FETCH_MAX,
         only: None,
     });
     let (list, now_ms) = (list.await, live::now_ms());
-    let time = list.digests.iter().map(|d| d.figures.total_us);
+    let time = list.digests.iter().map(|d| d.totals.total_us);
     let total_us = time.sum::<u64>() + list.others.total_us;
-    let found = list.digests.iter().filter(|d| asked.takes(d, now_ms));
+    let found = list.digests.iter().filter(|d| params.matches(d, now_ms));
     let found: Vec<_> = found.collect();
     let others = &list.others;
     html(&Statements {
-        frame: dashboard
-            .frame("Slow SQL", "/statements")
-            .misses(&list.silent, list.stale.as_ref()),
-        orders: choices(&ORDERS, &asked.order),
-        since: choices(&SINCE, &asked.since),
+        layout: dashboard
+            .layout("Slow SQL", "/statements")
+            .warn_unreachable(&list.unreachable, list.stale.as_ref()),
+        orders: choices(&ORDERS, &params.order),
+        since: choices(&SINCE, &params.since),
         rows: found
             .iter()
             .take(ROWS_MAX)
             .map(|d| Row::new(d, total_us, now_ms))
             .collect(),
         found: found.len(),
-        is_filtered: asked.is_filter(),
+        is_filtered: params.is_filter(),
         others: (others.count > 0)
             .then(|| (shown::count(others.count), shown::duration(others.total_us))),
-        asked,
+        params,
     })
 }

@@ -1,6 +1,6 @@
-//! Shards, proxies and metadata nodes.
+//! The Topology page: shards, proxies and metadata nodes.
 
-use super::page::{Frame, html};
+use super::page::{Layout, html};
 use super::{Dashboard, live, shown};
 use admin_types::shard::ShardHealth;
 use askama::Template;
@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::response::Response;
 use meta_client::{ClusterView, MemberView, ProxyView};
 
-/// A proxy that was not heard of for so long is marked.
-const SILENCE_MS: u64 = 3_000;
+/// A proxy without a heartbeat for longer than this is shown as unhealthy.
+const HEARTBEAT_AGE_MAX_MS: u64 = 3_000;
 
 struct ProxyRow {
     name: String,
@@ -18,7 +18,7 @@ struct ProxyRow {
     since: String,
     sessions: String,
     state: String,
-    is_well: bool,
+    is_healthy: bool,
 }
 
 struct NodeRow {
@@ -31,25 +31,25 @@ struct NodeRow {
 #[derive(Template)]
 #[template(path = "topology.html")]
 struct Topology {
-    frame: Frame,
+    layout: Layout,
     shards: Vec<ShardHealth>,
     proxies: Vec<ProxyRow>,
     nodes: Vec<NodeRow>,
-    /// Why the nodes are not there.
-    nodes_missing: Option<String>,
+    /// The error, if the metadata nodes could not be listed.
+    nodes_error: Option<String>,
     epoch: u64,
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let meta = dashboard.orders.meta();
-    let every = dashboard.orders.proxies();
+    let meta = dashboard.controller.meta();
+    let every = dashboard.controller.proxies();
     let (cluster, proxies, counters) =
         tokio::join!(meta.cluster(), meta.proxies(), every.counters());
     let epoch = meta.watch().borrow().epoch;
-    let frame = dashboard.frame("Topology", "/topology");
-    let mut frame = frame.misses(&counters.silent, counters.stale.as_ref());
+    let layout = dashboard.layout("Topology", "/topology");
+    let mut layout = layout.warn_unreachable(&counters.unreachable, counters.stale.as_ref());
     let registered = proxies.unwrap_or_else(|e| {
-        frame.missing.push(format!("registered proxies: {e}"));
+        layout.warnings.push(format!("registered proxies: {e}"));
         Vec::new()
     });
     let sessions = |name: &str| {
@@ -60,7 +60,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         .iter()
         .map(|p| proxy(p, epoch, sessions(&p.name)))
         .collect();
-    // A proxy with an embedded node is not registered anywhere.
+    // A proxy with an embedded metadata node is not registered.
     let unregistered = counters.proxies.iter();
     let unregistered = unregistered.filter(|c| registered.iter().all(|p| p.name != c.proxy));
     rows.extend(unregistered.map(|c| ProxyRow {
@@ -69,31 +69,31 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         version: env!("CARGO_PKG_VERSION").to_string(),
         since: format!("{} ago", shown::span(c.uptime_s)),
         sessions: shown::count(c.sessions),
-        state: "serves".to_string(),
-        is_well: true,
+        state: "serving".to_string(),
+        is_healthy: true,
     }));
-    let (nodes, nodes_missing) = match cluster {
+    let (nodes, nodes_error) = match cluster {
         Ok(view) => (nodes(&view), None),
         Err(e) => (Vec::new(), Some(e.to_string())),
     };
     html(&Topology {
-        frame,
-        shards: dashboard.orders.shard_health(),
+        layout,
+        shards: dashboard.controller.shard_health(),
         proxies: rows,
         nodes,
-        nodes_missing,
+        nodes_error,
         epoch,
     })
 }
 
 fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
-    let silent = p.silent_ms.filter(|ms| *ms > SILENCE_MS);
-    let state = match (silent, p.draining, p.epoch) {
-        (Some(ms), ..) => format!("not heard of for {}", shown::span(ms / 1_000)),
-        (None, true, _) if p.mover => "moves rows".to_string(),
-        (None, true, _) => "is drained".to_string(),
-        (None, false, Some(own)) if own < epoch => format!("works by epoch {own} still"),
-        _ => "serves".to_string(),
+    let heartbeat_age = p.silent_ms.filter(|ms| *ms > HEARTBEAT_AGE_MAX_MS);
+    let state = match (heartbeat_age, p.draining, p.epoch) {
+        (Some(ms), ..) => format!("no heartbeat for {}", shown::span(ms / 1_000)),
+        (None, true, _) if p.resharding_worker => "resharding worker".to_string(),
+        (None, true, _) => "drained".to_string(),
+        (None, false, Some(own)) if own < epoch => format!("still at epoch {own}"),
+        _ => "serving".to_string(),
     };
     ProxyRow {
         name: p.name.clone(),
@@ -101,7 +101,7 @@ fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
         version: p.version.clone(),
         since: shown::ago(p.since_ms, live::now_ms()),
         sessions,
-        is_well: silent.is_none(),
+        is_healthy: heartbeat_age.is_none(),
         state,
     }
 }

@@ -1,85 +1,85 @@
-//! Alerts, as `GET /v1/alerts` answers them.
+//! Response types of `GET /v1/alerts`, and the commands for silences.
 
 use catalog::Command;
 use catalog::silence::Silence;
 use serde::{Deserialize, Serialize};
 
-/// Alerts of now and of before.
+/// Firing alerts, alert history and silences.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertView {
-    /// Those that there are now.
+    /// The alerts that are currently firing.
     pub firing: Vec<AlertEvent>,
-    /// When some began and ended, the newest first.
+    /// Alerts that fired or were resolved, newest first.
     pub history: Vec<AlertEvent>,
-    /// Which of them nobody wants to hear of.
+    /// The active silences.
     #[serde(default)]
     pub silences: Vec<SilenceView>,
 }
 
-/// An alert that began, or ended.
+/// A firing or resolved alert.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertEvent {
-    /// Which kind, in one word.
+    /// Alert name, such as `ShardDown`.
     pub name: String,
-    /// What has it.
+    /// The affected object, such as `shard s2`.
     pub subject: String,
     /// `critical` or `warning`.
     pub severity: String,
-    /// What is wrong, and what to do.
+    /// Description of the problem, with advice.
     pub text: String,
-    /// Since when, in milliseconds since 1970.
+    /// Start time in Unix milliseconds.
     pub since_ms: u64,
-    /// Until when, if it is over.
+    /// End time in Unix milliseconds, if the alert is resolved.
     pub until_ms: Option<u64>,
-    /// Nobody wants to hear of it now.
+    /// True if a silence currently suppresses the alert's notifications.
     #[serde(default)]
     pub silenced: bool,
 }
 
-/// A silence.
+/// An active silence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SilenceView {
-    /// Its number.
+    /// Silence number.
     pub number: u64,
-    /// Which alerts, in words.
-    pub of_what: String,
-    /// Until when, in milliseconds since 1970.
+    /// Description of the alerts that the silence matches.
+    pub criteria: String,
+    /// Expiry time in Unix milliseconds.
     pub until_ms: u64,
-    /// Why.
+    /// Reason for the silence.
     pub reason: String,
 }
 
-/// A change of what is heard of.
+/// An admin command that creates or removes a silence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum SilenceOrder {
-    /// Alerts that are like this in all that is given are sent to nobody for a while.
+pub enum SilenceCommand {
+    /// Temporarily suppresses notifications for the alerts that match all given fields.
     PutSilence {
-        /// Their name.
+        /// Alert name to match.
         #[serde(default)]
         alert: Option<String>,
-        /// What they are about.
+        /// Alert subject to match.
         #[serde(default)]
         subject: Option<String>,
-        /// For how long.
+        /// Duration in minutes.
         minutes: u32,
-        /// Why.
+        /// Reason for the silence.
         #[serde(default)]
         reason: Option<String>,
     },
-    /// They are heard of again.
+    /// Removes a silence.
     DropSilence {
-        /// Its number.
+        /// Silence number.
         number: u64,
     },
 }
 
-impl SilenceOrder {
-    /// The change of the catalog at this moment, in milliseconds since 1970.
-    pub fn at(self, now_ms: u64) -> Command {
+impl SilenceCommand {
+    /// Converts this to a catalog command. The expiry is relative to `now_ms`, in Unix milliseconds.
+    pub fn into_catalog(self, now_ms: u64) -> Command {
         match self {
-            SilenceOrder::DropSilence { number } => Command::DropSilence { number },
-            SilenceOrder::PutSilence {
+            SilenceCommand::DropSilence { number } => Command::DropSilence { number },
+            SilenceCommand::PutSilence {
                 alert,
                 subject,
                 minutes,

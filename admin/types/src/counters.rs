@@ -1,40 +1,40 @@
-//! Counters of every proxy, as `GET /v1/counters` answers them. Prometheus asks each proxy itself.
+//! Response types of `GET /v1/counters`. Prometheus scrapes each proxy directly instead.
 
-use crate::session::SilentProxy;
+use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The counters, and what is missing among them.
+/// The counters of all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CounterList {
-    /// The proxies that answered.
+    /// The counters of the proxies that replied.
     pub proxies: Vec<ProxyCounters>,
-    /// The proxies that did not.
-    pub silent: Vec<SilentProxy>,
-    /// Why proxies may be missing altogether: which there are could not be asked.
+    /// The proxies that did not reply.
+    pub unreachable: Vec<UnreachableProxy>,
+    /// The error, if the list of proxies could not be refreshed and may be incomplete.
     pub stale: Option<String>,
 }
 
-/// Counters of one proxy.
+/// The counters of one proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProxyCounters {
-    /// Its name.
+    /// Proxy name.
     pub proxy: String,
-    /// Its incarnation.
+    /// Proxy incarnation.
     pub incarnation: u64,
-    /// Seconds since its start.
+    /// Uptime in seconds.
     pub uptime_s: u64,
-    /// Clients' sessions now.
+    /// Number of open client sessions.
     pub sessions: u64,
-    /// The epoch that every worker plans against.
+    /// The catalog epoch that all workers have reached.
     pub epoch: u64,
-    /// Branches of transactions that are prepared on some shard.
+    /// Number of prepared transaction branches on all shards.
     pub prepared: u64,
-    /// For how many milliseconds the oldest of them has been that is not blocked.
+    /// Age of the oldest prepared branch that is not blocked, in milliseconds.
     pub prepared_oldest_ms: u64,
-    /// Those of them that cannot be undone until a person decides; earlier versions do not say.
+    /// Number of branches that cannot be undone without an operator's decision. Older versions omit it.
     #[serde(default)]
     pub blocked: u64,
-    /// Counts since the start, by name.
+    /// Counter values since startup, by name.
     pub counts: BTreeMap<String, u64>,
 }

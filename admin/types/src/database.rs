@@ -1,13 +1,13 @@
-//! Databases, as `GET /v1/databases` answers them.
+//! Response type of `GET /v1/databases`.
 
 use serde::{Deserialize, Serialize};
 
-/// A database.
+/// A database in the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseView {
-    /// Its name.
+    /// Database name.
     pub name: String,
-    /// The shard of its single tables.
+    /// The shard that holds the database's unsharded tables.
     pub default_shard: String,
     /// Number of tables.
     pub tables: usize,

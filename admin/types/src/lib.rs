@@ -1,7 +1,7 @@
-//! What the admin port is asked and answers, as JSON: shared by the server and by `shardctl`.
+//! JSON request and response types of the admin API, shared by the server and `shardctl`.
 //!
-//! Layer 0. One resource a file. No HTTP in here, so that a client links none of the server. Nodes,
-//! proxies and audit records come as the metadata service has them (`meta_client`, `catalog`).
+//! Each module covers one resource. The crate has no HTTP code, so that a client links nothing of the server.
+//! Nodes, proxies and audit records use the metadata service's own types (`meta_client`, `catalog`).
 
 pub mod alert;
 pub mod counters;

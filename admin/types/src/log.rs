@@ -1,34 +1,34 @@
-//! What proxies log, as `GET` and `POST /v1/log` answer it.
+//! Request and response types of `GET` and `POST /v1/log`.
 
-use crate::session::SilentProxy;
+use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
 
-/// What each proxy logs.
+/// The log filters of all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogList {
-    /// The proxies that answered.
+    /// The filters of the proxies that replied.
     pub proxies: Vec<ProxyLog>,
-    /// Those that did not.
-    pub silent: Vec<SilentProxy>,
-    /// Why proxies may be missing altogether.
+    /// The proxies that did not reply.
+    pub unreachable: Vec<UnreachableProxy>,
+    /// The error, if the list of proxies could not be refreshed and may be incomplete.
     pub stale: Option<String>,
 }
 
-/// What a proxy logs.
+/// The log filter of one proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProxyLog {
-    /// Its name.
+    /// Proxy name.
     pub proxy: String,
-    /// Levels by module, as `info,shard=debug`.
+    /// Log levels by module, such as `info,shard=debug`.
     pub filter: String,
-    /// Why it did not take another filter.
+    /// The error, if the proxy rejected the new filter.
     pub error: Option<String>,
 }
 
-/// What they shall log, until they start anew.
+/// A request to change the log filter of all proxies until they restart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogChange {
-    /// Levels by module; empty for what each was started with.
+    /// Log levels by module. An empty string restores each proxy's startup filter.
     pub filter: String,
 }

@@ -1,212 +1,213 @@
-//! What `POST /v1/orders` takes and answers.
+//! Request and response types of `POST /v1/commands`.
 
-use crate::alert::SilenceOrder;
-use crate::reshard::{GuestChoices, LimitChange, ReshardWhat};
-use crate::traffic::TrafficOrder;
-use crate::user::UserOrder;
-use catalog::Answer;
+use crate::alert::SilenceCommand;
+use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
+use crate::traffic::TrafficCommand;
+use crate::user::UserCommand;
+use catalog::ChangeResult;
 use catalog::reshard::Goal;
 use serde::{Deserialize, Serialize};
 
-/// A change that a person asks for.
+/// A cluster change requested by an administrator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum Order {
-    /// A new shard, or another address of one.
+pub enum AdminCommand {
+    /// Adds a shard or an external server, or changes its address.
     PutShard {
-        /// Its name.
+        /// Shard name.
         name: String,
-        /// Host of its primary.
+        /// Host of the primary.
         host: String,
-        /// Port of its primary.
+        /// Port of the primary.
         port: u16,
-        /// Add it although a check found something.
+        /// Proceed even if a check reports a critical finding.
         #[serde(default)]
         force: bool,
-        /// It is a server of the other kind, which tables move from or to, and which gets no statements.
+        /// Add an external server: a server of the other flavor that tables move from or to, and that serves
+        /// no statements.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        guest: bool,
+        external: bool,
     },
-    /// Nothing new is placed on a shard, or again.
+    /// Disables or enables the placement of new tables on a shard.
     DisableShard {
-        /// Its name.
+        /// Shard name.
         name: String,
-        /// False takes it back.
+        /// False enables the shard again.
         disabled: bool,
     },
-    /// A rule for a table to come.
+    /// Creates a sharding rule for a table that does not exist yet.
     PutRule {
-        /// Its database.
+        /// Database name.
         database: String,
-        /// The table.
+        /// Table name.
         table: String,
-        /// What follows SHARD BY.
+        /// Sharding clause: the text that follows SHARD BY.
         clause: String,
     },
-    /// The rule is not wanted any more.
+    /// Drops a sharding rule.
     DropRule {
-        /// Its database.
+        /// Database name.
         database: String,
-        /// The table.
+        /// Table name.
         table: String,
     },
-    /// The next id of a table, never lower than now.
+    /// Raises a table's next AUTO_INCREMENT value; it cannot be lowered.
     RaiseSequence {
-        /// Its database.
+        /// Database name.
         database: String,
-        /// The table.
+        /// Table name.
         table: String,
-        /// The next id.
+        /// The next AUTO_INCREMENT value.
         next: u64,
     },
-    /// A setting; without a value its default.
+    /// Changes a cluster setting.
     Set {
-        /// Its name.
+        /// Setting name.
         name: String,
-        /// Its value.
+        /// The new value; `None` restores the default.
         value: Option<String>,
     },
-    /// A proxy lets go of its clients, or goes on.
+    /// Starts or stops draining a proxy.
     Drain {
-        /// Its incarnation.
+        /// Proxy incarnation.
         incarnation: u64,
-        /// False takes it back.
+        /// False lets the proxy accept connections again.
         draining: bool,
     },
-    /// A proxy's incarnation ends for ever.
+    /// Permanently fences a proxy incarnation.
     Fence {
-        /// The incarnation.
+        /// Proxy incarnation.
         incarnation: u64,
     },
-    /// A table that the shards have already enters the catalog.
+    /// Imports a table that already exists on the shards into the catalog.
     ImportTable {
-        /// Its database.
+        /// Database name.
         database: String,
-        /// The table.
+        /// Table name.
         table: String,
-        /// What would follow SHARD BY, `SINGLE ON s1` and `REFERENCE` among it.
+        /// Sharding clause: the text that would follow SHARD BY, including `SINGLE ON s1` and `REFERENCE`.
         clause: String,
     },
-    /// Every table that a shard has in a database enters the catalog as it is.
+    /// Imports all tables of one database on a shard into the catalog, without moving them.
     ImportDatabase {
-        /// The database.
+        /// Database name.
         name: String,
-        /// The shard.
+        /// Name of the shard or external server.
         shard: String,
     },
-    /// The catalog takes over what a table is made of, as its shards have it.
+    /// Reloads a table's definition from its shards into the catalog.
     RefreshTable {
-        /// Its database.
+        /// Database name.
         database: String,
-        /// The table.
+        /// Table name.
         table: String,
     },
-    /// A transaction over several shards is ended whose home shard is lost.
+    /// Resolves a distributed transaction whose coordinator shard is lost.
     ResolveTransaction {
-        /// Its name.
+        /// Global transaction id.
         transaction: String,
-        /// What shards have of it stays; else nothing does.
+        /// True commits the remaining branches; false rolls them back.
         keep: bool,
     },
-    /// Rows move to other shards.
+    /// Starts resharding jobs.
     Reshard {
-        /// Which, and where to.
-        what: ReshardWhat,
-        /// Switch as soon as everything is copied.
+        /// The rows to move and their destination.
+        operation: ReshardOperation,
+        /// Cut over as soon as all rows are copied.
         #[serde(default)]
         auto: bool,
-        /// Limits other than the usual ones.
+        /// Overrides of the default limits.
         #[serde(default)]
         limits: LimitChange,
-        /// For tables that come from a guest, or go to one.
-        #[serde(default, skip_serializing_if = "GuestChoices::is_empty")]
-        guests: GuestChoices,
+        /// Options for tables that move from or to an external server.
+        #[serde(default, skip_serializing_if = "ExternalServerOptions::is_empty")]
+        external: ExternalServerOptions,
     },
-    /// A redistribution gets another goal.
-    AimReshard {
-        /// Its number.
+    /// Changes the goal of a resharding job.
+    SetReshardGoal {
+        /// Resharding job id.
         job: u64,
-        /// The goal.
+        /// The new goal.
         goal: Goal,
     },
-    /// A redistribution gets other limits.
-    LimitReshard {
-        /// Its number.
+    /// Changes the limits of a resharding job.
+    SetReshardLimits {
+        /// Resharding job id.
         job: u64,
-        /// The limits.
+        /// The limits to change.
         limits: LimitChange,
     },
-    /// About traffic rules.
+    /// Creates or drops a traffic rule.
     #[serde(untagged)]
-    Traffic(TrafficOrder),
-    /// About silences.
+    Traffic(TrafficCommand),
+    /// Creates or removes an alert silence.
     #[serde(untagged)]
-    Silence(SilenceOrder),
-    /// About a user.
+    Silence(SilenceCommand),
+    /// Changes a user or its privileges.
     #[serde(untagged)]
-    User(UserOrder),
+    User(UserCommand),
 }
 
-impl Order {
-    /// The databases and tables that it names, without those in clauses.
+impl AdminCommand {
+    /// Returns the database and table names in the command, except those inside sharding clauses.
     pub fn names_mut(&mut self) -> Vec<&mut String> {
         match self {
-            Order::PutRule {
+            AdminCommand::PutRule {
                 database, table, ..
             }
-            | Order::DropRule { database, table }
-            | Order::RaiseSequence {
+            | AdminCommand::DropRule { database, table }
+            | AdminCommand::RaiseSequence {
                 database, table, ..
             }
-            | Order::ImportTable {
+            | AdminCommand::ImportTable {
                 database, table, ..
             }
-            | Order::RefreshTable { database, table } => vec![database, table],
-            Order::ImportDatabase { name: database, .. }
-            | Order::User(UserOrder::Grant { database, .. } | UserOrder::Revoke { database, .. }) =>
+            | AdminCommand::RefreshTable { database, table } => vec![database, table],
+            AdminCommand::ImportDatabase { name: database, .. }
+            | AdminCommand::User(UserCommand::Grant { database, .. } | UserCommand::Revoke { database, .. }) =>
             {
                 vec![database]
             }
-            Order::Traffic(TrafficOrder::PutTrafficRule { database, .. }) => {
+            AdminCommand::Traffic(TrafficCommand::PutTrafficRule { database, .. }) => {
                 database.iter_mut().collect()
             }
-            Order::Reshard { what, .. } => what.tables_mut(),
-            Order::PutShard { .. }
-            | Order::DisableShard { .. }
-            | Order::Set { .. }
-            | Order::Drain { .. }
-            | Order::Fence { .. }
-            | Order::ResolveTransaction { .. }
-            | Order::AimReshard { .. }
-            | Order::LimitReshard { .. }
-            | Order::Traffic(_)
-            | Order::Silence(_)
-            | Order::User(_) => Vec::new(),
+            AdminCommand::Reshard { operation, .. } => operation.tables_mut(),
+            AdminCommand::PutShard { .. }
+            | AdminCommand::DisableShard { .. }
+            | AdminCommand::Set { .. }
+            | AdminCommand::Drain { .. }
+            | AdminCommand::Fence { .. }
+            | AdminCommand::ResolveTransaction { .. }
+            | AdminCommand::SetReshardGoal { .. }
+            | AdminCommand::SetReshardLimits { .. }
+            | AdminCommand::Traffic(_)
+            | AdminCommand::Silence(_)
+            | AdminCommand::User(_) => Vec::new(),
         }
     }
 }
 
-/// An order and how to carry it out.
+/// An admin command with its execution options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct OrderRequest {
-    /// The order.
-    pub order: Order,
-    /// Only say what would happen.
+pub struct CommandRequest {
+    /// The command to execute.
+    pub command: AdminCommand,
+    /// Validate the command and report what it would do, without changing anything.
     #[serde(default)]
     pub dry_run: bool,
-    /// Only at this epoch of the catalog.
+    /// Execute the command only if the catalog is at this epoch.
     #[serde(default)]
     pub expected_epoch: Option<u64>,
 }
 
-/// What an order did, or would do.
+/// The result of an admin command or its dry run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OrderReply {
-    /// True if nothing was changed.
+pub struct CommandResponse {
+    /// True if this was a dry run and nothing was changed.
     pub dry_run: bool,
-    /// What the metadata service answered.
-    pub answer: Answer,
-    /// What checks found and did not object to.
+    /// The result from the metadata service.
+    pub result: ChangeResult,
+    /// Informational messages and non-critical findings.
     pub notes: Vec<String>,
 }

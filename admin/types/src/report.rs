@@ -1,17 +1,17 @@
-//! A health report: findings by severity, as JSON and as Markdown.
+//! The cluster health report: findings by severity, as JSON or Markdown.
 
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
-/// How bad a finding is. The worst one is the exit code of `shardctl inspect`.
+/// Severity of a finding. The highest one determines the exit code of `shardctl inspect`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// As it should be.
+    /// The check passed.
     Ok,
-    /// Worth attention.
+    /// The finding needs attention.
     Warning,
-    /// Something does not work, or data is at risk.
+    /// Something is not working, or data is at risk.
     Critical,
 }
 
@@ -25,26 +25,26 @@ impl std::fmt::Display for Severity {
     }
 }
 
-/// One thing that was inspected.
+/// The result of one health check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// How it is.
+    /// Severity of the finding.
     pub severity: Severity,
-    /// What: a shard, a table, a node, a proxy.
+    /// The inspected object: a shard, table, node or proxy.
     pub subject: String,
-    /// What was found.
+    /// Description of the finding.
     pub text: String,
-    /// What to do about it.
+    /// Recommended action; may be empty.
     pub advice: String,
 }
 
 impl Finding {
-    /// Something that is as it should be.
+    /// Creates a finding for a check that passed.
     pub fn ok(subject: impl Into<String>, text: impl Into<String>) -> Self {
         Self::new(Severity::Ok, subject, text, "")
     }
 
-    /// Anything.
+    /// Creates a finding of any severity.
     pub fn new(
         severity: Severity,
         subject: impl Into<String>,
@@ -60,26 +60,26 @@ impl Finding {
     }
 }
 
-/// Everything that was inspected, worst first.
+/// The results of all health checks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// The findings.
+    /// The findings, most severe first.
     pub findings: Vec<Finding>,
 }
 
 impl Report {
-    /// Sorted, the worst first.
+    /// Creates a report, sorting the findings by descending severity.
     pub fn new(mut findings: Vec<Finding>) -> Self {
         findings.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.subject.cmp(&b.subject)));
         Self { findings }
     }
 
-    /// The worst finding.
+    /// Returns the highest severity in the report.
     pub fn severity(&self) -> Severity {
         self.findings.first().map_or(Severity::Ok, |f| f.severity)
     }
 
-    /// The report as a page.
+    /// Renders the report as Markdown.
     pub fn markdown(&self) -> String {
         let mut out = format!("# Shardwright: {}\n", self.severity());
         for severity in [Severity::Critical, Severity::Warning, Severity::Ok] {
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_worst_comes_first() {
+    fn findings_are_sorted_by_severity() {
         let r = Report::new(vec![
             Finding::ok("shard s1", "up"),
             Finding::new(Severity::Critical, "shard s2", "down", "start it"),

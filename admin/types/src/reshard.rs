@@ -1,88 +1,74 @@
-//! Redistributions, as the admin port asks for and shows them.
+//! Request and response types for resharding.
 
 use catalog::DayWindow;
 use catalog::reshard::{Goal, ReshardLimits, TableProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-fn one_or_several<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Names {
-        One(String),
-        Several(Vec<String>),
-    }
-    Ok(match Names::deserialize(from)? {
-        Names::One(name) => vec![name],
-        Names::Several(names) => names,
-    })
-}
-
-/// What is to move.
+/// A resharding operation: the rows to move and their destination.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum ReshardWhat {
-    /// Sharded tables are spread evenly over all shards that are enabled.
+pub enum ReshardOperation {
+    /// Spreads sharded tables evenly over all enabled shards.
     Spread {
-        /// Only the table group of this table, `database.table`.
+        /// Restricts the operation to the group of this table (`database.table`).
         #[serde(default)]
         table: Option<String>,
-        /// Partitions of ranges and lists count by the statements on them, not each as one.
+        /// Weight RANGE and LIST partitions by statement count instead of equally.
         #[serde(default)]
         by_load: bool,
-        /// They count by their bytes.
+        /// Weight RANGE and LIST partitions by size.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         by_size: bool,
     },
-    /// Every row leaves some shards.
+    /// Moves all rows off the given shards.
     Drain {
-        /// Their names; earlier versions had one `shard`.
-        #[serde(alias = "shard", deserialize_with = "one_or_several")]
+        /// Names of the shards to drain.
         shards: Vec<String>,
     },
-    /// A shard that has no rows of its own any more leaves the cluster.
+    /// Removes a drained shard from the cluster.
     Remove {
-        /// Its name.
+        /// Shard name.
         shard: String,
     },
-    /// One partition of a table group goes to another shard.
+    /// Moves one partition of a table group to another shard.
     Move {
-        /// A table of the group, `database.table`.
+        /// Any table of the group, as `database.table`.
         table: String,
-        /// The partition.
+        /// Partition name.
         partition: String,
-        /// Name of the shard.
+        /// Name of the target shard.
         shard: String,
     },
-    /// Hash slots of a table group go to another shard.
+    /// Moves a range of a table group's hash slots to another shard.
     Slots {
-        /// A table of the group, `database.table`.
+        /// Any table of the group, as `database.table`.
         table: String,
-        /// The first slot, counted from 0.
+        /// The first slot to move, counted from 0.
         first: u16,
-        /// The last one that moves.
+        /// The last slot to move (inclusive).
         last: u16,
-        /// Name of the shard.
+        /// Name of the target shard.
         shard: String,
     },
-    /// The rows of one sharding key of a table group go to another shard.
+    /// Moves a table group's rows with one sharding key value to another shard.
     Key {
-        /// A table of the group, `database.table`.
+        /// Any table of the group, as `database.table`.
         table: String,
-        /// Its value, without quotes; those of several columns with commas between.
+        /// The key value without quotes; comma-separated for a composite key.
         key: String,
-        /// Name of the shard.
+        /// Name of the target shard.
         shard: String,
     },
-    /// Tables, with those of their groups, get other rules; foreign keys between them go with them.
+    /// Changes the sharding rules of tables and their groups. Foreign keys between them are preserved.
     Rules {
-        /// Tables and rules.
+        /// The tables and their new rules.
         tables: Vec<TableRule>,
     },
 }
 
-impl ReshardWhat {
-    /// The tables that it names.
+impl ReshardOperation {
+    /// Returns the table names in the operation.
     pub(crate) fn tables_mut(&mut self) -> Vec<&mut String> {
         match self {
             Self::Spread { table, .. } => table.iter_mut().collect(),
@@ -95,38 +81,38 @@ impl ReshardWhat {
     }
 }
 
-/// A table and the rule that it is to have.
+/// A table and its new sharding rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TableRule {
-    /// The table, `database.table`.
+    /// Table name, as `database.table`.
     pub table: String,
-    /// What would follow SHARD BY, `SINGLE ON s1` and `REFERENCE` among it.
+    /// Sharding clause: the text that would follow SHARD BY, including `SINGLE ON s1` and `REFERENCE`.
     pub clause: String,
 }
 
-/// What a DBA has to decide of tables that change the kind of server.
+/// Options for tables that move between MySQL and MariaDB.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct GuestChoices {
-    /// Collations that the other kind lacks, and those that texts get instead.
+pub struct ExternalServerOptions {
+    /// Maps each collation that the target flavor lacks to its replacement.
     pub collations: BTreeMap<String, String>,
-    /// Tables may go to a guest, where the proxies do not serve them.
-    pub to_guest: bool,
+    /// Allow moving tables to an external server, where the proxies do not serve them.
+    pub to_external: bool,
 }
 
-impl GuestChoices {
-    /// True if nothing was chosen.
+impl ExternalServerOptions {
+    /// Returns true if no option is set.
     pub fn is_empty(&self) -> bool {
-        *self == GuestChoices::default()
+        *self == ExternalServerOptions::default()
     }
 }
 
-/// Other limits; what is not given stays.
+/// A partial update of a resharding job's limits; `None` leaves a limit unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitChange {
-    /// Copying and switching stop, or go on.
+    /// Pauses or resumes backfill and cutover.
     pub paused: Option<bool>,
     /// See [`ReshardLimits::rows_per_second`].
     pub rows_per_second: Option<u64>,
@@ -143,8 +129,8 @@ pub struct LimitChange {
     pub streams_max: Option<u16>,
     /// See [`ReshardLimits::pause_ms_max`].
     pub pause_ms_max: Option<u32>,
-    /// See [`ReshardLimits::way_back_s`].
-    pub way_back_s: Option<u64>,
+    /// See [`ReshardLimits::rollback_window_s`].
+    pub rollback_window_s: Option<u64>,
     /// See [`ReshardLimits::transaction_s_max`].
     pub transaction_s_max: Option<u32>,
     /// See [`ReshardLimits::between`].
@@ -153,8 +139,8 @@ pub struct LimitChange {
 }
 
 impl LimitChange {
-    /// These limits with the change.
-    pub fn on(&self, limits: &ReshardLimits) -> ReshardLimits {
+    /// Returns `limits` with this update applied.
+    pub fn apply_to(&self, limits: &ReshardLimits) -> ReshardLimits {
         ReshardLimits {
             paused: self.paused.unwrap_or(limits.paused),
             rows_per_second: self.rows_per_second.unwrap_or(limits.rows_per_second),
@@ -166,96 +152,96 @@ impl LimitChange {
             work_percent_max: self.work_percent_max.unwrap_or(limits.work_percent_max),
             streams_max: self.streams_max.unwrap_or(limits.streams_max),
             pause_ms_max: self.pause_ms_max.unwrap_or(limits.pause_ms_max),
-            way_back_s: self.way_back_s.unwrap_or(limits.way_back_s),
+            rollback_window_s: self.rollback_window_s.unwrap_or(limits.rollback_window_s),
             transaction_s_max: self.transaction_s_max.unwrap_or(limits.transaction_s_max),
             between: self.between.unwrap_or(limits.between),
         }
     }
 }
 
-/// How the load and the bytes of a table group are spread.
+/// Load and size of a table group by shard, with suggested moves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReshardAdvice {
-    /// Its tables.
+    /// The group's table names, comma-separated.
     pub tables: String,
-    /// The share of each shard.
+    /// Each shard's share of the group.
     pub shards: Vec<ShardShare>,
-    /// Partitions that had better be elsewhere.
+    /// Partition moves that would balance the load.
     pub moves: Vec<AdvisedMove>,
-    /// What there is to say of its load.
+    /// Assessment of the load distribution.
     pub note: String,
-    /// A shard has much more of its bytes than its share.
+    /// True if one shard holds much more than its share of the bytes.
     #[serde(default)]
     pub is_uneven_in_size: bool,
 }
 
-/// What a shard has of a table group.
+/// One shard's share of a table group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardShare {
-    /// Its name.
+    /// Shard name.
     pub shard: String,
-    /// Statements since the proxies have started, about.
+    /// Estimated number of statements since the proxies started.
     pub statements: u64,
-    /// What it would have had after the moves.
-    pub after: u64,
-    /// Rows and indexes, as its server estimates them; `None` if that has not answered.
+    /// Number of statements that the shard would have received with the suggested moves.
+    pub statements_after: u64,
+    /// The server's estimate of data and index size, or `None` if it did not respond.
     #[serde(default)]
     pub bytes: Option<u64>,
 }
 
-/// A partition that had better be on another shard.
+/// A suggested partition move.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvisedMove {
-    /// The partition.
+    /// Partition name.
     pub partition: String,
-    /// That shard.
+    /// Name of the target shard.
     pub shard: String,
 }
 
-/// A redistribution.
+/// An unfinished resharding job and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReshardView {
-    /// Its number.
+    /// Job id.
     pub job: u64,
-    /// What was asked for.
+    /// Description of the requested operation.
     pub text: String,
-    /// `copying`, `held`, `switched`, `held_back` or `ending`.
+    /// `copying`, `buffering`, `cut_over`, `rollback_buffering` or `cleanup`.
     pub phase: String,
-    /// What it does, in words.
+    /// Description of the job's current activity.
     pub stage: String,
-    /// True if it brings the reference tables to a new shard.
+    /// True if the job copies the reference tables to a new shard.
     #[serde(default)]
-    pub joins: bool,
-    /// How far it is to go by itself.
+    pub adds_shard: bool,
+    /// The state that the job advances to without further commands.
     pub goal: Goal,
-    /// How fast, and how patiently.
+    /// Throttling and timeouts.
     pub limits: ReshardLimits,
-    /// The proxy that drives it; empty while nobody does.
+    /// Name of the proxy that drives the job; empty if there is none.
     pub driver: String,
-    /// Its tables, and how far they are.
+    /// Progress of each table.
     pub tables: Vec<TableProgress>,
-    /// Rows copied in a second, lately.
+    /// Recent backfill rate in rows per second.
     pub rows_per_second: u64,
-    /// How old the oldest change is that is not copied yet, in milliseconds.
+    /// Age of the oldest change that has not been applied yet, in milliseconds.
     pub lag_ms: u64,
-    /// For how long statements waited for the switch, in milliseconds.
+    /// How long the cutover buffered statements, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// Attempts to switch that were given up.
-    pub attempts_given_up: u32,
-    /// Connections that were ended because their transactions kept it waiting.
+    /// Number of aborted cutover attempts.
+    pub aborted_cutovers: u32,
+    /// Number of connections that were killed because their transactions blocked the cutover.
     #[serde(default)]
-    pub transactions_ended: u32,
-    /// What stands in the way, or went wrong last.
-    pub trouble: String,
+    pub killed_transactions: u32,
+    /// The current blocker or the most recent error; empty if there is none.
+    pub last_error: String,
 }
 
 impl ReshardView {
-    /// True once the new copies serve.
-    pub fn is_switched(&self) -> bool {
-        self.phase == "switched"
+    /// Returns true once the job has cut over.
+    pub fn is_cut_over(&self) -> bool {
+        self.phase == "cut_over"
     }
 
-    /// Rows copied, and about how many there are.
+    /// Returns the number of rows copied and the estimated total.
     pub fn rows(&self) -> (u64, u64) {
         let copied = self.tables.iter().map(|t| t.copied).sum();
         let total: u64 = self.tables.iter().map(|t| t.total).sum();

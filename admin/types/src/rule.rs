@@ -1,14 +1,14 @@
-//! Rules that wait for their table, as `GET /v1/rules` answers them.
+//! Response type of `GET /v1/rules`.
 
 use serde::{Deserialize, Serialize};
 
-/// A rule that waits for its table.
+/// A sharding rule that applies when its table is created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleView {
-    /// Its database.
+    /// Database name.
     pub database: String,
-    /// The table.
+    /// Table name.
     pub table: String,
-    /// What follows SHARD BY.
+    /// Sharding clause: the text that follows SHARD BY.
     pub clause: String,
 }

@@ -1,21 +1,22 @@
-//! Next ids of tables, as `GET /v1/sequences` answers them.
+//! Response type of `GET /v1/sequences`.
 
 use catalog::{Placement, Table};
 use serde::{Deserialize, Serialize};
 
-/// The ids of a table.
+/// The AUTO_INCREMENT sequence of a table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SequenceView {
-    /// Its database.
+    /// Database name.
     pub database: String,
-    /// The table.
+    /// Table name.
     pub table: String,
-    /// The next id that no proxy has leased.
+    /// The lowest value that no proxy has leased yet.
     pub next: u64,
 }
 
-/// True if a table's ids come from the metadata service; a single table has its own counter on its shard.
-pub fn draws_ids(t: &Table) -> bool {
+/// Returns true if the table's AUTO_INCREMENT values come from the metadata service. An unsharded table uses
+/// its shard's own counter.
+pub fn uses_sequence(t: &Table) -> bool {
     let spread = !matches!(t.placement, Placement::Single(_) | Placement::View(_));
     spread && t.auto_increment.is_some()
 }

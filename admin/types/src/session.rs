@@ -1,50 +1,50 @@
-//! Clients' sessions at every proxy, as `GET /v1/sessions` answers them.
+//! Response types of `GET /v1/sessions`.
 
 use serde::{Deserialize, Serialize};
 
-/// The sessions, and what is missing among them.
+/// The client sessions on all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionList {
-    /// The sessions of the proxies that answered.
+    /// The sessions on the proxies that replied.
     pub sessions: Vec<ClientSession>,
-    /// The proxies that did not.
-    pub silent: Vec<SilentProxy>,
-    /// Why proxies may be missing altogether: which there are could not be asked.
+    /// The proxies that did not reply.
+    pub unreachable: Vec<UnreachableProxy>,
+    /// The error, if the list of proxies could not be refreshed and may be incomplete.
     pub stale: Option<String>,
 }
 
-/// A client's session.
+/// A client session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientSession {
-    /// Name of its proxy.
+    /// Name of the session's proxy.
     pub proxy: String,
-    /// CONNECTION_ID(), for KILL at any proxy.
+    /// The session's `CONNECTION_ID()`, which KILL accepts on any proxy.
     pub id: u32,
     /// User name.
     pub user: String,
-    /// Address of the client.
+    /// Client address.
     pub host: String,
-    /// Current database; empty for none.
+    /// Current database; empty if none is selected.
     pub database: String,
-    /// What runs, as SHOW PROCESSLIST names it.
+    /// Current command, as in SHOW PROCESSLIST.
     pub command: String,
-    /// Seconds since the command began, or since the last one ended.
+    /// Seconds since the current command started, or since the last one ended.
     pub seconds: u64,
-    /// The statement that runs.
+    /// The running statement, if any.
     pub statement: Option<String>,
-    /// A transaction is open.
+    /// True if a transaction is open.
     pub in_transaction: bool,
-    /// Why server connections stay with the session.
+    /// Reasons why server connections are pinned to the session.
     pub pins: String,
 }
 
-/// A proxy that did not answer.
+/// A proxy that did not reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SilentProxy {
-    /// Its name.
+pub struct UnreachableProxy {
+    /// Proxy name.
     pub proxy: String,
-    /// Where its clients reach it.
+    /// The address that clients connect to.
     pub address: String,
-    /// Why there is no answer, as a sentence behind its name.
-    pub why: String,
+    /// Why the proxy did not reply, phrased to follow its name in a sentence.
+    pub error: String,
 }

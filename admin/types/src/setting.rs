@@ -1,18 +1,18 @@
-//! Settings of the cluster, as `GET /v1/settings` answers them.
+//! Response type of `GET /v1/settings`.
 
 use serde::{Deserialize, Serialize};
 
-/// A setting.
+/// A cluster setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingView {
-    /// Its name.
+    /// Setting name.
     pub name: String,
-    /// Its value now.
+    /// Current value.
     pub value: String,
-    /// Its value unless somebody sets another.
+    /// Default value.
     pub default: String,
-    /// What it may be.
+    /// Description of the allowed values.
     pub range: String,
-    /// What it does.
+    /// Description of the setting.
     pub help: String,
 }

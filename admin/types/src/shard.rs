@@ -1,44 +1,44 @@
-//! Shards, as `GET /v1/shards` answers them.
+//! Response type of `GET /v1/shards`, and shard health for the dashboard.
 
 use serde::{Deserialize, Serialize};
 
-/// A shard.
+/// A shard or an external server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardView {
-    /// Its name.
+    /// Shard name.
     pub name: String,
-    /// Host of its primary.
+    /// Host of the primary.
     pub host: String,
-    /// Port of its primary.
+    /// Port of the primary.
     pub port: u16,
-    /// True if nothing new is placed on it.
+    /// True if no new tables are placed on the shard.
     pub disabled: bool,
-    /// Single tables and partitions on it.
+    /// Number of tables on the shard, including reference tables.
     pub tables: usize,
-    /// Tables that have rows there which no other shard has.
+    /// Number of tables with rows that exist only on this shard.
     #[serde(default)]
     pub own_tables: usize,
-    /// True while it is on its way out of the cluster.
+    /// True while the shard is being removed from the cluster.
     #[serde(default)]
     pub leaving: bool,
-    /// True for a server of the other kind, whose tables are not served.
+    /// True for an external server, whose tables are not served.
     #[serde(default)]
-    pub guest: bool,
+    pub external: bool,
 }
 
-/// How a shard is, as a proxy sees it.
+/// A shard's health as seen by one proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardHealth {
-    /// Its name.
+    /// Shard name.
     pub name: String,
-    /// Host and port of its primary.
+    /// Host and port of the primary.
     pub address: String,
-    /// Instances besides the primary.
+    /// Number of instances other than the primary.
     pub replicas: usize,
-    /// True if nothing new is placed on it.
+    /// True if no new tables are placed on the shard.
     pub disabled: bool,
-    /// What its server says that it is.
+    /// The server's version string.
     pub version: String,
-    /// Why it cannot be used; `None` if it answers.
-    pub trouble: Option<String>,
+    /// Why the shard is unavailable; `None` if it is up.
+    pub error: Option<String>,
 }

@@ -1,52 +1,52 @@
-//! What all proxies know of statements, as `GET /v1/digests`, `/v1/slow` and `/v1/load` answer it.
+//! Response types of `GET /v1/digests`, `/v1/slow` and `/v1/load`.
 
-use crate::session::SilentProxy;
+use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
-use stats::{DigestView, Figures, LoadSecond, SlowStatement};
+use stats::{DigestView, StatementTotals, LoadSecond, SlowStatement};
 
-/// Statements by digest, and what is missing among them.
+/// Statement statistics by digest, merged from all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestList {
-    /// The digests, the first in the order that was asked for.
+    /// The top digests in the requested order.
     pub digests: Vec<DigestView>,
-    /// All other statements together.
-    pub others: Figures,
-    /// The proxies that did not answer.
-    pub silent: Vec<SilentProxy>,
-    /// Why proxies may be missing altogether: which there are could not be asked.
+    /// Totals of all other statements.
+    pub others: StatementTotals,
+    /// The proxies that did not reply.
+    pub unreachable: Vec<UnreachableProxy>,
+    /// The error, if the list of proxies could not be refreshed and may be incomplete.
     pub stale: Option<String>,
 }
 
-/// A slow statement and its proxy.
+/// A slow statement and the proxy that executed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowView {
-    /// Name of the proxy.
+    /// Proxy name.
     pub proxy: String,
-    /// The statement.
+    /// The slow log entry.
     #[serde(flatten)]
     pub statement: SlowStatement,
 }
 
-/// Slow statements, and what is missing among them.
+/// The slow statements of all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowList {
-    /// The statements, the newest first.
+    /// The statements, newest first.
     pub statements: Vec<SlowView>,
-    /// The proxies that did not answer.
-    pub silent: Vec<SilentProxy>,
-    /// Why proxies may be missing altogether.
+    /// The proxies that did not reply.
+    pub unreachable: Vec<UnreachableProxy>,
+    /// The error, if the list of proxies could not be refreshed and may be incomplete.
     pub stale: Option<String>,
 }
 
-/// The load of the last minutes, and what is missing in it.
+/// The load of the last few minutes, summed over all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadList {
-    /// Second by second, the oldest first.
+    /// One sample per second, oldest first.
     pub seconds: Vec<LoadSecond>,
-    /// Proxies that answered.
+    /// Number of proxies that replied.
     pub proxies: u64,
-    /// The proxies that did not.
-    pub silent: Vec<SilentProxy>,
-    /// Why proxies may be missing altogether.
+    /// The proxies that did not reply.
+    pub unreachable: Vec<UnreachableProxy>,
+    /// The error, if the list of proxies could not be refreshed and may be incomplete.
     pub stale: Option<String>,
 }

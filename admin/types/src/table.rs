@@ -1,33 +1,33 @@
-//! Tables and where they are, as `GET /v1/tables` answers them.
+//! Response type of `GET /v1/tables`.
 
 use catalog::{Catalog, Placement, Table};
 use serde::{Deserialize, Serialize};
 
-/// A table.
+/// A table and its placement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableView {
-    /// Its database.
+    /// Database name.
     pub database: String,
-    /// Its name.
+    /// Table name.
     pub table: String,
-    /// single, view, reference, hash, range or list.
+    /// `single`, `view`, `reference`, `hash`, `range` or `list`.
     pub kind: String,
     /// Columns of the sharding key.
     pub key: Vec<String>,
-    /// Shards that it is on.
+    /// Names of the shards that hold the table.
     pub shards: Vec<String>,
-    /// Its group, for sharded tables.
+    /// Table group id of a sharded table.
     pub group: Option<u64>,
-    /// Its number, the same through renames.
+    /// Table id, which is stable across renames.
     pub id: u64,
-    /// Columns that an INSERT without a list fills.
+    /// The columns that an INSERT without a column list fills.
     pub columns: Vec<String>,
-    /// Its AUTO_INCREMENT column, where ids come from the metadata service.
+    /// The AUTO_INCREMENT column, if its values come from the metadata service.
     pub auto_increment: Option<String>,
 }
 
 impl TableView {
-    /// From the catalog.
+    /// Builds the view of a catalog table.
     pub fn new(catalog: &Catalog, t: &Table) -> Self {
         let shards = match &t.placement {
             Placement::Single(s) | Placement::View(s) => vec![*s],

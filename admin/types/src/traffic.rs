@@ -1,79 +1,79 @@
-//! Traffic rules, as `GET /v1/traffic` answers them, and orders about them.
+//! Response type of `GET /v1/traffic`, and the commands for traffic rules.
 
 use catalog::Command;
 use catalog::traffic::TrafficRule;
 use serde::{Deserialize, Serialize};
 
-/// A rule.
+/// An active traffic rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrafficRuleView {
-    /// Its number.
+    /// Rule number.
     pub number: u64,
-    /// Whose statements, in words.
-    pub whose: String,
-    /// What becomes of them, in words.
+    /// Description of the statements that the rule matches.
+    pub criteria: String,
+    /// Description of the rule's limit.
     pub effect: String,
-    /// Why.
+    /// Reason for the rule.
     pub reason: String,
-    /// Until when, in milliseconds since 1970.
+    /// Expiry time in Unix milliseconds, if any.
     pub until_ms: Option<u64>,
-    /// Statements that it has stopped, or would have, at all proxies.
+    /// Number of statements that the rule refused, or would have refused, on all proxies.
     pub hits: u64,
 }
 
-/// A change of the rules.
+/// An admin command that creates or drops a traffic rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum TrafficOrder {
-    /// A new rule for statements that are like this in all that is given; without a limit they are refused.
+pub enum TrafficCommand {
+    /// Creates a rule for the statements that match all given fields. Without a limit, they are refused.
     PutTrafficRule {
-        /// Their digest.
+        /// Statement digest to match.
         #[serde(default)]
         digest: Option<String>,
-        /// Who runs them.
+        /// User name to match.
         #[serde(default)]
         user: Option<String>,
-        /// The database that is current.
+        /// Current database to match.
         #[serde(default)]
         database: Option<String>,
-        /// The address of the client.
+        /// Client address to match.
         #[serde(default)]
         client: Option<String>,
-        /// So many run at once at each proxy.
+        /// Maximum number of concurrent statements per proxy.
         #[serde(default)]
-        running_max: Option<u32>,
-        /// So many begin in a second at each proxy.
+        concurrency_max: Option<u32>,
+        /// Maximum QPS per proxy.
         #[serde(default)]
-        per_second_max: Option<u32>,
-        /// For how long; for good without it.
+        qps_max: Option<u32>,
+        /// Duration in minutes; `None` for a permanent rule.
         #[serde(default)]
         minutes: Option<u32>,
-        /// They are counted and let through.
+        /// Only count hits; do not block or throttle.
         #[serde(default)]
         only_count: Option<bool>,
-        /// Why; the error of those whose statements it stops has it.
+        /// Reason, included in the error that clients receive.
         #[serde(default)]
         reason: Option<String>,
     },
-    /// A rule is not wanted any more.
+    /// Drops a traffic rule.
     DropTrafficRule {
-        /// Its number.
+        /// Rule number.
         number: u64,
     },
 }
 
-impl TrafficOrder {
-    /// The change of the catalog at this moment, in milliseconds since 1970.
-    pub fn at(self, now_ms: u64) -> Command {
+impl TrafficCommand {
+    /// Converts this to a catalog command. The expiry is relative to `now_ms`, in Unix milliseconds.
+    pub fn into_catalog(self, now_ms: u64) -> Command {
         match self {
-            TrafficOrder::DropTrafficRule { number } => Command::DropTrafficRule { number },
-            TrafficOrder::PutTrafficRule {
+            TrafficCommand::DropTrafficRule { number } => Command::DropTrafficRule { number },
+            TrafficCommand::PutTrafficRule {
                 digest,
                 user,
                 database,
                 client,
-                running_max,
-                per_second_max,
+                concurrency_max,
+                qps_max,
                 minutes,
                 only_count,
                 reason,
@@ -82,8 +82,8 @@ impl TrafficOrder {
                 user,
                 database,
                 client,
-                running_max,
-                per_second_max,
+                concurrency_max,
+                qps_max,
                 until_ms: minutes.map(|m| now_ms + u64::from(m) * 60_000),
                 only_count: only_count.unwrap_or_default(),
                 reason: reason.unwrap_or_default(),

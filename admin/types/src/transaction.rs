@@ -1,49 +1,49 @@
-//! Transactions over several shards, as `GET /v1/transactions` and `GET /v1/transactions/{name}` answer them.
+//! Response types of `GET /v1/transactions` and `GET /v1/transactions/{name}`.
 
 use serde::{Deserialize, Serialize};
 
-/// Branches that wait for a decision, and what is missing among them.
+/// The in-doubt branches of distributed transactions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionList {
-    /// Those that were found.
-    pub branches: Vec<WaitingBranch>,
-    /// Shards that may have more.
-    pub silent: Vec<SilentShard>,
+    /// The branches found on the reachable shards.
+    pub branches: Vec<InDoubtBranchView>,
+    /// The shards that did not respond and may have further branches.
+    pub unreachable: Vec<UnreachableShard>,
 }
 
-/// The part of a transaction on one shard, which waits for the decision of its home.
+/// A transaction's branch on one shard, waiting for the coordinator's decision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaitingBranch {
-    /// Name of the transaction.
+pub struct InDoubtBranchView {
+    /// Global transaction id.
     pub transaction: String,
-    /// The shard that decides.
-    pub home: String,
-    /// Where the branch is.
+    /// Name of the coordinator shard.
+    pub coordinator: String,
+    /// Name of the shard that holds the branch.
     pub shard: String,
-    /// How long ago the transaction was named.
+    /// Time since the transaction id was assigned, in milliseconds.
     pub age_ms: u64,
-    /// What home says.
+    /// Description of the coordinator's decision.
     pub decision: String,
 }
 
-/// A shard that could not be asked.
+/// A shard that could not be queried.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SilentShard {
-    /// Its name.
+pub struct UnreachableShard {
+    /// Shard name.
     pub shard: String,
-    /// Why.
-    pub why: String,
+    /// The error from the query.
+    pub error: String,
 }
 
-/// What became of a transaction.
+/// The outcome of a distributed transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionView {
-    /// Its name.
+    /// Global transaction id.
     pub transaction: String,
-    /// The shard that decides.
-    pub home: String,
-    /// A word: COMMITTED, ABORTED, IN DOUBT, EXPIRED or UNDECIDED.
+    /// Name of the coordinator shard.
+    pub coordinator: String,
+    /// `COMMITTED`, `ABORTED`, `IN DOUBT`, `EXPIRED` or `UNDECIDED`.
     pub status: String,
-    /// What that means.
-    pub meaning: String,
+    /// Explanation of the status.
+    pub description: String,
 }

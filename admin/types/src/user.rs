@@ -1,92 +1,92 @@
-//! Users of the cluster and their rights, and orders about them.
+//! Response types of `GET /v1/users`, and the commands for users and privileges.
 
-use catalog::{Command, Rights, Verifiers};
+use catalog::{Command, PrivilegeSet, Verifiers};
 use serde::{Deserialize, Serialize};
 
-/// A user of the cluster.
+/// A cluster user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserView {
-    /// The name.
+    /// User name.
     pub name: String,
-    /// What it may do.
+    /// The user's privileges by database.
     pub grants: Vec<GrantView>,
 }
 
-/// Rights of a user on a database.
+/// A user's privileges on one database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantView {
-    /// The database, or `*` for all.
+    /// Database name, or `*` for all databases.
     pub database: String,
-    /// read, write, ddl, admin, with commas.
-    pub rights: Rights,
+    /// Comma-separated privileges: read, write, ddl, admin.
+    pub privileges: PrivilegeSet,
 }
 
-/// A change of a user.
+/// An admin command that changes a user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum UserOrder {
-    /// A new user, without rights.
+pub enum UserCommand {
+    /// Creates a user without privileges.
     CreateUser {
-        /// The name.
+        /// User name.
         name: String,
-        /// What `shardwright hash-password` prints for the password.
+        /// Password hashes, as printed by `shardwright hash-password`.
         password: Verifiers,
     },
-    /// Another password for a user.
+    /// Changes a user's password.
     SetPassword {
-        /// The user.
+        /// User name.
         name: String,
-        /// What `shardwright hash-password` prints for it.
+        /// Password hashes, as printed by `shardwright hash-password`.
         password: Verifiers,
     },
-    /// A user may not log in any more.
+    /// Drops a user.
     DropUser {
-        /// The user.
+        /// User name.
         name: String,
     },
-    /// A user gets rights on a database.
+    /// Grants privileges on a database.
     Grant {
-        /// The user.
+        /// User name.
         name: String,
-        /// The database, or `*` for all.
+        /// Database name, or `*` for all databases.
         database: String,
-        /// read, write, ddl, admin, with commas.
-        rights: Rights,
+        /// Comma-separated privileges: read, write, ddl, admin.
+        privileges: PrivilegeSet,
     },
-    /// A user loses rights on a database.
+    /// Revokes privileges on a database.
     Revoke {
-        /// The user.
+        /// User name.
         name: String,
-        /// The database, or `*` for what was granted on all.
+        /// Database name, or `*` for privileges that were granted on all databases.
         database: String,
-        /// read, write, ddl, admin, with commas.
-        rights: Rights,
+        /// Comma-separated privileges: read, write, ddl, admin.
+        privileges: PrivilegeSet,
     },
 }
 
-impl From<UserOrder> for Command {
-    fn from(order: UserOrder) -> Command {
-        match order {
-            UserOrder::CreateUser { name, password } => Command::CreateUser { name, password },
-            UserOrder::SetPassword { name, password } => Command::SetPassword { name, password },
-            UserOrder::DropUser { name } => Command::DropUser { name },
-            UserOrder::Grant {
+impl From<UserCommand> for Command {
+    fn from(command: UserCommand) -> Command {
+        match command {
+            UserCommand::CreateUser { name, password } => Command::CreateUser { name, password },
+            UserCommand::SetPassword { name, password } => Command::SetPassword { name, password },
+            UserCommand::DropUser { name } => Command::DropUser { name },
+            UserCommand::Grant {
                 name,
                 database,
-                rights,
+                privileges,
             } => Command::Grant {
                 name,
                 database,
-                rights,
+                privileges,
             },
-            UserOrder::Revoke {
+            UserCommand::Revoke {
                 name,
                 database,
-                rights,
+                privileges,
             } => Command::Revoke {
                 name,
                 database,
-                rights,
+                privileges,
             },
         }
     }

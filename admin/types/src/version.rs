@@ -1,12 +1,12 @@
-//! Versions, as `GET /v1/version` answers them.
+//! Response type of `GET /v1/version`.
 
 use serde::{Deserialize, Serialize};
 
-/// Versions.
+/// The version and catalog epoch of the responding process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionView {
-    /// Of the process that answers.
+    /// Software version.
     pub version: String,
-    /// The catalog's epoch there.
+    /// The catalog epoch that the process has reached.
     pub epoch: u64,
 }

@@ -1,18 +1,18 @@
-//! When two spellings are one column.
+//! Case-insensitive comparison of column names.
 
-/// Names of columns, of which servers ignore the case of every letter, not only of those in ASCII.
+/// Compares column names as MySQL does: ignoring the case of all letters, not only ASCII ones.
 pub trait SameName {
-    /// True if both name the same column.
+    /// Returns true if both strings name the same column.
     fn is_name(&self, other: &str) -> bool;
 }
 
 impl SameName for str {
     fn is_name(&self, other: &str) -> bool {
-        // Servers give each letter one small one: `İd` is `id`, and the Kelvin sign is `k`.
-        let small = |c: char| c.to_lowercase().next();
+        // Servers map each letter to a single lowercase letter: `İd` is `id`, and the Kelvin sign is `k`.
+        let lower = |c: char| c.to_lowercase().next();
         let is_ascii = || self.is_ascii() && other.is_ascii();
         self.eq_ignore_ascii_case(other)
-            || !is_ascii() && self.chars().map(small).eq(other.chars().map(small))
+            || !is_ascii() && self.chars().map(lower).eq(other.chars().map(lower))
     }
 }
 
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_letter_has_two_cases() {
+    fn non_ascii_letters_compare_case_insensitively() {
         assert!("Größe".is_name("GRÖßE") && "id".is_name("ID") && "日本".is_name("日本"));
         assert!(!"ä".is_name("a") && !"ä".is_name("ö"));
         assert!("İd".is_name("id") && "K".is_name("\u{212a}") && !"ıd".is_name("id"));

@@ -1,4 +1,4 @@
-//! Changes of the catalog: typed, checked, deterministic.
+//! Commands that change the catalog, and the reasons for rejecting them.
 
 mod apply;
 
@@ -8,203 +8,203 @@ use crate::model::*;
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
-use crate::user::{Rights, Verifiers};
+use crate::user::{PrivilegeSet, Verifiers};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A change.
+/// A change to the catalog. [`Catalog::apply`] validates and applies it deterministically.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// A new shard, or a new address of one with this name.
+    /// Adds a shard, or changes the address of the shard with this name.
     PutShard {
-        /// Name.
+        /// Shard name.
         name: String,
-        /// Host of its primary.
+        /// Host of the primary.
         host: String,
-        /// Port of its primary.
+        /// Port of the primary.
         port: u16,
     },
-    /// A new guest, or a new address of one with this name.
-    PutGuest {
-        /// Name.
+    /// Adds an external server, or changes the address of the one with this name.
+    PutExternalServer {
+        /// Name of the external server.
         name: String,
-        /// Host of its server.
+        /// Host of the server.
         host: String,
-        /// Port of its server.
+        /// Port of the server.
         port: u16,
     },
-    /// A guest leaves, and the tables that are there are forgotten.
-    RemoveGuest {
-        /// Name.
+    /// Removes an external server, and its tables from the catalog.
+    RemoveExternalServer {
+        /// Name of the external server.
         name: String,
     },
-    /// No new single tables or databases are placed on the shard; what is there stays served.
+    /// Stops placing new unsharded tables and databases on a shard. Its existing data is still served.
     DisableShard {
-        /// The shard.
+        /// Shard name.
         name: String,
-        /// False takes it back.
+        /// False enables the shard again.
         disabled: bool,
     },
-    /// A rule for a table that does not exist yet.
+    /// Sets the sharding rule of a table that does not exist yet.
     PutRule {
-        /// The table.
+        /// Name of the future table.
         table: TableName,
-        /// The rule.
+        /// The sharding rule.
         rule: PendingRule,
     },
-    /// The rule is not wanted any more.
+    /// Drops a pending sharding rule.
     DropRule {
-        /// The table.
+        /// The table that the rule is for.
         table: TableName,
     },
-    /// A job starts. Its number is the new catalog's `last_id`.
+    /// Starts a job. Its id is the new catalog's `last_id`.
     StartJob(NewJob),
-    /// A shard answered.
+    /// Records a job's progress on one shard.
     Progress {
-        /// The job.
+        /// Job id.
         job: JobId,
-        /// The shard.
+        /// Shard id.
         shard: ShardId,
-        /// How far it is there.
+        /// The job's new state on the shard.
         progress: ShardProgress,
     },
-    /// Every shard is done: the job ends and the catalog changes.
+    /// Finishes a job that is done on every shard, and applies its effect to the catalog.
     FinishJob {
-        /// The job.
+        /// Job id.
         job: JobId,
-        /// What changes. Zero ids of tables and groups are given out here.
+        /// The change to apply. Table and group ids that are 0 are allocated here.
         effect: Effect,
     },
-    /// The job is given up; nothing changes in the catalog.
+    /// Removes a job without applying its effect.
     AbandonJob {
-        /// The job.
+        /// Job id.
         job: JobId,
     },
-    /// Tables are to move to other shards. The job's number is the new catalog's `last_id`.
+    /// Starts a resharding job. Its id is the new catalog's `last_id`.
     StartReshard(NewReshard),
-    /// A redistribution goes on.
+    /// Applies one step to a resharding job.
     Reshard {
-        /// The job.
+        /// Job id.
         job: JobId,
-        /// The incarnation that does the work; of no meaning for orders.
+        /// Incarnation of the proxy that runs the job. Ignored for steps that are admin commands.
         driver: u64,
-        /// What happens.
+        /// The step to apply.
         step: ReshardStep,
     },
-    /// What tables are made of, as their shards have them now; all of them or none.
+    /// Atomically replaces table definitions with those read from the shards.
     SetDefinitions {
-        /// The tables, each once.
-        tables: Vec<Redefined>,
+        /// The new definitions, at most one per table.
+        tables: Vec<DefinitionUpdate>,
     },
-    /// A new user of the cluster, without any right.
+    /// Creates a cluster user without privileges.
     CreateUser {
-        /// The name.
+        /// User name.
         name: String,
-        /// What its password is checked against.
+        /// Password verifiers.
         password: Verifiers,
     },
-    /// Another password for a user.
+    /// Changes a user's password.
     SetPassword {
-        /// The user.
+        /// User name.
         name: String,
-        /// What it is checked against.
+        /// Verifiers of the new password.
         password: Verifiers,
     },
-    /// The user may not log in any more.
+    /// Drops a user.
     DropUser {
-        /// The user.
+        /// User name.
         name: String,
     },
-    /// A user gets rights on a database.
+    /// Grants privileges on a database to a user.
     Grant {
-        /// The user.
+        /// User name.
         name: String,
-        /// The database, or `*` for all.
+        /// Database name, or `*` for all databases.
         database: String,
-        /// The rights.
-        rights: Rights,
+        /// The privileges to grant.
+        privileges: PrivilegeSet,
     },
-    /// A user loses rights on a database.
+    /// Revokes privileges on a database from a user.
     Revoke {
-        /// The user.
+        /// User name.
         name: String,
-        /// The database, or `*` for what was granted on all.
+        /// Database name, or `*` for privileges that were granted on all databases.
         database: String,
-        /// The rights.
-        rights: Rights,
+        /// The privileges to revoke.
+        privileges: PrivilegeSet,
     },
-    /// A new traffic rule. Its number is the new catalog's `last_id`.
+    /// Adds a traffic rule. Its id is the new catalog's `last_id`.
     PutTrafficRule(TrafficRule),
-    /// A traffic rule is not wanted any more.
+    /// Drops a traffic rule.
     DropTrafficRule {
-        /// Its number.
+        /// Rule id.
         number: u64,
     },
-    /// The cluster gets the name by which its servers know it; refused if it has one.
+    /// Sets the name that identifies the cluster to its servers. Rejected if it is already set.
     NameCluster {
-        /// The name.
+        /// Cluster name.
         name: String,
     },
-    /// What the servers of all shards have as lower_case_table_names.
+    /// Records the shards' `lower_case_table_names` setting.
     SetNameCase {
-        /// It is 1; refused if the catalog has a name with a capital.
+        /// True if the setting is 1. Rejected if a name in the catalog has an uppercase letter.
         lower_case: bool,
     },
-    /// SET GLOBAL on all shards.
+    /// Records variables that SET GLOBAL has set on all shards.
     SetGlobals {
-        /// By name.
+        /// Values by variable name.
         values: BTreeMap<String, String>,
     },
-    /// Nobody wants to hear of some alerts. Its number is the new catalog's `last_id`.
+    /// Adds an alert silence. Its id is the new catalog's `last_id`.
     PutSilence(Silence),
-    /// They are heard of again.
+    /// Drops an alert silence.
     DropSilence {
-        /// Its number.
+        /// Silence id.
         number: u64,
     },
 }
 
-/// A table that was read again.
+/// A table definition that was reloaded from the shards.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Redefined {
-    /// Its name.
+pub struct DefinitionUpdate {
+    /// Table name.
     pub table: TableName,
-    /// What it is made of.
+    /// The new definition.
     pub definition: Arc<TableDefinition>,
     /// See [`Table::auto_increment`].
     pub auto_increment: Option<AutoIncrement>,
 }
 
-/// Why a change is refused.
+/// The reason why a change is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Rejected {
-    /// Somebody else changed the catalog in between.
+    /// The catalog was changed concurrently.
     #[error("the catalog is at epoch {now}, the change expected {expected}")]
     Epoch {
-        /// What the change expected.
+        /// The epoch that the change expected.
         expected: u64,
-        /// What it is.
+        /// The current epoch.
         now: u64,
     },
-    /// The object is not there.
+    /// The named object does not exist.
     #[error("{0} does not exist")]
     Missing(String),
-    /// The object is there already.
-    #[error("{0} exists already")]
+    /// The named object already exists.
+    #[error("{0} already exists")]
     Exists(String),
-    /// Another job works on the object.
-    #[error("DDL job {0} still works on {1}: {2}")]
+    /// A DDL job locks the object: job id, object and statement.
+    #[error("DDL job {0} is still running on {1}: {2}")]
     Busy(u64, String, String),
-    /// Rows of the table are on their way to other shards.
+    /// A resharding job locks the object: job id, object and job description.
     #[error(
-        "redistribution {0} moves the rows of {1} ({2}): end it first, with shardctl reshard finish {0}"
+        "resharding job {0} is moving the rows of {1} ({2}): finish it first with shardctl reshard finish {0}"
     )]
-    Moving(u64, String, String),
-    /// The job did not reach every shard.
-    #[error("DDL job {0} is not done on every shard")]
+    Resharding(u64, String, String),
+    /// The job with this id has not completed on every shard.
+    #[error("DDL job {0} has not completed on every shard")]
     Unfinished(u64),
-    /// The change makes no sense.
+    /// The change is invalid, for the given reason.
     #[error("{0}")]
     Invalid(String),
 }
@@ -216,79 +216,58 @@ impl Rejected {
 }
 
 impl Command {
-    /// The change for the audit; `None` for steps of a job.
+    /// Describes the command for the audit log. Returns `None` for internal job steps.
     pub(crate) fn audit_text(&self) -> Option<String> {
         Some(match self {
-            Command::PutShard { name, host, port } => format!("shard {name} is {host}:{port}"),
-            Command::PutGuest { name, host, port } => format!("guest {name} is {host}:{port}"),
-            Command::RemoveGuest { name } => format!("guest {name} has left"),
+            Command::PutShard { name, host, port } => format!("set the address of shard {name} to \
+                {host}:{port}"),
+            Command::PutExternalServer { name, host, port } => format!("set the address of external server \
+                {name} to {host}:{port}"),
+            Command::RemoveExternalServer { name } => format!("removed external server {name}"),
             Command::DisableShard {
                 name,
                 disabled: true,
-            } => format!("shard {name} is disabled"),
-            Command::DisableShard { name, .. } => format!("shard {name} is enabled"),
-            Command::PutRule { table, rule } => format!("rule for {table}: {}", rule.clause),
-            Command::DropRule { table } => format!("the rule for {table} is dropped"),
+            } => format!("disabled shard {name}"),
+            Command::DisableShard { name, .. } => format!("enabled shard {name}"),
+            Command::PutRule { table, rule } => format!("set the sharding rule for {table}: {}", rule.clause),
+            Command::DropRule { table } => format!("dropped the sharding rule for {table}"),
             Command::StartJob(new) => new.statement_text(),
-            Command::AbandonJob { job } => format!("DDL job {} is given up", job.0),
-            Command::CreateUser { name, .. } => format!("user {name} is created"),
-            Command::SetPassword { name, .. } => format!("user {name} has another password"),
-            Command::DropUser { name } => format!("user {name} is dropped"),
+            Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
+            Command::CreateUser { name, .. } => format!("created user {name}"),
+            Command::SetPassword { name, .. } => format!("changed the password of user {name}"),
+            Command::DropUser { name } => format!("dropped user {name}"),
             Command::Grant {
                 name,
                 database,
-                rights,
-            } => format!("user {name} may {rights} on {database}"),
+                privileges,
+            } => format!("granted {privileges} on {database} to user {name}"),
             Command::Revoke {
                 name,
                 database,
-                rights,
-            } => format!("user {name} may no longer {rights} on {database}"),
+                privileges,
+            } => format!("revoked {privileges} on {database} from user {name}"),
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {
                 let names: Vec<_> = tables.iter().map(|t| t.table.to_string()).collect();
-                format!("taken over as the shards have it: {}", names.join(", "))
+                format!("reloaded table definitions from the shards: {}", names.join(", "))
             }
             Command::PutTrafficRule(rule) => {
-                format!("statements of {} are {}", rule.whose(), rule.effect())
+                format!("added a traffic rule for {}: {}", rule.describe_match(), rule.effect())
             }
-            Command::DropTrafficRule { number } => format!("traffic rule {number} is dropped"),
-            Command::NameCluster { name } => format!("the cluster is {name} to its servers"),
+            Command::DropTrafficRule { number } => format!("dropped traffic rule {number}"),
+            Command::NameCluster { name } => format!("set the cluster name to {name}"),
             Command::SetNameCase { lower_case } => {
-                format!("lower_case_table_names is {}", u8::from(*lower_case))
+                format!("set lower_case_table_names to {}", u8::from(*lower_case))
             }
             Command::SetGlobals { values } => {
                 let names: Vec<_> = values.keys().map(String::as_str).collect();
-                format!("{} is set for all shards", names.join(", "))
+                format!("set {} on all shards", names.join(", "))
             }
-            Command::PutSilence(silence) => format!("{} is silenced", silence.of_what()),
-            Command::DropSilence { number } => format!("silence {number} is ended"),
+            Command::PutSilence(silence) => format!("silenced {}", silence.describe_match()),
+            Command::DropSilence { number } => format!("removed silence {number}"),
             Command::Progress { .. } | Command::FinishJob { .. } => return None,
         })
-    }
-
-    /// True if versions that read shape 1 of the catalog know it; they get the whole catalog instead of
-    /// others.
-    pub fn is_in_shape_1(&self) -> bool {
-        use Command::{DropSilence, DropTrafficRule, PutSilence, PutTrafficRule};
-        use Command::{NameCluster, Reshard, SetDefinitions, SetGlobals, StartReshard};
-        let is_new = matches!(
-            self,
-            SetDefinitions { .. }
-                | SetGlobals { .. }
-                | NameCluster { .. }
-                | Command::SetNameCase { .. }
-                | PutTrafficRule(_)
-                | DropTrafficRule { .. }
-                | PutSilence(_)
-                | DropSilence { .. }
-                | StartReshard(_)
-                | Reshard { .. }
-                | Command::PutGuest { .. }
-                | Command::RemoveGuest { .. }
-        );
-        !is_new
     }
 }
 

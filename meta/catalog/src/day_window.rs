@@ -1,4 +1,4 @@
-//! Hours of the day, in UTC.
+//! A daily time window in UTC.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 const MINUTES_OF_DAY: u16 = 24 * 60;
 
-/// From one minute of the day to another, which may be on the next one: `22:00-06:00`. Equal ends are the
-/// whole day.
+/// A daily time window such as `22:00-06:00`, which may span midnight. Equal start and end mean the whole
+/// day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct DayWindow {
@@ -16,12 +16,12 @@ pub struct DayWindow {
 }
 
 impl DayWindow {
-    /// True if it never ends.
+    /// Returns true if the window covers the whole day.
     pub(crate) fn is_always(&self) -> bool {
         self.from_min == self.to_min
     }
 
-    /// True if a moment, in milliseconds since 1970, is in it.
+    /// Returns true if the window contains `at_ms`, a Unix time in milliseconds.
     pub fn contains(&self, at_ms: u64) -> bool {
         let minute = (at_ms / 60_000 % u64::from(MINUTES_OF_DAY)) as u16;
         match self.from_min < self.to_min {
@@ -30,13 +30,13 @@ impl DayWindow {
         }
     }
 
-    /// When it begins, as `22:00`.
+    /// Returns the start of the window, such as `22:00`.
     pub fn from(&self) -> String {
-        clock(self.from_min)
+        format_time(self.from_min)
     }
 }
 
-fn clock(minute: u16) -> String {
+fn format_time(minute: u16) -> String {
     format!("{:02}:{:02}", minute / 60, minute % 60)
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for DayWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.is_always() {
             true => f.write_str("always"),
-            false => write!(f, "{}-{}", clock(self.from_min), clock(self.to_min)),
+            false => write!(f, "{}-{}", format_time(self.from_min), format_time(self.to_min)),
         }
     }
 }
@@ -66,7 +66,7 @@ impl FromStr for DayWindow {
         match ends {
             Some((from_min, to_min)) => Ok(Self { from_min, to_min }),
             None => Err(format!(
-                "`{text}` is no part of a day: say 22:00-06:00 (UTC), or always"
+                "`{text}` is not a valid time window: use the form 22:00-06:00 (UTC), or always"
             )),
         }
     }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_night_goes_on_after_midnight() {
+    fn a_window_may_span_midnight() {
         let night: DayWindow = "22:00-06:30".parse().unwrap();
         for (hour, minute, is_in) in [
             (21, 59, false),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_written_as_it_is_read() {
+    fn text_form_round_trips() {
         for text in ["22:00-06:30", "always"] {
             let window: DayWindow = text.parse().unwrap();
             assert_eq!(window.to_string(), text);

@@ -1,241 +1,246 @@
-//! What a table is made of: columns, keys, foreign keys and triggers, as its servers have them.
+//! Table definitions as the shards report them: columns, unique keys, foreign keys and triggers.
 
 use crate::model::{KeyColumn, TableName};
 use crate::{Catalog, SameName};
 use serde::{Deserialize, Serialize};
 
-/// The second name of a primary key that is one whole number.
+/// MySQL's alias for a primary key that consists of one integer column.
 pub const ROW_ID: &str = "_rowid";
 
-/// A table as its shards define it; the same on each of them.
+/// The definition of a table, which is identical on all its shards.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TableDefinition {
-    /// In the table's order.
+    /// Columns in table order.
     pub columns: Vec<Column>,
-    /// The primary key, which is called PRIMARY, among them; by name.
+    /// Unique keys ordered by name, including the primary key, which is named PRIMARY.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unique_keys: Vec<UniqueKey>,
-    /// By name.
+    /// Foreign keys ordered by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_keys: Vec<ForeignKey>,
-    /// By name.
+    /// Triggers ordered by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<Trigger>,
-    /// The query of a view, as its server keeps it: with the whole names of its tables.
+    /// For a view, its query as the server stores it, with fully qualified table names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<String>,
 }
 
-/// A column.
+/// A column definition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Column {
-    /// As it is written in the definition; names of columns ignore case.
+    /// The name as spelled in the definition. Column names are case-insensitive.
     pub name: String,
-    /// The whole type in lower case, `bigint(20) unsigned` or `enum('a','b')`; values keep their case.
+    /// The full type in lower case, such as `bigint(20) unsigned` or `enum('a','b')`. ENUM and SET values
+    /// keep their case.
     #[serde(rename = "type")]
     pub data_type: String,
-    /// Of texts only; empty for other types.
+    /// The collation of a string column; empty for other types.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub collation: String,
-    /// NULL may be stored.
+    /// True if the column accepts NULL.
     #[serde(default, skip_serializing_if = "is_false")]
     pub nullable: bool,
-    /// An SQL expression, strings in quotes; `None` if there is none, or NULL.
+    /// The default as an SQL expression, with strings quoted. `None` if there is no default or it is NULL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,
-    /// An SQL expression.
+    /// The ON UPDATE clause as an SQL expression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_update: Option<String>,
-    /// Its value is computed by the server.
+    /// Set for a generated column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generated: Option<Generated>,
-    /// Neither `SELECT *` nor an INSERT without a column list has it.
+    /// True for an invisible column, which `SELECT *` and INSERT without a column list skip.
     #[serde(default, skip_serializing_if = "is_false")]
     pub invisible: bool,
-    /// AUTO_INCREMENT.
+    /// True for the AUTO_INCREMENT column.
     #[serde(default, skip_serializing_if = "is_false")]
     pub auto_increment: bool,
 }
 
 impl Column {
-    /// True for a text that may not come back the same from UTF-8: servers store bytes that stand for no
-    /// letter of its character set (0x81 of cp1250, 0xE9 of ascii), and convert them to `?`.
+    /// Returns true for a string column whose values may not survive a round trip through UTF-8. Servers
+    /// store bytes that are not characters of the column's character set (0x81 in cp1250, 0xE9 in ascii) and
+    /// convert them to `?`.
     pub fn may_change_in_utf8(&self) -> bool {
-        let is_whole = ["utf", "ucs2", "latin1_", "binary"]
+        let is_lossless = ["utf", "ucs2", "latin1_", "binary"]
             .iter()
             .any(|c| self.collation.starts_with(c));
         let is_text = ["char", "text"]
             .iter()
             .any(|t| self.base_type().ends_with(t));
-        is_text && !self.collation.is_empty() && !is_whole
+        is_text && !self.collation.is_empty() && !is_lossless
     }
 
-    /// The first word of its type: `bigint` of `bigint(20) unsigned`.
+    /// Returns the first word of the type: `bigint` for `bigint(20) unsigned`.
     pub fn base_type(&self) -> &str {
         let mut words = self.data_type.split(|c: char| !c.is_ascii_alphanumeric());
         words.next().unwrap_or_default()
     }
 }
 
-/// How a generated column comes to its value.
+/// The definition of a generated column.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Generated {
-    /// As the server prints it.
+    /// The expression as the server prints it.
     pub expression: String,
-    /// STORED rather than VIRTUAL.
+    /// True for STORED, false for VIRTUAL.
     #[serde(default, skip_serializing_if = "is_false")]
     pub stored: bool,
 }
 
-/// A unique key, the primary key among them.
+/// A unique key or the primary key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct UniqueKey {
-    /// Its name.
+    /// Index name.
     pub name: String,
-    /// Columns that it contains whole, in its order.
+    /// Columns that are indexed in full, in key order.
     pub columns: Vec<String>,
-    /// Parts that are no whole column: a prefix `name(10)`, or an expression. Equal parts do not mean equal
-    /// columns.
+    /// Key parts that are a column prefix such as `name(10)`, or an expression. Equal parts do not imply
+    /// equal column values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub partial: Vec<String>,
 }
 
 impl UniqueKey {
-    /// True if the column is in it whole. A prefix does not do: equal prefixes may be of different values.
+    /// Returns true if the key indexes the column in full. A prefix does not count, because different values
+    /// may share it.
     pub fn has(&self, column: &str) -> bool {
         self.columns.iter().any(|c| c.is_name(column))
     }
 
-    /// True if it contains a whole sharding key, so that each shard can tell whether a value is unique.
+    /// Returns true if the key contains the whole sharding key, so that each shard can enforce uniqueness
+    /// alone.
     pub fn has_all(&self, key: &[KeyColumn]) -> bool {
         key.iter().all(|k| self.has(&k.name))
     }
 }
 
-/// A foreign key.
+/// A foreign key constraint.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ForeignKey {
-    /// Its name.
+    /// Constraint name.
     pub name: String,
-    /// Columns of its table.
+    /// The referencing columns.
     pub columns: Vec<String>,
-    /// The table that it refers to.
+    /// The referenced table.
     pub table: TableName,
-    /// Columns there, one for each.
+    /// The referenced columns, in the order of `columns`.
     pub referred: Vec<String>,
-    /// ON UPDATE.
+    /// The ON UPDATE action.
     #[serde(default, skip_serializing_if = "Action::is_restrict")]
     pub on_update: Action,
-    /// ON DELETE.
+    /// The ON DELETE action.
     #[serde(default, skip_serializing_if = "Action::is_restrict")]
     pub on_delete: Action,
 }
 
 impl ForeignKey {
-    /// True if the server changes rows by it, instead of refusing what would break it.
+    /// Returns true if a referential action changes child rows instead of rejecting the change to the parent.
     pub fn changes_rows(&self) -> bool {
         !(self.on_update.is_restrict() && self.on_delete.is_restrict())
     }
 }
 
-/// What happens to rows that refer to one that changes.
+/// The referential action of a foreign key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Action {
-    /// The change is refused: RESTRICT, and NO ACTION, which is the same to InnoDB.
+    /// RESTRICT, or NO ACTION, which InnoDB treats the same way: the change is rejected.
     #[default]
     Restrict,
-    /// They change, or go, too.
+    /// CASCADE: child rows are updated or deleted too.
     Cascade,
-    /// They refer to nothing.
+    /// SET NULL: the referencing columns become NULL.
     SetNull,
-    /// They get the default.
+    /// SET DEFAULT: the referencing columns get their defaults.
     SetDefault,
 }
 
-/// A trigger; what it does is between it and its server.
+/// A trigger, with the results of analyzing its body.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Trigger {
-    /// Its name.
+    /// Trigger name.
     pub name: String,
-    /// When it runs: `BEFORE INSERT`, `AFTER DELETE`, ...
+    /// Timing and event, such as `BEFORE INSERT` or `AFTER DELETE`.
     pub event: String,
-    /// Its text was read, and changes nothing of the session that runs it.
+    /// True if the body was parsed and does not change the state of the session that fires it.
     #[serde(default, skip_serializing_if = "is_false")]
-    pub is_harmless: bool,
-    /// Its text was read, and it computes columns of its row, refuses it, or uses other rows in ways that are
-    /// known, and does nothing else.
+    pub preserves_session: bool,
+    /// Set if the body was parsed and only assigns columns of its row, rejects the row, or accesses other
+    /// rows in known ways.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub of_row: Option<OfRow>,
+    pub analysis: Option<TriggerAnalysis>,
 }
 
 impl Trigger {
-    /// True if it computes columns of its row, or refuses it, and does nothing else.
-    pub fn sees_row_alone(&self) -> bool {
-        self.of_row.as_ref().is_some_and(|t| t.others.is_empty())
+    /// Returns true if the trigger only assigns columns of its own row or rejects the row.
+    pub fn is_row_local(&self) -> bool {
+        self.analysis.as_ref().is_some_and(|t| t.statements.is_empty())
     }
 
-    /// Its statements on tables, as far as they are known.
-    pub fn others(&self) -> &[OtherRows] {
-        self.of_row.as_ref().map_or(&[], |t| &t.others)
+    /// Returns the trigger's statements on tables; empty if its body could not be analyzed.
+    pub fn statements(&self) -> &[TriggerStatement] {
+        self.analysis.as_ref().map_or(&[], |t| &t.statements)
     }
 
-    /// True if it would see another value in a column of ids than on one server, or give one that is there on
-    /// another shard.
+    /// Returns true if the trigger would see a different value in the AUTO_INCREMENT column than on a single
+    /// server, or could assign a value that exists on another shard.
     pub fn uses_id(&self, column: &str) -> bool {
-        let is_it = |c: &String| c.is_name(column) || c.is_name(ROW_ID);
-        self.of_row.as_ref().is_some_and(|of_row| {
-            of_row.sets.iter().any(is_it)
-                || self.event == "BEFORE INSERT" && of_row.reads.iter().any(is_it)
+        let is_id_column = |c: &String| c.is_name(column) || c.is_name(ROW_ID);
+        self.analysis.as_ref().is_some_and(|analysis| {
+            analysis.sets.iter().any(is_id_column)
+                || self.event == "BEFORE INSERT" && analysis.reads.iter().any(is_id_column)
         })
     }
 }
 
-/// What a trigger does whose every word is known, and what makes it elsewhere. Names of columns are in
-/// lower case.
+/// The effects of a fully analyzed trigger, and the attributes needed to recreate it on another server.
+/// Column names are in lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct OfRow {
-    /// Columns that it assigns.
+pub struct TriggerAnalysis {
+    /// Columns that the trigger assigns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sets: Vec<String>,
-    /// Columns of the new row that it reads.
+    /// Columns of the NEW row that the trigger reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reads: Vec<String>,
-    /// Its statements on tables.
+    /// The trigger's statements on tables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub others: Vec<OtherRows>,
-    /// Behind FOR EACH ROW.
+    pub statements: Vec<TriggerStatement>,
+    /// The text after FOR EACH ROW.
     #[serde(default)]
     pub body: String,
-    /// `user@host`, whose rights it has.
+    /// The definer as `user@host`. The trigger runs with the definer's privileges.
     #[serde(default)]
     pub definer: String,
-    /// The settings under which its server reads it.
+    /// The `sql_mode` under which the server parses the body.
     #[serde(default)]
     pub sql_mode: String,
-    /// Of its texts.
+    /// The collation of the body's string literals.
     #[serde(default)]
     pub collation: String,
-    /// Its place among those of the same event, from 1.
+    /// Position among the triggers of the same event, starting at 1.
     #[serde(default)]
     pub order: u32,
 }
 
-/// A statement of a trigger on one table of its database. Names of columns are in lower case.
+/// A statement in a trigger that accesses one table of the same database. Column names are in lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct OtherRows {
-    /// The table.
+pub struct TriggerStatement {
+    /// Name of the accessed table.
     pub table: String,
-    /// What it does there.
+    /// How the statement accesses the table.
     pub access: RowAccess,
-    /// Pairs of a column of that table and one of the trigger's row that are equal in each row that it uses.
+    /// Pairs of a column of the accessed table and a column of the trigger's row that are equal in every
+    /// accessed row.
     pub equal: Vec<(String, String)>,
-    /// Columns that it assigns in rows that are there.
+    /// Columns that the statement assigns in existing rows.
     pub assigns: Vec<String>,
-    /// Names in it that are known only if they are columns of the table.
+    /// Identifiers in the statement that must be columns of the table for the analysis to hold.
     pub columns: Vec<String>,
 }
 
-/// What a statement of a trigger does with rows.
+/// How a trigger statement accesses rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RowAccess {
     /// SELECT.
@@ -247,7 +252,7 @@ pub enum RowAccess {
     Changes,
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref)] // serde's signature
+#[allow(clippy::trivially_copy_pass_by_ref)] // serde requires this signature
 fn is_false(b: &bool) -> bool {
     !b
 }
@@ -270,26 +275,28 @@ impl std::fmt::Display for Action {
 }
 
 impl Catalog {
-    /// Triggers of sharded tables that use rows of a table, each with its own, which may be that one.
+    /// Returns the triggers of sharded tables that access the table `used`, each with the table that it is
+    /// defined on, which may be `used` itself.
     pub fn triggers_using<'c>(
         &'c self,
         used: &'c TableName,
     ) -> impl Iterator<Item = (&'c TableName, &'c Trigger)> {
         let tables = self.tables.values().filter(|t| t.sharding().is_some());
-        let beside = tables.filter(move |t| t.name.database == used.database);
-        let all = beside.flat_map(|of| of.definition.triggers.iter().map(|t| (&of.name, t)));
-        all.filter(|(_, t)| t.others().iter().any(|o| o.table == used.table))
+        let same_database = tables.filter(move |t| t.name.database == used.database);
+        let all = same_database.flat_map(|of| of.definition.triggers.iter().map(|t| (&of.name, t)));
+        all.filter(|(_, t)| t.statements().iter().any(|o| o.table == used.table))
     }
 }
 
 impl TableDefinition {
-    /// True for a table that is known to have none; of some, earlier versions kept the columns' names alone.
+    /// Returns true if the table is known to have no primary key. False for views and for definitions that
+    /// have only column names.
     pub fn lacks_primary_key(&self) -> bool {
-        let is_whole = self.columns.iter().any(|c| !c.data_type.is_empty());
-        is_whole && self.view.is_none() && self.unique_keys.iter().all(|k| k.name != "PRIMARY")
+        let has_types = self.columns.iter().any(|c| !c.data_type.is_empty());
+        has_types && self.view.is_none() && self.unique_keys.iter().all(|k| k.name != "PRIMARY")
     }
 
-    /// What earlier versions knew of a table: the columns that an INSERT without a list fills.
+    /// Builds a definition that has only column names. Tests and benchmarks use it.
     pub fn of_names<N: Into<String>>(names: impl IntoIterator<Item = N>) -> TableDefinition {
         let column = |name: N| Column {
             name: name.into(),
@@ -301,29 +308,30 @@ impl TableDefinition {
         }
     }
 
-    /// False while only names of columns are known: nobody has read the table since an earlier version
-    /// made it.
-    pub fn is_whole(&self) -> bool {
+    /// Returns false for a definition that has no columns, or only their names (see
+    /// [`TableDefinition::of_names`]).
+    pub fn has_column_types(&self) -> bool {
         let mut columns = self.columns.iter();
         !self.columns.is_empty() && columns.all(|c| !c.data_type.is_empty())
     }
 
-    /// True if a trigger sees new rows before the server checks them.
-    pub fn sees_new_rows(&self) -> bool {
+    /// Returns true if a BEFORE INSERT trigger sees new rows before the server validates them.
+    pub fn has_before_insert_trigger(&self) -> bool {
         self.triggers.iter().any(|t| t.event == "BEFORE INSERT")
     }
 
-    /// A column by name.
+    /// Looks up a column by name, ignoring case.
     pub fn column(&self, name: &str) -> Option<&Column> {
         self.columns.iter().find(|c| c.name.is_name(name))
     }
 
-    /// Columns that an INSERT without a list fills, and `SELECT *` gives, in order.
+    /// Returns the visible columns in order: those that `SELECT *` returns and INSERT without a column list
+    /// fills.
     pub fn visible(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|c| !c.invisible)
     }
 
-    /// Their names.
+    /// Returns the names of the visible columns.
     pub fn visible_names(&self) -> Vec<String> {
         self.visible().map(|c| c.name.clone()).collect()
     }

@@ -1,78 +1,78 @@
-//! Sharding functions as rules state them: partitions with their bounds and their shards. A table group is
-//! made of one, and what a proposal says of a group is one again.
+//! Sharding functions as sharding rules specify them: partitions with their bounds and shards. A table group
+//! is built from a function, and proposals describe a group by its function.
 
 use crate::key::KeyValue;
 use crate::model::ShardId;
 use crate::slot::even_uppers;
 use serde::{Deserialize, Serialize};
 
-/// The text form of a bound or list value, as the rule gave it.
+/// A range bound or list value, as written in the sharding rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Upper {
+pub enum BoundLiteral {
     /// NULL (lists only).
     Null,
-    /// A number.
+    /// A numeric literal.
     Number(String),
-    /// A string.
+    /// A string literal.
     Text(String),
-    /// Above everything (ranges only).
+    /// MAXVALUE (ranges only).
     MaxValue,
 }
 
-/// A bound that compares with key values; NULL lowest, MAXVALUE highest.
+/// A range bound that can be compared with key values. NULL sorts lowest and MAXVALUE highest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RangeBound {
-    /// A value.
+    /// A key value.
     Value(KeyValue),
-    /// Above everything.
+    /// MAXVALUE.
     MaxValue,
 }
 
-/// A partition of a hash table: slots below `upper_slot` and not below the one before.
+/// A hash partition: the slots from the previous partition's `upper_slot` up to, but excluding, its own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashPartition {
-    /// First slot that is not its own.
+    /// Exclusive upper bound of the partition's slots.
     pub upper_slot: u16,
-    /// Where it lives.
+    /// The shard that stores the partition.
     pub shard: ShardId,
 }
 
-/// A partition of a range table.
+/// A range partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangePartition {
-    /// Its name.
+    /// Partition name.
     pub name: String,
     /// Exclusive upper bound.
-    pub upper: Vec<Upper>,
-    /// Where it lives.
+    pub upper: Vec<BoundLiteral>,
+    /// The shard that stores the partition.
     pub shard: ShardId,
 }
 
-/// A partition of a list table.
+/// A list partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListPartition {
-    /// Its name.
+    /// Partition name.
     pub name: String,
-    /// Its values; `None` is DEFAULT.
-    pub values: Option<Vec<Vec<Upper>>>,
-    /// Where it lives.
+    /// The listed keys; `None` for the DEFAULT partition.
+    pub values: Option<Vec<Vec<BoundLiteral>>>,
+    /// The shard that stores the partition.
     pub shard: ShardId,
 }
 
-/// The kinds of functions.
+/// The kind of a sharding function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FunctionKind {
-    /// By CRC32 of the key's canonical text.
+    /// Partitions by the CRC32 of the key's canonical text.
     Hash,
-    /// By intervals.
+    /// Partitions by key ranges.
     Range,
-    /// By sets of values.
+    /// Partitions by lists of key values.
     List,
 }
 
 impl FunctionKind {
-    /// hash, range or list.
+    /// Returns `hash`, `range` or `list`.
     pub fn name(self) -> &'static str {
         match self {
             FunctionKind::Hash => "hash",
@@ -82,24 +82,24 @@ impl FunctionKind {
     }
 }
 
-/// How keys map to partitions.
+/// A sharding function, which maps keys to partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Function {
     /// CRC32 of the canonical text, in ascending slot ranges.
     Hash(Vec<HashPartition>),
-    /// Half-open intervals in ascending order.
+    /// Half-open key ranges in ascending order.
     Range(Vec<RangePartition>),
-    /// Sets of values.
+    /// Lists of key values.
     List(Vec<ListPartition>),
 }
 
-/// No partition takes the value (MySQL's ER_NO_PARTITION_FOR_GIVEN_VALUE, 1526).
+/// No partition accepts the value (MySQL's ER_NO_PARTITION_FOR_GIVEN_VALUE, 1526).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no partition for this value of the sharding key")]
 pub struct NoPartition;
 
 impl Function {
-    /// A hash function spread evenly over `shards`.
+    /// Builds a hash function that divides the slots evenly among `shards`.
     pub fn even_hash(shards: &[ShardId]) -> Function {
         let uppers = even_uppers(shards.len());
         let parts = uppers.into_iter().zip(shards);
@@ -110,7 +110,7 @@ impl Function {
         )
     }
 
-    /// Which of the three it is.
+    /// Returns the kind of the function.
     pub fn kind(&self) -> FunctionKind {
         match self {
             Function::Hash(_) => FunctionKind::Hash,

@@ -1,29 +1,29 @@
-//! Settings that SET GLOBAL gave the servers of all shards.
+//! Global variables that SET GLOBAL has set on all shards.
 
 use crate::command::Rejected;
 use crate::model::Catalog;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Settings at most.
+/// Maximum number of recorded variables.
 pub(crate) const GLOBALS_MAX: usize = 200;
-/// Longest value, in bytes.
+/// Maximum length of a value, in bytes.
 pub const VALUE_BYTES_MAX: usize = 1024;
 
 impl Catalog {
-    /// Names in lower case, each with its value as servers print it.
+    /// Records variables. Names are in lower case, and values are as the servers print them.
     pub(crate) fn set_globals(
         &mut self,
         values: &BTreeMap<String, String>,
     ) -> Result<(), Rejected> {
         if values.values().any(|v| v.len() > VALUE_BYTES_MAX) {
-            let why = format!("a value has at most {VALUE_BYTES_MAX} bytes");
+            let why = format!("a value must not exceed {VALUE_BYTES_MAX} bytes");
             return Err(Rejected::Invalid(why));
         }
         let globals = Arc::make_mut(&mut self.globals);
         globals.extend(values.clone());
         if globals.len() > GLOBALS_MAX {
-            let why = format!("there are {GLOBALS_MAX} global settings already");
+            let why = format!("at most {GLOBALS_MAX} global variables can be set");
             return Err(Rejected::Invalid(why));
         }
         Ok(())
@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_kept_within_bounds() {
+    fn globals_are_limited_in_number_and_size() {
         let mut now = Catalog::default();
         assert!(!serde_json::to_string(&now).unwrap().contains("globals"));
         for n in 0..GLOBALS_MAX {

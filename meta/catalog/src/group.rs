@@ -1,55 +1,55 @@
-//! Table groups: partitions with their bounds and their shards, shared by every table of the group.
+//! Table groups: a set of partitions, with their bounds and shards, that all tables of the group share.
 
 mod compiled;
 
-pub use compiled::Compiled;
+pub use compiled::CompiledFunction;
 
 use crate::SameName;
 use crate::function::{
-    Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition, Upper,
+    Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition, BoundLiteral,
 };
 use crate::key::{KeyType, KeyValue};
 use crate::model::{GroupId, KeyColumn, ShardId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Number of a partition within its group.
+/// Id of a partition within its table group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PartitionId(pub u32);
 
-/// What a partition takes.
+/// The keys that belong to a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bounds {
-    /// Of a hash function: ranges of slots, each from its first slot to the one behind its last.
+    /// Hash partition: half-open ranges of slots.
     Slots(Vec<(u16, u16)>),
-    /// Of a range function: keys below this, and not below the partition before.
-    Below(Vec<Upper>),
-    /// Of a list function: these keys.
-    Values(Vec<Vec<Upper>>),
-    /// Of a list function: what no other partition takes.
+    /// Range partition: keys below this bound and at or above the previous partition's bound.
+    Below(Vec<BoundLiteral>),
+    /// List partition: the listed keys.
+    Values(Vec<Vec<BoundLiteral>>),
+    /// List partition: all keys that no other partition lists.
     Default,
 }
 
-/// What is going on with a partition.
+/// The state of a partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PartitionState {
-    /// Its rows are on its shard, and nowhere else.
+    /// The partition's rows are stored only on its shard.
     #[default]
     Normal,
 }
 
-/// A part of the rows of a group's tables, which lives on one shard.
+/// A subset of the rows of a group's tables, stored on one shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
-    /// Its number.
+    /// Partition id.
     pub id: PartitionId,
-    /// Its name; those of hash functions are called p0, p1 and so on, as a server calls them.
+    /// Partition name. Hash partitions are named p0, p1 and so on, as in MySQL.
     pub name: String,
-    /// What it takes.
+    /// The keys that belong to the partition.
     pub bounds: Bounds,
-    /// Where it lives.
+    /// The shard that stores the partition.
     pub shard: ShardId,
-    /// What is going on with it.
+    /// The partition's state.
     #[serde(default, skip_serializing_if = "PartitionState::is_normal")]
     pub state: PartitionState,
 }
@@ -60,20 +60,20 @@ impl PartitionState {
     }
 }
 
-/// Tables whose equal keys live together: what they share.
+/// The partitioning that colocated tables share: rows with equal sharding keys are on the same shard.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(try_from = "StoredGroup")]
 pub struct TableGroup {
-    /// Its number; 0 before the catalog has given one.
+    /// Group id; 0 until the catalog assigns one.
     pub id: GroupId,
     kind: FunctionKind,
-    /// Types of the key, each as wide as it goes: tables with narrower ones share the group.
+    /// Key column types, each widened to its maximum so that tables with narrower types can share the group.
     key: Vec<KeyType>,
-    /// Of ranges in ascending order.
+    /// Range partitions are in ascending order.
     partitions: Vec<Partition>,
     #[serde(skip)]
-    compiled: Compiled,
-    /// Those that hold a partition, each once, ascending.
+    compiled: CompiledFunction,
+    /// The distinct shards that store a partition, in ascending order.
     #[serde(skip)]
     shards: Vec<ShardId>,
 }
@@ -102,14 +102,14 @@ impl TryFrom<StoredGroup> for TableGroup {
 }
 
 impl TableGroup {
-    /// Checks the partitions against the key and against each other.
+    /// Builds a group. Fails if the partitions do not fit the key types or conflict with each other.
     pub fn new(
         id: GroupId,
         kind: FunctionKind,
         key: Vec<KeyType>,
         partitions: Vec<Partition>,
     ) -> Result<TableGroup, String> {
-        let compiled = Compiled::new(kind, &key, &partitions)?;
+        let compiled = CompiledFunction::new(kind, &key, &partitions)?;
         let mut shards: Vec<_> = partitions.iter().map(|p| p.shard).collect();
         shards.sort_unstable();
         shards.dedup();
@@ -123,7 +123,7 @@ impl TableGroup {
         })
     }
 
-    /// The group that a rule's function makes for a key.
+    /// Builds the group for a sharding function and key.
     pub(crate) fn of_function(
         id: GroupId,
         function: &Function,
@@ -133,32 +133,32 @@ impl TableGroup {
         TableGroup::new(id, function.kind(), key, partitions(function))
     }
 
-    /// Which of the three functions it has.
+    /// Returns the kind of the sharding function.
     pub fn kind(&self) -> FunctionKind {
         self.kind
     }
 
-    /// The partitions; a [`Compiled`] function gives their places in this list.
+    /// Returns the partitions. [`CompiledFunction::partition`] returns indexes into this list.
     pub fn partitions(&self) -> &[Partition] {
         &self.partitions
     }
 
-    /// Every shard that holds a partition, each once, ascending.
+    /// Returns the distinct shards that store a partition, in ascending order.
     pub fn shards(&self) -> &[ShardId] {
         &self.shards
     }
 
-    /// The function, ready to run.
-    pub fn compiled(&self) -> &Compiled {
+    /// Returns the compiled sharding function.
+    pub fn compiled(&self) -> &CompiledFunction {
         &self.compiled
     }
 
-    /// True if tables of both have equal keys in the same places, whatever the groups' numbers.
+    /// Returns true if both groups place equal keys identically, regardless of their ids.
     pub fn is_placed_like(&self, o: &TableGroup) -> bool {
         (self.kind, &self.key, &self.partitions) == (o.kind, &o.key, &o.partitions)
     }
 
-    /// The function as a rule would state it. Names of hash partitions are lost.
+    /// Returns the sharding function as a rule would specify it, without the names of hash partitions.
     pub fn function(&self) -> Function {
         let parts = self.partitions.iter();
         match self.kind {
@@ -238,53 +238,53 @@ fn partitions(function: &Function) -> Vec<Partition> {
         .collect()
 }
 
-/// How a sharded table is placed: its key, by its group.
+/// The placement of a sharded table: its sharding key and its table group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Sharding {
     /// The sharding key.
     pub key: Vec<KeyColumn>,
-    /// Shared by the tables of the group; written as its number.
-    #[serde(serialize_with = "number_of")]
+    /// The table group, shared by its tables. Serialized as its id.
+    #[serde(serialize_with = "serialize_id")]
     pub group: Arc<TableGroup>,
 }
 
-fn number_of<S: serde::Serializer>(group: &Arc<TableGroup>, s: S) -> Result<S::Ok, S::Error> {
+fn serialize_id<S: serde::Serializer>(group: &Arc<TableGroup>, s: S) -> Result<S::Ok, S::Error> {
     group.id.serialize(s)
 }
 
 impl Sharding {
-    /// By a function, in a group of its own.
+    /// Builds a sharding with a new table group for `function`.
     pub fn new(key: Vec<KeyColumn>, function: Function, group: GroupId) -> Result<Self, String> {
         let group = TableGroup::of_function(group, &function, &key)?;
         let group = Arc::new(group);
         Ok(Self { key, group })
     }
 
-    /// In a group that there is, if keys of these types hash and compare as those of its tables.
+    /// Builds a sharding in an existing group. Fails unless the key types hash and compare like the group's.
     pub fn in_group(key: Vec<KeyColumn>, group: Arc<TableGroup>) -> Result<Self, String> {
         let widest = key.iter().map(|k| k.kind.widest());
         if !widest.eq(group.key.iter().cloned()) {
-            return Err("the types of the keys differ".to_string());
+            return Err("the sharding key types differ".to_string());
         }
         Ok(Self { key, group })
     }
 
-    /// True if equal keys of both live together.
+    /// Returns true if both tables store rows with equal keys on the same shard.
     pub fn is_placed_like(&self, other: &Sharding) -> bool {
         Arc::ptr_eq(&self.group, &other.group) || self.group.is_placed_like(&other.group)
     }
 
-    /// Index of a column in the key (column names ignore case).
+    /// Returns the position of a column in the sharding key, ignoring case.
     pub fn key_index(&self, column: &str) -> Option<usize> {
         self.key.iter().position(|k| k.name.is_name(column))
     }
 
-    /// Every shard that holds a partition, each once, ascending.
+    /// Returns the distinct shards that store a partition, in ascending order.
     pub fn shards(&self) -> &[ShardId] {
         self.group.shards()
     }
 
-    /// The shard of a whole key.
+    /// Returns the shard for a complete key.
     pub fn shard(&self, key: &[KeyValue]) -> Result<ShardId, NoPartition> {
         self.group.compiled.shard(key)
     }

@@ -1,29 +1,29 @@
-//! Guests: servers of the other kind than the shards (MySQL beside MariaDB, or the reverse), which tables
-//! move from or to. A guest is not among [`Catalog::shards`], so what is done on every shard leaves it out.
+//! External servers: servers of the other flavor than the shards (MySQL next to MariaDB, or the reverse) that
+//! tables are moved from or to. They are not in [`Catalog::shards`], so operations on all shards skip them.
 
 use crate::command::Rejected;
 use crate::definition::TableDefinition;
 use crate::job::{NewJob, NewJobKind};
 use crate::model::{Catalog, Placement, Table};
 use crate::record::PlacementRecord;
-use crate::reshard::Moved;
+use crate::reshard::TableMove;
 use crate::shard::Shard;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// What a table is on both kinds of server, for a move from one to the other.
+/// A table's definition on both server flavors, for a move between them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Translation {
-    /// What follows `CREATE TABLE name` where it goes, without foreign keys.
+    /// The text after `CREATE TABLE name` for the target server, without foreign keys.
     pub create: String,
-    /// As the server that it comes from has it.
+    /// The definition on the source server.
     pub before: Arc<TableDefinition>,
-    /// As a server that it goes to has shown it.
+    /// The definition as a target server reported it.
     pub after: Arc<TableDefinition>,
 }
 
 impl Translation {
-    /// The definition after the switch, or before it.
+    /// Returns the definition after the cutover if `after` is true, else the one before it.
     pub fn definition(&self, after: bool) -> &Arc<TableDefinition> {
         match after {
             true => &self.after,
@@ -33,26 +33,27 @@ impl Translation {
 }
 
 impl Catalog {
-    /// A guest by name.
-    pub fn guest_named(&self, name: &str) -> Option<&Shard> {
-        self.guests.values().find(|g| g.name == name)
+    /// Looks up an external server by name.
+    pub fn external_server_named(&self, name: &str) -> Option<&Shard> {
+        self.external_servers.values().find(|g| g.name == name)
     }
 
-    /// A shard or a guest by name.
+    /// Looks up a shard or external server by name.
     pub fn server_named(&self, name: &str) -> Option<&Shard> {
-        self.shard_named(name).or_else(|| self.guest_named(name))
+        self.shard_named(name).or_else(|| self.external_server_named(name))
     }
 
-    /// The guest that has a table which is placed so; no statement can use it there.
-    pub fn guest_of(&self, placement: &Placement) -> Option<&Shard> {
+    /// Returns the external server that stores a table with this placement. Statements cannot use the table
+    /// while it is there.
+    pub fn external_server_of(&self, placement: &Placement) -> Option<&Shard> {
         match placement {
-            Placement::Single(shard) => self.guests.get(shard),
+            Placement::Single(shard) => self.external_servers.get(shard),
             _ => None,
         }
     }
 
-    pub(crate) fn put_guest(&mut self, name: &str, host: &str, port: u16) -> Result<(), Rejected> {
-        if let Some(known) = self.guests.values_mut().find(|g| g.name == name) {
+    pub(crate) fn put_external_server(&mut self, name: &str, host: &str, port: u16) -> Result<(), Rejected> {
+        if let Some(known) = self.external_servers.values_mut().find(|g| g.name == name) {
             known.move_primary(host, port);
             return Ok(());
         }
@@ -60,48 +61,49 @@ impl Catalog {
         if shards.any(|s| s.name == name) {
             return Err(Rejected::Exists(format!("shard {name}")));
         }
-        let mut guests = self.guests.values();
-        if let Some(same) = guests.find(|g| g.primary().address() == (host, port)) {
+        let mut external_servers = self.external_servers.values();
+        if let Some(same) = external_servers.find(|g| g.primary().address() == (host, port)) {
             return Err(Rejected::Exists(format!(
-                "guest {} at {host}:{port}",
+                "external server {} at {host}:{port}",
                 same.name
             )));
         }
-        let guest = self.numbered(name, (host, port));
-        self.guests.insert(guest.id, guest);
+        let external = self.with_new_ids(name, (host, port));
+        self.external_servers.insert(external.id, external);
         Ok(())
     }
 
-    /// Its tables are forgotten; they stay on its server.
-    pub(crate) fn remove_guest(&mut self, name: &str) -> Result<(), Rejected> {
-        let guest = self.guest_named(name).cloned();
-        let guest = guest.ok_or_else(|| Rejected::Missing(format!("guest {name}")))?;
-        let there = PlacementRecord::Single(guest.id);
-        let uses = |m: &Moved| m.before == there || m.after == there;
+    /// Removes an external server, and its tables from the catalog. The tables stay on the server.
+    pub(crate) fn remove_external_server(&mut self, name: &str) -> Result<(), Rejected> {
+        let external = self.external_server_named(name).cloned();
+        let external = external.ok_or_else(|| Rejected::Missing(format!("external server {name}")))?;
+        let placement = PlacementRecord::Single(external.id);
+        let uses = |m: &TableMove| m.before == placement || m.after == placement;
         for (id, reshard) in &self.reshards {
-            if let Some(moved) = reshard.asked.tables.iter().find(|m| uses(m)) {
-                let (object, text) = (moved.name.to_string(), reshard.asked.text.clone());
-                return Err(Rejected::Moving(id.0, object, text));
+            if let Some(moved) = reshard.spec.tables.iter().find(|m| uses(m)) {
+                let (object, text) = (moved.name.to_string(), reshard.spec.text.clone());
+                return Err(Rejected::Resharding(id.0, object, text));
             }
         }
         let mut jobs = self.jobs.values();
-        if let Some(job) = jobs.find(|j| j.progress().iter().any(|(s, _)| *s == guest.id)) {
+        if let Some(job) = jobs.find(|j| j.progress().iter().any(|(s, _)| *s == external.id)) {
             return Err(Rejected::busy(job, name));
         }
-        let stays = |t: &Table| t.placement != Placement::Single(guest.id);
+        let stays = |t: &Table| t.placement != Placement::Single(external.id);
         self.tables_mut().retain(|_, t| stays(t));
-        self.guests.remove(&guest.id);
-        self.left.insert(guest.id, guest);
+        self.external_servers.remove(&external.id);
+        self.removed_shards.insert(external.id, external);
         Ok(())
     }
 
-    /// A change of structure that waited for a guest would never be done.
-    pub(crate) fn check_no_guest(&self, job: &NewJob) -> Result<(), Rejected> {
-        let guest = job.shards.iter().find_map(|s| self.guests.get(s));
-        match (guest, &job.kind) {
-            (Some(guest), NewJobKind::Ddl(_)) => Err(Rejected::Invalid(format!(
-                "{} is a guest, and gets no statements: move its tables to the shards first",
-                guest.name
+    /// Rejects a DDL job that includes an external server, because it would never complete.
+    pub(crate) fn check_no_external_server(&self, job: &NewJob) -> Result<(), Rejected> {
+        let external = job.shards.iter().find_map(|s| self.external_servers.get(s));
+        match (external, &job.kind) {
+            (Some(external), NewJobKind::Ddl(_)) => Err(Rejected::Invalid(format!(
+                "{} is an external server and does not receive statements: move its tables to the shards \
+                 first",
+                external.name
             ))),
             _ => Ok(()),
         }
@@ -113,24 +115,24 @@ mod tests {
     use super::*;
     use crate::{Command, ShardId, TableId, TableName};
 
-    fn put(name: &str, is_guest: bool) -> Command {
+    fn put(name: &str, is_external: bool) -> Command {
         let (name, host, port) = (name.to_string(), "h".to_string(), 1);
-        match is_guest {
-            true => Command::PutGuest { name, host, port },
+        match is_external {
+            true => Command::PutExternalServer { name, host, port },
             false => Command::PutShard { name, host, port },
         }
     }
 
     #[test]
-    fn a_guest_is_no_shard_and_its_number_is_not_given_again() {
+    fn an_external_server_is_not_a_shard_and_its_id_is_not_reused() {
         let c = Catalog::default().apply(&put("s1", false)).unwrap();
         let mut c = c.apply(&put("old", true)).unwrap();
         assert_eq!(c.shard_ids(), [ShardId(1)]);
         assert_eq!(c.shard_name(ShardId(2)), "old");
         assert!(c.apply(&put("old", false)).is_err() && c.apply(&put("s1", true)).is_err());
         assert!(c.apply(&put("twice", true)).is_err());
-        let beside = c.apply(&put("s2", false)).unwrap();
-        assert_eq!(beside.shard_ids(), [ShardId(1), ShardId(3)]);
+        let with_s2 = c.apply(&put("s2", false)).unwrap();
+        assert_eq!(with_s2.shard_ids(), [ShardId(1), ShardId(3)]);
         c.insert_table(Table {
             id: TableId(1),
             name: TableName::new("d", "t"),
@@ -148,8 +150,8 @@ mod tests {
         });
         assert!(c.apply(&ddl).is_err());
         let name = "old".to_string();
-        let c = c.apply(&Command::RemoveGuest { name }).unwrap();
-        assert!(c.tables.is_empty() && c.guests.is_empty());
+        let c = c.apply(&Command::RemoveExternalServer { name }).unwrap();
+        assert!(c.tables.is_empty() && c.external_servers.is_empty());
         let c = c.apply(&put("s2", false)).unwrap();
         assert_eq!(c.shard_ids(), [ShardId(1), ShardId(3)]);
     }

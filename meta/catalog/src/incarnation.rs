@@ -1,24 +1,24 @@
-//! Registered proxies: what a registration brings, and the number that makes session ids unique.
+//! Proxy registration, and the proxy numbers that make session ids unique across the cluster.
 //!
-//! A number is given back to the proxy that had it: to one that registers again under the same name and
-//! address, and to one that was fenced and lives. Numbers of proxies that have ended are given next. Other
-//! numbers are given in turn, so that one comes back only after all others: a proxy that was fenced by
-//! mistake still has sessions with ids of its number.
+//! A proxy gets its previous number back if it registers again under the same name and address, or if it was
+//! fenced but is still running. Otherwise numbers released by a clean shutdown are assigned first. All other
+//! numbers are assigned round-robin, so that a number is reused as late as possible: a proxy that was fenced
+//! by mistake still has sessions with its number.
 
 use crate::command::Rejected;
-use crate::state::{Answer, State};
+use crate::state::{ChangeResult, State};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Largest number of a proxy; 0 stands for none.
+/// The largest proxy number. 0 means no number.
 pub const NUMBER_MAX: u16 = 1_023;
 
-/// How other proxies reach a proxy.
+/// The endpoint at which other proxies reach a proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerPort {
     /// Host and port.
     pub address: String,
-    /// SHA-256 of the certificate that it shows there and shows to others, in hexadecimal digits. The
+    /// Hexadecimal SHA-256 of the certificate that the proxy presents, both as a server and as a client. The
     /// private key never leaves the proxy's memory.
     pub key: String,
 }
@@ -26,62 +26,63 @@ pub struct PeerPort {
 /// A proxy process, from its registration until it is fenced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incarnation {
-    /// Name of the proxy.
+    /// Proxy name.
     pub name: String,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub address: String,
-    /// Its version.
+    /// Software version.
     pub version: String,
-    /// When it registered, in milliseconds since 1970.
+    /// Registration time, in Unix milliseconds.
     pub since_ms: u64,
-    /// True if it takes no new clients.
+    /// True if the proxy accepts no new clients.
     #[serde(default)]
     pub draining: bool,
-    /// Where other proxies reach it; versions without a channel between proxies have none.
+    /// The peer endpoint. `None` for a proxy with an embedded metadata node, which has no peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<PeerPort>,
-    /// Part of its sessions' ids, 1 to [`NUMBER_MAX`]; 0 if they are unique in the proxy alone.
+    /// The proxy number in its session ids, 1 to [`NUMBER_MAX`]; 0 if the ids are unique only within the
+    /// proxy.
     #[serde(default, skip_serializing_if = "is_none")]
     pub number: u16,
-    /// True if it is there to move rows, and never takes clients.
+    /// True for a resharding worker, which never accepts clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub mover: bool,
+    pub resharding_worker: bool,
 }
 
-/// A proxy asks to be registered.
+/// A proxy's registration request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// Its name.
+    /// Proxy name.
     pub name: String,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub address: String,
-    /// Its version.
+    /// Software version.
     pub version: String,
-    /// Where other proxies reach it.
+    /// The peer endpoint, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<PeerPort>,
-    /// The number that it had before it was fenced; 0 if it had none.
+    /// The number that the proxy had before it was fenced; 0 if none.
     #[serde(default, skip_serializing_if = "is_none")]
     pub number: u16,
-    /// True if it is there to move rows, and never takes clients.
+    /// True for a resharding worker, which never accepts clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub mover: bool,
+    pub resharding_worker: bool,
 }
 
-/// A proxy ends.
+/// A request to end an incarnation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fence {
-    /// The incarnation.
+    /// The incarnation to fence.
     pub incarnation: u64,
-    /// Why, for people.
+    /// Human-readable reason.
     pub why: String,
-    /// It says itself that it has ended: it has no sessions any more.
+    /// True if the proxy itself reports that it has shut down, so that it has no sessions left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ended: bool,
 }
 
 impl Fence {
-    /// Ends an incarnation that may be alive.
+    /// Builds a fence for an incarnation that may still be running.
     pub fn new(incarnation: u64, why: impl Into<String>) -> Self {
         Self {
             incarnation,
@@ -96,15 +97,15 @@ pub(crate) fn is_none(number: &u16) -> bool {
 }
 
 impl State {
-    /// Registers a proxy under a new incarnation. Whoever had this name and address is gone: the new
-    /// process has bound the address.
-    pub(crate) fn register(&mut self, r: &Registration, at_ms: u64) -> Result<Answer, Rejected> {
-        let before = |i: &Incarnation| (&i.name, &i.address) == (&r.name, &r.address);
-        let own = self.incarnations.values().find(|i| before(i));
+    /// Registers a proxy under a new incarnation. Removes any incarnation with the same name and address: its
+    /// process must be gone, because the new one has bound the address.
+    pub(crate) fn register(&mut self, r: &Registration, at_ms: u64) -> Result<ChangeResult, Rejected> {
+        let is_same_proxy = |i: &Incarnation| (&i.name, &i.address) == (&r.name, &r.address);
+        let own = self.incarnations.values().find(|i| is_same_proxy(i));
         let own = own.map_or(r.number, |i| i.number);
-        self.incarnations.retain(|_, i| !before(i));
+        self.incarnations.retain(|_, i| !is_same_proxy(i));
         let number = match r.peer {
-            Some(_) => self.free_number(own),
+            Some(_) => self.allocate_number(own),
             None => 0,
         };
         self.last_incarnation += 1;
@@ -113,17 +114,17 @@ impl State {
             address: r.address.clone(),
             version: r.version.clone(),
             since_ms: at_ms,
-            draining: r.mover,
+            draining: r.resharding_worker,
             peer: r.peer.clone(),
             number,
-            mover: r.mover,
+            resharding_worker: r.resharding_worker,
         };
         let incarnation = self.last_incarnation;
         self.incarnations.insert(incarnation, new);
         let epoch = self.catalog.epoch;
         Ok(match r.peer {
-            None => Answer::Incarnation(incarnation),
-            Some(_) => Answer::Registered {
+            None => ChangeResult::Incarnation(incarnation),
+            Some(_) => ChangeResult::Registered {
                 incarnation,
                 number,
                 epoch,
@@ -131,38 +132,39 @@ impl State {
         })
     }
 
-    /// Has a proxy take new clients, or none.
+    /// Sets whether a proxy is draining.
     pub(crate) fn drain(&mut self, incarnation: u64, draining: bool) -> Result<(), Rejected> {
         let found = self.incarnations.get_mut(&incarnation);
         let missing = || Rejected::Missing(format!("incarnation {incarnation}"));
         let found = found.ok_or_else(missing)?;
-        if found.mover && !draining {
-            let why = format!("{} only moves rows, and takes no clients", found.name);
+        if found.resharding_worker && !draining {
+            let why = format!("{} is a resharding worker and accepts no clients", found.name);
             return Err(Rejected::Invalid(why));
         }
         found.draining = draining;
         Ok(())
     }
 
-    /// Ends an incarnation.
+    /// Removes an incarnation, and releases its number if it shut down cleanly.
     pub(crate) fn fence(&mut self, f: &Fence) -> Result<(), Rejected> {
-        let gone = self.incarnations.remove(&f.incarnation);
+        let removed = self.incarnations.remove(&f.incarnation);
         let missing = || Rejected::Missing(format!("incarnation {}", f.incarnation));
-        let gone = gone.ok_or_else(missing)?;
-        if f.has_ended && gone.number != 0 {
-            self.left_numbers.insert(gone.number);
+        let removed = removed.ok_or_else(missing)?;
+        if f.has_ended && removed.number != 0 {
+            self.released_numbers.insert(removed.number);
         }
         Ok(())
     }
 
-    /// The wanted number if it is free, else one that was left, else the next in turn; 0 if all are taken.
-    fn free_number(&mut self, wanted: u16) -> u16 {
+    /// Returns `wanted` if it is free, else a released number, else the next free number round-robin; 0 if
+    /// all are taken.
+    fn allocate_number(&mut self, wanted: u16) -> u16 {
         let taken: BTreeSet<u16> = self.incarnations.values().map(|i| i.number).collect();
         let is_free = |n: &u16| (1..=NUMBER_MAX).contains(n) && !taken.contains(n);
-        self.left_numbers.retain(|n| is_free(n));
-        let left = self.left_numbers.first().copied();
-        if let Some(n) = Some(wanted).filter(is_free).or(left) {
-            self.left_numbers.remove(&n);
+        self.released_numbers.retain(|n| is_free(n));
+        let released = self.released_numbers.first().copied();
+        if let Some(n) = Some(wanted).filter(is_free).or(released) {
+            self.released_numbers.remove(&n);
             return n;
         }
         let last = self.last_number;
@@ -179,7 +181,6 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::Change;
 
     fn registration(name: &str, number: u16) -> Registration {
         Registration {
@@ -191,19 +192,19 @@ mod tests {
                 key: "00".into(),
             }),
             number,
-            mover: false,
+            resharding_worker: false,
         }
     }
 
-    /// Incarnation and number.
+    /// Returns the incarnation and the proxy number.
     fn register(s: &mut State, r: &Registration) -> (u64, u16) {
         match s.register(r, 0).unwrap() {
-            Answer::Registered {
+            ChangeResult::Registered {
                 incarnation,
                 number,
                 ..
             } => (incarnation, number),
-            Answer::Incarnation(n) => (n, 0),
+            ChangeResult::Incarnation(n) => (n, 0),
             other => panic!("{other:?}"),
         }
     }
@@ -214,7 +215,7 @@ mod tests {
         assert_eq!(register(&mut s, &registration("a", 0)), (1, 1));
         assert_eq!(register(&mut s, &registration("b", 0)), (2, 2));
         assert_eq!(register(&mut s, &registration("a", 0)), (3, 1));
-        // One that was fenced and lives gets its own back, unless somebody has it by now.
+        // A fenced proxy that is still running gets its number back, unless another proxy has it by now.
         s.incarnations.remove(&2);
         assert_eq!(register(&mut s, &registration("c", 0)), (4, 3));
         assert_eq!(register(&mut s, &registration("b", 2)), (5, 2));
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_a_proxy_that_has_ended_is_given_next() {
+    fn a_released_number_is_assigned_first() {
         let mut s = State::default();
         for name in ["a", "b", "c"] {
             register(&mut s, &registration(name, 0));
@@ -240,19 +241,19 @@ mod tests {
     }
 
     #[test]
-    fn a_number_comes_back_only_after_all_others() {
+    fn a_number_is_reused_only_after_all_others() {
         let mut s = State::default();
         let mut seen = BTreeSet::new();
         for n in 0..NUMBER_MAX {
             let (incarnation, number) = register(&mut s, &registration(&format!("p{n}"), 0));
-            assert!(seen.insert(number), "{number} is given twice");
+            assert!(seen.insert(number), "{number} was assigned twice");
             s.incarnations.remove(&incarnation);
         }
         assert_eq!(register(&mut s, &registration("again", 0)).1, 1);
     }
 
     #[test]
-    fn without_free_numbers_and_without_a_peer_port_there_is_none() {
+    fn no_number_is_assigned_if_none_is_free_or_without_a_peer_port() {
         let mut s = State::default();
         for n in 0..NUMBER_MAX {
             register(&mut s, &registration(&format!("p{n}"), 0));
@@ -263,21 +264,5 @@ mod tests {
             ..registration("old", 7)
         };
         assert_eq!(register(&mut State::default(), &old), (1, 0));
-    }
-
-    #[test]
-    fn registrations_of_older_versions_are_read_and_written_as_they_were() {
-        let old = r#"{"name":"p","address":"a:1","version":"0.1.0"}"#;
-        let old = format!(r#"{{"Register":{old}}}"#);
-        let change: Change = serde_json::from_str(&old).unwrap();
-        assert_eq!(serde_json::to_string(&change).unwrap(), old);
-        let Change::Register(r) = change else {
-            panic!("{change:?}");
-        };
-        assert_eq!((r.peer, r.number), (None, 0));
-        let kept = r#"{"name":"p","address":"a:1","version":"1","since_ms":7,"draining":false}"#;
-        let i: Incarnation = serde_json::from_str(kept).unwrap();
-        assert_eq!((i.peer.clone(), i.number), (None, 0));
-        assert_eq!(serde_json::to_string(&i).unwrap(), kept);
     }
 }

@@ -1,106 +1,101 @@
-//! Jobs: changes that take more than one step, each of a kind with a progress of its own.
-
-mod stored;
+//! DDL and import jobs: catalog changes that take several steps and track their progress per shard.
 
 use crate::model::{ShardId, Table, TableName};
 use crate::record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Number of a job, never reused.
+/// Job id, never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct JobId(pub u64);
 
-/// What is to be done, as it is asked for.
+/// A request to start a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::NewRecord", into = "stored::NewRecord")]
 pub struct NewJob {
-    /// Database that is current.
+    /// The session's current database.
     pub database: Option<String>,
-    /// What it locks against other jobs: tables, or a database with an empty table name.
+    /// The objects to lock against other jobs: tables, or a database with an empty table name.
     pub objects: Vec<TableName>,
-    /// The shards concerned.
+    /// The shards that the job runs on.
     pub shards: Vec<ShardId>,
-    /// What it is.
+    /// The kind of job.
     pub kind: NewJobKind,
 }
 
-/// What a new job is.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The kind of a new job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NewJobKind {
-    /// A statement that changes structure on every shard concerned, as the client sent it.
+    /// A DDL statement, as the client sent it.
     Ddl(String),
-    /// A table that the shards have is taken into the catalog by a rule, whose text this is.
+    /// An import of a table that already exists on the shards, with the text of its sharding rule.
     Import(String),
 }
 
-/// A change on its way.
+/// An unfinished job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::JobRecord", into = "stored::JobRecord")]
 pub struct Job {
-    /// Its number.
+    /// Job id.
     pub id: JobId,
-    /// Database that was current.
+    /// The current database of the session that started the job.
     pub database: Option<String>,
-    /// What it locks against other jobs: tables, or a database with an empty table name.
+    /// The objects that are locked against other jobs: tables, or a database with an empty table name.
     pub objects: Vec<TableName>,
-    /// What it is, and how far.
+    /// The kind of job and its progress.
     pub kind: JobKind,
 }
 
-/// The kinds of jobs.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The kind of a job, with its progress.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobKind {
-    /// A statement that changes structure on every shard concerned.
+    /// A DDL statement that runs on each shard of the job.
     Ddl(DdlJob),
-    /// A table that the shards have is taken into the catalog.
+    /// An import of a table that already exists on the shards.
     Import(ImportJob),
 }
 
-/// A statement on its way to the shards; resumable.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A resumable DDL job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DdlJob {
-    /// The statement as the client sent it; the same text again resumes the job.
+    /// The statement as the client sent it. Sending the same text again resumes the job.
     pub statement: String,
-    /// The shards, and how far each is.
+    /// The progress on each shard.
     pub shards: Vec<(ShardId, ShardProgress)>,
 }
 
-/// How far a statement is on one shard.
+/// The progress of a DDL statement on one shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::ProgressRecord", into = "stored::ProgressRecord")]
 pub enum ShardProgress {
     /// Not sent yet.
     Pending,
-    /// It may be carried out or not.
+    /// Sent, with an unknown outcome.
     Sent {
-        /// The last that is known, in words.
+        /// Description of the last known state.
         last: String,
-        /// A checksum of what the statement changes there, from before it was sent.
+        /// Checksum of the affected objects on the shard, taken before the statement was sent.
         before: Option<u32>,
     },
-    /// Carried out.
+    /// Executed successfully.
     Done,
-    /// Refused by the shard, with its words.
+    /// Rejected by the shard, with its error message.
     Failed(String),
 }
 
-/// An import: the shards are only read. It ends with the table in the catalog, or leaves nothing.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// An import job. It only reads the shards, and either adds the table to the catalog or changes nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportJob {
-    /// The rule's text.
+    /// The text of the sharding rule.
     pub clause: String,
-    /// The shards whose rows must be where the rule says, and whether they are known to be.
-    pub shards: Vec<(ShardId, Checked)>,
+    /// The shards whose rows must match the sharding rule, and whether each has been verified.
+    pub shards: Vec<(ShardId, ImportCheck)>,
 }
 
-/// What an import knows of one shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Checked {
-    /// Nothing yet.
-    NotYet,
-    /// Its rows are where the rule says.
-    Rows,
+/// The state of an import on one shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImportCheck {
+    /// Not verified yet.
+    Pending,
+    /// The shard's rows match the sharding rule.
+    Verified,
 }
 
 impl fmt::Display for ShardProgress {
@@ -114,17 +109,17 @@ impl fmt::Display for ShardProgress {
     }
 }
 
-impl fmt::Display for Checked {
+impl fmt::Display for ImportCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Checked::NotYet => "to be checked",
-            Checked::Rows => "checked",
+            ImportCheck::Pending => "pending",
+            ImportCheck::Verified => "checked",
         })
     }
 }
 
 impl NewJob {
-    /// The job that this becomes.
+    /// Builds the job, with every shard pending.
     pub(crate) fn start(self, id: JobId) -> Job {
         let shards = self.shards.into_iter();
         let kind = match self.kind {
@@ -134,7 +129,7 @@ impl NewJob {
             }),
             NewJobKind::Import(clause) => JobKind::Import(ImportJob {
                 clause,
-                shards: shards.map(|s| (s, Checked::NotYet)).collect(),
+                shards: shards.map(|s| (s, ImportCheck::Pending)).collect(),
             }),
         };
         Job {
@@ -145,7 +140,7 @@ impl NewJob {
         }
     }
 
-    /// The statement, or what stands in its place in the audit, SHOW DDL JOBS and earlier formats.
+    /// Returns the DDL statement, or a description of the import, for the audit log.
     pub fn statement_text(&self) -> String {
         match &self.kind {
             NewJobKind::Ddl(statement) => statement.clone(),
@@ -160,20 +155,20 @@ fn import_text(objects: &[TableName], clause: &str) -> String {
 }
 
 impl Job {
-    /// True if it works on the table, or on its whole database.
+    /// Returns true if the job locks the table or its database.
     pub fn works_on(&self, table: &TableName) -> bool {
         self.objects.iter().any(|o| o.covers(table))
     }
 
-    /// True if nothing is left to do but to end it.
+    /// Returns true if the job has completed on every shard.
     pub(crate) fn is_complete(&self) -> bool {
         match &self.kind {
             JobKind::Ddl(d) => d.shards.iter().all(|(_, p)| *p == ShardProgress::Done),
-            JobKind::Import(i) => i.shards.iter().all(|(_, c)| *c == Checked::Rows),
+            JobKind::Import(i) => i.shards.iter().all(|(_, c)| *c == ImportCheck::Verified),
         }
     }
 
-    /// The statement, or what stands in its place in the audit, SHOW DDL JOBS and earlier formats.
+    /// Returns the DDL statement, or a description of the import, for SHOW DDL JOBS and error messages.
     pub fn statement_text(&self) -> String {
         match &self.kind {
             JobKind::Ddl(d) => d.statement.clone(),
@@ -181,7 +176,7 @@ impl Job {
         }
     }
 
-    /// How far it is on each shard, in words.
+    /// Returns the progress on each shard as text.
     pub fn progress(&self) -> Vec<(ShardId, String)> {
         match &self.kind {
             JobKind::Ddl(d) => d.shards.iter().map(|(s, p)| (*s, p.to_string())).collect(),
@@ -189,8 +184,8 @@ impl Job {
         }
     }
 
-    /// Notes what a shard answered.
-    pub(crate) fn note(&mut self, shard: ShardId, progress: &ShardProgress) {
+    /// Records the progress on one shard.
+    pub(crate) fn record_progress(&mut self, shard: ShardId, progress: &ShardProgress) {
         match &mut self.kind {
             JobKind::Ddl(d) => {
                 for (_, p) in d.shards.iter_mut().filter(|(s, _)| *s == shard) {
@@ -206,41 +201,41 @@ impl Job {
     }
 }
 
-impl From<&ShardProgress> for Checked {
+impl From<&ShardProgress> for ImportCheck {
     fn from(p: &ShardProgress) -> Self {
         match p {
-            ShardProgress::Done => Checked::Rows,
+            ShardProgress::Done => ImportCheck::Verified,
             ShardProgress::Pending | ShardProgress::Sent { .. } | ShardProgress::Failed(_) => {
-                Checked::NotYet
+                ImportCheck::Pending
             }
         }
     }
 }
 
-/// What the catalog becomes when every shard is done.
+/// The change to the catalog when a job has completed on every shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
-    /// A table, or a new version of one.
+    /// Adds or replaces a table.
     PutTable(Box<TableRecord>),
-    /// Tables are gone.
+    /// Removes tables.
     DropTables(Vec<TableName>),
-    /// Tables have new names, in order.
+    /// Renames tables, in the given order.
     Rename(Vec<(TableName, TableName)>),
-    /// A database exists.
+    /// Adds a database.
     CreateDatabase {
-        /// Its name.
+        /// Database name.
         name: String,
-        /// Where its single tables live.
+        /// The shard for the database's unsharded tables.
         default_shard: ShardId,
     },
-    /// A database and all its tables are gone.
+    /// Removes a database and all its tables.
     DropDatabase(String),
-    /// Only the shards change.
+    /// Leaves the catalog unchanged.
     Nothing,
 }
 
 impl Effect {
-    /// A table, or a new version of one.
+    /// Builds the effect that adds or replaces `table`.
     pub fn put_table(table: &Table) -> Effect {
         Effect::PutTable(Box::new(table.into()))
     }

@@ -1,16 +1,16 @@
-//! Sharding key values: from literals and parameters to something that hashes and compares exactly.
+//! Converts literals and parameters to canonical sharding key values that hash and compare exactly.
 
 use crate::temporal::DateTime;
 use crate::text::TextRule;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-/// Whole numbers beyond this differ as strings but not as doubles.
+/// Integers from this magnitude on may differ as strings but be equal as doubles.
 const EXACT_DOUBLE: i128 = 1 << 53;
-/// Decimals of so many digits are different doubles if they differ.
+/// Distinct decimals with at most this many digits convert to distinct doubles.
 const EXACT_DOUBLE_DIGITS: usize = 15;
 
-/// The type of a key column, as far as values and comparisons go.
+/// The type of a sharding key column, reduced to what affects its values and comparisons.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyType {
     /// Any integer type.
@@ -22,9 +22,9 @@ pub enum KeyType {
     },
     /// DECIMAL(p, s).
     Decimal {
-        /// Digits in all.
+        /// Total number of digits.
         precision: u8,
-        /// Digits behind the point.
+        /// Digits after the decimal point.
         scale: u8,
     },
     /// DATE.
@@ -36,89 +36,92 @@ pub enum KeyType {
     },
     /// CHAR or VARCHAR.
     Text {
-        /// How it compares.
+        /// Comparison rules of the collation.
         rule: TextRule,
-        /// Its collation, for people and for checks.
+        /// Collation name, for messages and compatibility checks.
         collation: String,
-        /// Longest value in characters.
+        /// Maximum length in characters.
         chars: u32,
     },
     /// VARBINARY.
     Bytes {
-        /// Longest value in bytes.
+        /// Maximum length in bytes.
         len: u32,
     },
-    /// BINARY: a shorter value is stored with zeros behind it.
+    /// BINARY: shorter values are padded with zero bytes.
     Binary {
         /// Length of every value in bytes.
         len: u32,
     },
-    /// UUID. Servers sort them in ways of their own: they are only equal or not.
+    /// UUID. Only equality is supported, because servers differ in how they sort UUIDs.
     Uuid,
 }
 
-/// A value of a key column in canonical form; order is the column's order, NULL first.
+/// A key column value in canonical form. Sorts in the column's order, with NULL first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KeyValue {
     /// NULL.
     Null,
-    /// Integers, and decimals scaled to whole numbers.
+    /// An integer, or a decimal scaled to an integer.
     Number(i128),
-    /// Dates and date-times.
+    /// A DATE or DATETIME.
     Time(DateTime),
-    /// Folded text or bytes.
+    /// A case-folded string, or bytes.
     Bytes(Vec<u8>),
 }
 
-/// What a value is for: the server converts differently when it compares and when it stores.
+/// How a value is used. The server converts values differently for comparison and for storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Use {
-    /// `column = value`
+pub enum KeyUsage {
+    /// The value is compared, as in `column = value`.
     Compare,
-    /// INSERT of the value.
+    /// The value is stored, as in INSERT.
     Store,
 }
 
-/// The value's place cannot be told without the server.
+/// The reason why the shard for a value cannot be determined without asking a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unroutable(pub &'static str);
 
-const WRONG_CLASS: Unroutable =
-    Unroutable("it is of another type than the column, and the server's conversion decides");
+const TYPE_MISMATCH: Unroutable =
+    Unroutable("its type differs from the column's, and the result depends on the server's conversion");
 const OUT_OF_RANGE: Unroutable = Unroutable("it is out of the column's range");
 const TOO_LONG: Unroutable = Unroutable("it is longer than the column");
 const MAY_BE_CONVERTED: Unroutable =
     Unroutable("use UTF-8 or a hexadecimal literal for binary keys");
-const NO_UTF8: Unroutable = Unroutable("it is no UTF-8");
+const INVALID_UTF8: Unroutable = Unroutable("it is not valid UTF-8");
 
-/// True if a column of so many characters does not take the text; trailing spaces are cut.
-fn is_longer(text: &str, chars: u32) -> bool {
+/// Returns true if `text` does not fit into `chars` characters. Trailing spaces do not count, because they
+/// are truncated.
+fn exceeds_length(text: &str, chars: u32) -> bool {
     text.trim_end_matches(' ').chars().count() > chars as usize
 }
 
 impl KeyType {
-    /// True if it takes every value of `other` as it is, and places it alike.
+    /// Returns true if this type accepts every value of `other` unchanged and routes it to the same
+    /// partition.
     pub fn covers(&self, other: &KeyType) -> bool {
-        let has_room = match (self, other) {
+        let fits = match (self, other) {
             (KeyType::Integer { min, max }, KeyType::Integer { min: from, max: to }) => {
                 min <= from && to <= max
             }
-            // Spaces that do not fit are cut: where they count, the length decides where a row goes.
+            // Excess trailing spaces are truncated. Under a NO PAD collation, the column length therefore
+            // affects routing.
             (KeyType::Text { chars, rule, .. }, KeyType::Text { chars: old, .. }) => {
                 old == chars || old < chars && rule.pad_space
             }
             (KeyType::Bytes { len }, KeyType::Bytes { len: old }) => old <= len,
             _ => self == other,
         };
-        has_room && self.widest() == other.widest()
+        fits && self.widest() == other.widest()
     }
 
-    /// From a whole number.
-    pub fn from_int(&self, n: i128, usage: Use) -> Result<KeyValue, Unroutable> {
+    /// Converts an integer to a key value.
+    pub fn from_int(&self, n: i128, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         match self {
             KeyType::Integer { min, max } => {
-                if usage == Use::Store && !(*min..=*max).contains(&n) {
+                if usage == KeyUsage::Store && !(*min..=*max).contains(&n) {
                     return Err(OUT_OF_RANGE);
                 }
                 Ok(KeyValue::Number(n))
@@ -127,133 +130,135 @@ impl KeyType {
                 let v = n
                     .checked_mul(10i128.pow(u32::from(*scale)))
                     .ok_or(OUT_OF_RANGE)?;
-                if usage == Use::Store && v.abs() >= 10i128.pow(u32::from(*precision)) {
+                if usage == KeyUsage::Store && v.abs() >= 10i128.pow(u32::from(*precision)) {
                     return Err(OUT_OF_RANGE);
                 }
                 Ok(KeyValue::Number(v))
             }
-            KeyType::Text { .. } if usage == Use::Store => {
+            KeyType::Text { .. } if usage == KeyUsage::Store => {
                 self.from_text(n.to_string().as_bytes(), true, usage)
             }
-            _ => Err(WRONG_CLASS),
+            _ => Err(TYPE_MISMATCH),
         }
     }
 
-    /// From a decimal number's text, sign included.
-    pub fn from_decimal(&self, text: &str, usage: Use) -> Result<KeyValue, Unroutable> {
+    /// Converts the text of a decimal number, including its sign, to a key value.
+    pub fn from_decimal(&self, text: &str, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         let (precision, scale) = match self {
             KeyType::Decimal { precision, scale } => (precision, scale),
             KeyType::Integer { .. } => {
                 let whole = without_zero_fraction(text);
-                let n = whole.parse().map_err(|_| WRONG_CLASS)?;
+                let n = whole.parse().map_err(|_| TYPE_MISMATCH)?;
                 return self.from_int(n, usage);
             }
-            // A server compares text and numbers as doubles: '5', '5.0' and '05' are all equal to 5.
-            KeyType::Text { .. } if usage == Use::Store && is_printed_decimal(text) => {
+            // A server compares strings with numbers as doubles: '5', '5.0' and '05' are all equal to 5.
+            KeyType::Text { .. } if usage == KeyUsage::Store && is_printed_decimal(text) => {
                 return self.from_text(text.as_bytes(), true, usage);
             }
-            _ => return Err(WRONG_CLASS),
+            _ => return Err(TYPE_MISMATCH),
         };
         let (whole, frac) = text.split_once('.').unwrap_or((text, ""));
         let frac = frac.trim_end_matches('0');
         if frac.len() > usize::from(*scale) {
             return Err(Unroutable(
-                "it has more digits behind the point than the column",
+                "it has more decimal places than the column",
             ));
         }
         let digits = format!("{whole}{frac:0<width$}", width = usize::from(*scale));
-        let v: i128 = digits.parse().map_err(|_| WRONG_CLASS)?;
+        let v: i128 = digits.parse().map_err(|_| TYPE_MISMATCH)?;
         if v.abs() >= 10i128.pow(u32::from(*precision)) {
             return Err(OUT_OF_RANGE);
         }
         Ok(KeyValue::Number(v))
     }
 
-    /// From a string; `utf8` tells whether bytes beyond ASCII are UTF-8.
-    pub fn from_text(&self, s: &[u8], utf8: bool, usage: Use) -> Result<KeyValue, Unroutable> {
-        let is_sent_as_it_is = s.is_ascii() || utf8 && std::str::from_utf8(s).is_ok();
+    /// Converts a string to a key value. `utf8` tells whether non-ASCII bytes are UTF-8.
+    pub fn from_text(&self, s: &[u8], utf8: bool, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
+        let is_unconverted = s.is_ascii() || utf8 && std::str::from_utf8(s).is_ok();
         match self {
             KeyType::Integer { .. } => {
-                let n = canonical_int(s).ok_or(WRONG_CLASS)?;
-                if usage == Use::Compare && n.abs() >= EXACT_DOUBLE {
-                    return Err(WRONG_CLASS);
+                let n = canonical_int(s).ok_or(TYPE_MISMATCH)?;
+                if usage == KeyUsage::Compare && n.abs() >= EXACT_DOUBLE {
+                    return Err(TYPE_MISMATCH);
                 }
                 self.from_int(n, usage)
             }
             KeyType::Decimal { .. } => match std::str::from_utf8(s) {
-                Ok(t) if is_plain_decimal(t) && self.is_one_double(t, usage) => {
+                Ok(t) if is_plain_decimal(t) && self.is_exact_as_double(t, usage) => {
                     self.from_decimal(t, usage)
                 }
-                _ => Err(WRONG_CLASS),
+                _ => Err(TYPE_MISMATCH),
             },
             KeyType::Date | KeyType::DateTime { .. } => {
                 let d = std::str::from_utf8(s).ok().and_then(DateTime::parse);
-                self.from_datetime(d.ok_or(Unroutable("it is no date in full spelling"))?)
+                self.from_datetime(d.ok_or(Unroutable("it is not a date in the form YYYY-MM-DD"))?)
             }
             KeyType::Text { rule, chars, .. } => {
                 if !utf8 && !s.is_ascii() {
                     return Err(Unroutable("the connection's character set is not UTF-8"));
                 }
-                let text = std::str::from_utf8(s).map_err(|_| NO_UTF8)?;
-                if usage == Use::Store && is_longer(text, *chars) {
+                let text = std::str::from_utf8(s).map_err(|_| INVALID_UTF8)?;
+                if usage == KeyUsage::Store && exceeds_length(text, *chars) {
                     return Err(TOO_LONG);
                 }
-                // Spaces that do not fit are cut when it is stored.
+                // Excess trailing spaces are truncated when the value is stored.
                 let end = text.char_indices().nth(*chars as usize).map(|(at, _)| at);
-                let kept = end.filter(|_| usage == Use::Store).unwrap_or(s.len());
-                let bytes = rule.canonical(&s[..kept]).map_err(Unroutable)?;
+                let stored_len = end.filter(|_| usage == KeyUsage::Store).unwrap_or(s.len());
+                let bytes = rule.canonical(&s[..stored_len]).map_err(Unroutable)?;
                 Ok(KeyValue::Bytes(bytes))
             }
             KeyType::Bytes { len } => {
-                if !is_sent_as_it_is {
+                if !is_unconverted {
                     return Err(MAY_BE_CONVERTED);
                 }
-                if usage == Use::Store && s.len() > *len as usize {
+                if usage == KeyUsage::Store && s.len() > *len as usize {
                     return Err(TOO_LONG);
                 }
                 Ok(KeyValue::Bytes(s.to_vec()))
             }
-            KeyType::Binary { .. } if is_sent_as_it_is => self.from_hex(s.to_vec(), usage),
+            KeyType::Binary { .. } if is_unconverted => self.from_hex(s.to_vec(), usage),
             KeyType::Binary { .. } => Err(MAY_BE_CONVERTED),
-            KeyType::Uuid => uuid_text(s).ok_or(Unroutable("it is no UUID in full spelling")),
+            KeyType::Uuid => uuid_text(s).ok_or(Unroutable("it is not a UUID in standard form")),
         }
     }
 
-    /// From a text beyond ASCII under a collation that folds, with its canonical form by its weights.
-    pub fn from_weighed(
+    /// Converts a non-ASCII string under a case-insensitive collation to a key value. `canonical` is the form
+    /// derived from its collation weights.
+    pub fn from_weights(
         &self,
         text: &[u8],
         canonical: &[u8],
-        usage: Use,
+        usage: KeyUsage,
     ) -> Result<KeyValue, Unroutable> {
         let KeyType::Text { chars, rule, .. } = self else {
-            return Err(WRONG_CLASS);
+            return Err(TYPE_MISMATCH);
         };
-        let text = std::str::from_utf8(text).map_err(|_| NO_UTF8)?;
-        // The weights are those of the whole text, and spaces that do not fit count for some collations.
-        let is_cut = !rule.pad_space && text.chars().count() > *chars as usize;
-        match usage == Use::Store && (is_cut || is_longer(text, *chars)) {
+        let text = std::str::from_utf8(text).map_err(|_| INVALID_UTF8)?;
+        // The weights cover the untruncated string, and excess trailing spaces matter under NO PAD
+        // collations.
+        let is_truncated = !rule.pad_space && text.chars().count() > *chars as usize;
+        match usage == KeyUsage::Store && (is_truncated || exceeds_length(text, *chars)) {
             true => Err(TOO_LONG),
             false => {
-                // Made by the rule of the collation, which may keep spaces that the column does not.
+                // `canonical` follows the collation, which may keep trailing spaces that the column drops.
                 let end = canonical
                     .iter()
                     .rposition(|b| *b != b' ' || !rule.pad_space);
-                let kept = canonical.get(..end.map_or(0, |i| i + 1));
-                Ok(KeyValue::Bytes(kept.unwrap_or_default().to_vec()))
+                let trimmed = canonical.get(..end.map_or(0, |i| i + 1));
+                Ok(KeyValue::Bytes(trimmed.unwrap_or_default().to_vec()))
             }
         }
     }
 
-    /// From bytes written as a hexadecimal literal.
-    pub fn from_hex(&self, bytes: Vec<u8>, usage: Use) -> Result<KeyValue, Unroutable> {
+    /// Converts the bytes of a hexadecimal literal to a key value.
+    pub fn from_hex(&self, bytes: Vec<u8>, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         match self {
-            KeyType::Bytes { len } if usage == Use::Compare || bytes.len() <= *len as usize => {
+            KeyType::Bytes { len } if usage == KeyUsage::Compare || bytes.len() <= *len as usize => {
                 Ok(KeyValue::Bytes(bytes))
             }
             KeyType::Bytes { .. } => Err(TOO_LONG),
-            // A comparison sees the zeros.
-            KeyType::Binary { .. } if usage == Use::Compare => Ok(KeyValue::Bytes(bytes)),
+            // A comparison does not pad the value with zero bytes.
+            KeyType::Binary { .. } if usage == KeyUsage::Compare => Ok(KeyValue::Bytes(bytes)),
             KeyType::Binary { len } if bytes.len() <= *len as usize => {
                 let mut stored = bytes;
                 stored.resize(*len as usize, 0);
@@ -262,49 +267,49 @@ impl KeyType {
             KeyType::Binary { .. } => Err(TOO_LONG),
             KeyType::Uuid if bytes.len() == UUID_BYTES => {
                 let digits: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
-                uuid_text(digits.as_bytes()).ok_or(WRONG_CLASS)
+                uuid_text(digits.as_bytes()).ok_or(TYPE_MISMATCH)
             }
-            _ => Err(WRONG_CLASS),
+            _ => Err(TYPE_MISMATCH),
         }
     }
 
-    /// From a floating-point number: only whole ones, for number columns.
-    pub fn from_double(&self, d: f64, usage: Use) -> Result<KeyValue, Unroutable> {
+    /// Converts a floating-point number to a key value. Supports only integral values and numeric columns.
+    pub fn from_double(&self, d: f64, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         let whole = d.fract() == 0.0 && d.abs() < EXACT_DOUBLE as f64;
         match self {
             KeyType::Integer { .. } | KeyType::Decimal { .. }
-                if whole && self.is_one_double("", usage) =>
+                if whole && self.is_exact_as_double("", usage) =>
             {
                 self.from_int(d as i128, usage)
             }
-            _ => Err(WRONG_CLASS),
+            _ => Err(TYPE_MISMATCH),
         }
     }
 
-    /// False if a server that compares the column's values and this text as doubles finds different ones
-    /// equal. What it stores is not compared.
-    fn is_one_double(&self, text: &str, usage: Use) -> bool {
+    /// Returns false if a server that compares the column with `text` as doubles could find different values
+    /// equal. Always true for values that are stored.
+    fn is_exact_as_double(&self, text: &str, usage: KeyUsage) -> bool {
         let digits = match self {
             KeyType::Decimal { precision, .. } => text.len().max(usize::from(*precision)),
             _ => text.len(),
         };
-        usage == Use::Store || digits <= EXACT_DOUBLE_DIGITS
+        usage == KeyUsage::Store || digits <= EXACT_DOUBLE_DIGITS
     }
 
-    /// From a date or date-time.
+    /// Converts a date or datetime to a key value.
     pub fn from_datetime(&self, d: DateTime) -> Result<KeyValue, Unroutable> {
         match self {
             KeyType::Date if d.micros == 0 => Ok(KeyValue::Time(d)),
             KeyType::DateTime { fsp } if d.fits(*fsp) => Ok(KeyValue::Time(d)),
-            KeyType::Date => Err(Unroutable("it has a time of day and the column has none")),
+            KeyType::Date => Err(Unroutable("it has a time part and the column has none")),
             KeyType::DateTime { .. } => {
                 Err(Unroutable("it has more fractional digits than the column"))
             }
-            _ => Err(WRONG_CLASS),
+            _ => Err(TYPE_MISMATCH),
         }
     }
 
-    /// The canonical text that is hashed; a server computes the same from its column.
+    /// Appends the canonical text that is hashed. A server can compute the same text from the column.
     pub(crate) fn hash_text(&self, value: &KeyValue, out: &mut HashText) {
         match (self, value) {
             (_, KeyValue::Null) => {}
@@ -320,7 +325,8 @@ impl KeyType {
         }
     }
 
-    /// True if equal values of both types hash and compare alike: their widest types are the same.
+    /// Returns true if equal values of both types hash and compare alike, that is, if their widest types are
+    /// equal.
     pub fn is_compatible(&self, other: &KeyType) -> bool {
         match (self, other) {
             (KeyType::Integer { .. }, KeyType::Integer { .. }) => true,
@@ -344,8 +350,8 @@ impl KeyType {
         }
     }
 
-    /// The widest type whose values hash and compare as those of this one: columns with one widest type
-    /// have equal values in one place.
+    /// Returns the widest type whose values hash and compare like this type's. Columns with the same widest
+    /// type route equal values to the same partition.
     pub(crate) fn widest(&self) -> KeyType {
         match self {
             KeyType::Integer { .. } => KeyType::Integer {
@@ -367,7 +373,7 @@ impl KeyType {
 
 const UUID_BYTES: usize = 16;
 
-/// A UUID as servers print it, from its usual spelling or from digits alone.
+/// Parses a UUID, with or without hyphens, into the form that servers print.
 fn uuid_text(s: &[u8]) -> Option<KeyValue> {
     const HYPHENS: [usize; 4] = [8, 13, 18, 23];
     let digits: Vec<u8> = match s.len() {
@@ -390,7 +396,7 @@ fn uuid_text(s: &[u8]) -> Option<KeyValue> {
     Some(KeyValue::Bytes(out))
 }
 
-/// Digits with an optional minus, no leading zeros: the text a server prints for an integer.
+/// Parses an integer in the form that a server prints: an optional minus sign and no leading zeros.
 fn canonical_int(s: &[u8]) -> Option<i128> {
     let text = std::str::from_utf8(s).ok()?;
     let n: i128 = text.parse().ok()?;
@@ -402,7 +408,7 @@ fn is_plain_decimal(t: &str) -> bool {
     !t.is_empty() && t.bytes().all(|b| b.is_ascii_digit() || b == b'.') && !t.starts_with('.')
 }
 
-/// `5.00` is 5.
+/// Strips a fraction of zeros: `5.00` becomes `5`.
 fn without_zero_fraction(text: &str) -> &str {
     match text.split_once('.') {
         Some((whole, frac)) if frac.bytes().all(|b| b == b'0') => whole,
@@ -410,7 +416,8 @@ fn without_zero_fraction(text: &str) -> &str {
     }
 }
 
-/// True for the text that a server makes of a decimal: no leading zeros, a digit before the point, no -0.
+/// Returns true if `t` is a decimal as a server prints it: no leading zeros, a digit before the point, and no
+/// -0.
 fn is_printed_decimal(t: &str) -> bool {
     let digits = t.strip_prefix('-').unwrap_or(t);
     let (whole, frac) = digits.split_once('.').unwrap_or((digits, "0"));
@@ -418,13 +425,13 @@ fn is_printed_decimal(t: &str) -> bool {
     let is_zero = digits.bytes().all(|b| matches!(b, b'0' | b'.'));
     are_digits(whole)
         && are_digits(frac)
-        // A server cuts what no DECIMAL has room for.
+        // A server truncates digits beyond the maximum precision of DECIMAL.
         && whole.len() + frac.len() <= 65
         && (whole == "0" || !whole.starts_with('0'))
         && !(is_zero && t.starts_with('-'))
 }
 
-/// The text of a key that is hashed; short ones need no allocation.
+/// A buffer for the canonical text of a key. Short keys need no allocation.
 #[derive(Debug, Clone, Default)]
 pub struct HashText(SmallVec<[u8; 64]>);
 
@@ -434,7 +441,7 @@ impl HashText {
         self.0.extend_from_slice(bytes);
     }
 
-    /// The bytes.
+    /// Returns the buffered bytes.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }

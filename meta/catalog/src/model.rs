@@ -1,4 +1,4 @@
-//! The catalog and what it holds.
+//! The catalog's data model: databases, tables and their placement.
 
 use crate::definition::TableDefinition;
 use crate::group::{Sharding, TableGroup};
@@ -7,36 +7,36 @@ use crate::key::KeyType;
 use crate::reshard::Reshard;
 use crate::shard::Shard;
 use crate::silence::Silence;
-use crate::stored::Stored;
+use crate::stored::StoredCatalog;
 use crate::traffic::TrafficRule;
 use crate::user::User;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Number of a shard.
+/// Shard id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ShardId(pub u32);
 
-/// Number of a table, never reused, the same through renames.
+/// Table id. It is never reused and does not change when the table is renamed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableId(pub u64);
 
-/// Number of a table group: tables whose equal keys live together.
+/// Id of a table group: tables whose rows with equal sharding keys are colocated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GroupId(pub u64);
 
-/// Database and table.
+/// A qualified table name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableName {
-    /// The database.
+    /// Database name.
     pub database: String,
-    /// The table.
+    /// Table name.
     pub table: String,
 }
 
 impl TableName {
-    /// From both parts.
+    /// Builds a name from a database name and a table name.
     pub fn new(database: impl Into<String>, table: impl Into<String>) -> Self {
         Self {
             database: database.into(),
@@ -44,13 +44,14 @@ impl TableName {
         }
     }
 
-    /// Both parts in backticks, as a statement names it.
+    /// Returns the name with both parts quoted in backticks, for use in SQL.
     pub fn quoted(&self) -> String {
         let [database, table] = [&self.database, &self.table].map(|n| n.replace('`', "``"));
         format!("`{database}`.`{table}`")
     }
 
-    /// As the object of a job: true if it is that table, or its database (which has an empty table name).
+    /// Returns true if this job object is `table` or its database. An empty table name stands for a whole
+    /// database.
     pub fn covers(&self, table: &TableName) -> bool {
         self.database == table.database && (self.table.is_empty() || self.table == table.table)
     }
@@ -65,34 +66,34 @@ impl std::fmt::Display for TableName {
 /// A logical database; it has the same name on every shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Database {
-    /// Where its single tables live.
+    /// The shard for the database's unsharded tables.
     pub default_shard: ShardId,
 }
 
 /// A column of the sharding key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyColumn {
-    /// Its name.
+    /// Column name.
     pub name: String,
-    /// Its type.
+    /// Column type.
     pub kind: KeyType,
 }
 
-/// Where a table's rows are.
+/// Where a table's rows are stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub enum Placement {
-    /// All on one shard.
+    /// An unsharded table, stored on one shard.
     Single(ShardId),
     /// A view, defined on one shard.
     View(ShardId),
-    /// The same rows on every shard.
+    /// A reference table, with a copy on every shard.
     Reference,
-    /// Spread by a function.
+    /// A sharded table, distributed by a sharding function.
     Sharded(Box<Sharding>),
 }
 
 impl Placement {
-    /// Name of the kind: single, view, reference or the function's.
+    /// Returns `single`, `view`, `reference`, or the kind of the sharding function.
     pub fn kind(&self) -> &'static str {
         match self {
             Placement::Single(_) => "single",
@@ -103,43 +104,44 @@ impl Placement {
     }
 }
 
-/// The AUTO_INCREMENT column of a table whose ids come from us.
+/// An AUTO_INCREMENT column whose values come from a sequence in the metadata service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutoIncrement {
-    /// Its name.
+    /// Column name.
     pub column: String,
-    /// Largest value that fits.
+    /// The largest value of the column's type.
     pub max: u64,
 }
 
-/// A table. What proposals and files say of one is a [`TableRecord`](crate::record::TableRecord).
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A table in the catalog. Proposals contain a [`TableRecord`](crate::record::TableRecord) instead, and
+/// deserialization goes through that type too.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Table {
-    /// Its number.
+    /// Table id.
     pub id: TableId,
-    /// Its name.
+    /// Qualified table name.
     pub name: TableName,
-    /// Where it is.
+    /// Where the rows are stored.
     pub placement: Placement,
-    /// What it is made of, as its shards had it when it was made, altered or read again.
+    /// The definition as read from the shards when the table was last created, altered or refreshed.
     pub definition: Arc<TableDefinition>,
-    /// Its AUTO_INCREMENT column, for sharded and reference tables.
+    /// The AUTO_INCREMENT column of a sharded or reference table.
     pub auto_increment: Option<AutoIncrement>,
 }
 
 impl Table {
-    /// True for a view, whatever the planner takes it for.
+    /// Returns true for a view, regardless of its placement.
     pub fn is_view(&self) -> bool {
         matches!(self.placement, Placement::View(_)) || self.definition.view.is_some()
     }
 
-    /// True if it has a column of this name.
+    /// Returns true if the table has a column of this name.
     pub fn has_column(&self, name: &str) -> bool {
         self.definition.column(name).is_some()
     }
 
-    /// The AUTO_INCREMENT column, if no shard can tell whether its values are unique: they are because they
-    /// come from one sequence.
+    /// Returns the AUTO_INCREMENT column if the shards cannot enforce its uniqueness, which then relies on
+    /// all values coming from one sequence.
     pub fn sequence_key(&self) -> Option<&str> {
         let id = &self.auto_increment.as_ref()?.column;
         let key = &self.sharding()?.key;
@@ -147,7 +149,7 @@ impl Table {
         unique.any(|u| !u.has_all(key)).then_some(id)
     }
 
-    /// The sharding, if it is sharded.
+    /// Returns the sharding of a sharded table.
     pub fn sharding(&self) -> Option<&Sharding> {
         match &self.placement {
             Placement::Sharded(s) => Some(s),
@@ -156,75 +158,76 @@ impl Table {
     }
 }
 
-/// A rule for a table that does not exist yet, as its clause's text.
+/// The sharding rule of a table that does not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingRule {
-    /// What follows SHARD BY.
+    /// The text after SHARD BY.
     pub clause: String,
 }
 
 /// Tables by database and name.
 pub type Tables = BTreeMap<TableName, Arc<Table>>;
 
-/// Table groups by number.
+/// Table groups by id.
 pub type Groups = BTreeMap<GroupId, Arc<TableGroup>>;
 
-/// Everything that proxies plan against. Copies share the tables until one changes them: most changes
-/// are steps of jobs.
+/// The metadata that proxies plan statements against. Clones share the tables copy-on-write, because most
+/// changes are job steps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Stored")]
+#[serde(try_from = "StoredCatalog")]
 pub struct Catalog {
     /// Increases by one with each change.
     pub epoch: u64,
-    /// Numbers given out so far to tables, groups and jobs.
+    /// The last id allocated to a table, table group or job.
     pub last_id: u64,
-    /// The shards.
+    /// Active shards by id.
     pub shards: BTreeMap<ShardId, Shard>,
-    /// The databases.
+    /// Databases by name.
     pub databases: BTreeMap<String, Database>,
-    /// The groups of the sharded tables; one without tables is gone.
+    /// The groups of the sharded tables. A group is dropped with its last table.
     #[serde(serialize_with = "values")]
     pub groups: Arc<Groups>,
-    /// The tables, by database and name.
+    /// Tables by qualified name.
     #[serde(serialize_with = "values")]
     pub tables: Arc<Tables>,
-    /// Rules that wait for their table.
+    /// Sharding rules that apply when their table is created.
     #[serde(serialize_with = "pairs")]
     pub rules: BTreeMap<TableName, PendingRule>,
-    /// Jobs that are not finished.
+    /// Unfinished DDL and import jobs.
     pub jobs: BTreeMap<JobId, Job>,
-    /// Shards that statements do not use yet: they get the reference tables first.
+    /// New shards that are still receiving the reference tables. Statements do not use them yet.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub joining: BTreeMap<ShardId, Shard>,
-    /// Servers of the other kind, which tables move from or to: no statement of a client goes there.
+    /// External servers, which tables are moved from or to. They receive no client statements.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub guests: BTreeMap<ShardId, Shard>,
-    /// Shards and guests that have left the cluster.
+    pub external_servers: BTreeMap<ShardId, Shard>,
+    /// Shards and external servers that were removed from the cluster.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub left: BTreeMap<ShardId, Shard>,
-    /// Tables on their way to other shards.
+    pub removed_shards: BTreeMap<ShardId, Shard>,
+    /// Unfinished resharding jobs.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reshards: BTreeMap<JobId, Arc<Reshard>>,
-    /// Tables that were moved, and the epoch since which their rows are where they are: a transaction that is
-    /// older would see the half-made copy that there was when it began.
-    #[serde(skip_serializing_if = "was_none_moved")]
+    /// The cutover epoch of each resharded table. A transaction that started earlier would see the incomplete
+    /// shadow table in its snapshot.
+    #[serde(skip_serializing_if = "no_moved_tables")]
     pub moved: Arc<BTreeMap<TableId, u64>>,
-    /// Who may log in at every proxy, and what they may do.
+    /// Cluster users by name. They can log in at every proxy.
     #[serde(skip_serializing_if = "no_users")]
     pub users: Arc<BTreeMap<String, User>>,
-    /// Statements that are refused or limited, by number.
+    /// Traffic rules by id.
     #[serde(skip_serializing_if = "no_traffic_rules")]
     pub traffic: Arc<BTreeMap<u64, TrafficRule>>,
-    /// Alerts that nobody wants to hear of, by number.
+    /// Alert silences by id.
     #[serde(skip_serializing_if = "no_silences")]
     pub silences: Arc<BTreeMap<u64, Silence>>,
-    /// By which its servers know it; empty until its first proxy has given it one.
+    /// The name that identifies the cluster to its servers. Empty until the first proxy sets it.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub cluster: String,
-    /// What SET GLOBAL gave the servers of all shards, by name.
+    /// Variables that SET GLOBAL has set on all shards, by name.
     #[serde(skip_serializing_if = "no_globals")]
     pub globals: Arc<BTreeMap<String, String>>,
-    /// The servers have lower_case_table_names=1: all names of databases and tables here are in lower case.
+    /// True if the shards have `lower_case_table_names=1`. All database and table names in the catalog are
+    /// then in lower case.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lower_case_names: bool,
 }
@@ -241,7 +244,7 @@ fn no_traffic_rules(rules: &Arc<BTreeMap<u64, TrafficRule>>) -> bool {
     rules.is_empty()
 }
 
-fn was_none_moved(moved: &Arc<BTreeMap<TableId, u64>>) -> bool {
+fn no_moved_tables(moved: &Arc<BTreeMap<TableId, u64>>) -> bool {
     moved.is_empty()
 }
 
@@ -250,18 +253,18 @@ fn no_users(users: &Arc<BTreeMap<String, User>>) -> bool {
 }
 
 impl Catalog {
-    /// A table by name.
+    /// Looks up a table by name.
     pub fn table(&self, database: &str, table: &str) -> Option<&Arc<Table>> {
-        // A lookup without building the key would need a borrowed pair; plans are cached instead.
+        // Avoiding the key allocation would need a borrowed pair type. Plans are cached instead.
         self.tables.get(&TableName::new(database, table))
     }
 
-    /// The tables, to change them. A sharded one comes in by [`Catalog::insert_table`].
+    /// Returns the tables for modification. Use [`Catalog::insert_table`] to add a sharded table.
     pub(crate) fn tables_mut(&mut self) -> &mut Tables {
         Arc::make_mut(&mut self.tables)
     }
 
-    /// Puts a table in as it is, with its group, in place of the one of its name.
+    /// Adds or replaces a table, together with its table group, without validation.
     pub fn insert_table(&mut self, table: Table) {
         if let Some(s) = table.sharding() {
             Arc::make_mut(&mut self.groups).insert(s.group.id, s.group.clone());
@@ -270,7 +273,7 @@ impl Catalog {
             .insert(table.name.clone(), Arc::new(table));
     }
 
-    /// Takes the groups out that have no table any more.
+    /// Removes table groups that have no tables.
     pub(crate) fn drop_empty_groups(&mut self) {
         let of = |t: &Arc<Table>| Some(t.sharding()?.group.id);
         let used: BTreeSet<_> = self.tables.values().filter_map(of).collect();
@@ -279,35 +282,36 @@ impl Catalog {
         }
     }
 
-    /// The users, to change them.
+    /// Returns the users for modification.
     pub(crate) fn users_mut(&mut self) -> &mut BTreeMap<String, User> {
         Arc::make_mut(&mut self.users)
     }
 
-    /// A shard by name.
+    /// Looks up an active shard by name.
     pub fn shard_named(&self, name: &str) -> Option<&Shard> {
         self.shards.values().find(|s| s.name == name)
     }
 
-    /// Name of a shard, for messages.
+    /// Returns the name of a shard or external server for messages, or `?` if the id is unknown.
     pub fn shard_name(&self, id: ShardId) -> &str {
-        let beside = || self.joining.get(&id).or_else(|| self.left.get(&id));
-        let shard = self.shards.get(&id).or_else(beside);
-        let shard = shard.or_else(|| self.guests.get(&id));
+        let inactive = || self.joining.get(&id).or_else(|| self.removed_shards.get(&id));
+        let shard = self.shards.get(&id).or_else(inactive);
+        let shard = shard.or_else(|| self.external_servers.get(&id));
         shard.map_or("?", |s| &s.name)
     }
 
-    /// All shard numbers, ascending.
+    /// Returns the ids of all active shards in ascending order.
     pub fn shard_ids(&self) -> Vec<ShardId> {
         self.shards.keys().copied().collect()
     }
 
-    /// Where statements go that any shard can answer: the database's shard, else the first.
+    /// Returns the shard for statements that any shard can run: the database's default shard, or else the
+    /// first enabled shard.
     pub fn default_shard(&self, database: Option<&str>) -> Option<ShardId> {
         let of_db = database
             .and_then(|d| self.databases.get(d))
             .map(|d| d.default_shard)
-            .filter(|s| !self.is_let_go(*s));
+            .filter(|s| !self.is_detaching(*s));
         of_db.or_else(|| self.open_shards().next())
     }
 }

@@ -1,44 +1,45 @@
-//! Whether the servers keep names of databases and tables in lower case (lower_case_table_names=1).
+//! Support for shards that store database and table names in lower case (`lower_case_table_names=1`).
 
 use crate::command::Rejected;
 use crate::model::{Catalog, TableName};
 
-fn has_capital(name: &str) -> bool {
+fn has_uppercase(name: &str) -> bool {
     name.chars().any(|c| c.to_lowercase().next() != Some(c))
 }
 
-fn has_capitals(name: &TableName) -> bool {
-    has_capital(&name.database) || has_capital(&name.table)
+fn table_has_uppercase(name: &TableName) -> bool {
+    has_uppercase(&name.database) || has_uppercase(&name.table)
 }
 
 impl Catalog {
-    /// Names are not folded here: servers that were started with the setting by mistake still have the
-    /// capitals, and could not be used again.
+    /// Records the setting. Existing names are not lowercased: servers that were started with the setting by
+    /// mistake still have the uppercase names, and would become unusable.
     pub(crate) fn set_name_case(&mut self, lower_case: bool) -> Result<(), Rejected> {
-        if let Some(name) = self.name_with_capital().filter(|_| lower_case) {
+        if let Some(name) = self.find_uppercase_name().filter(|_| lower_case) {
             return Err(Rejected::Invalid(format!(
-                "the catalog has the name {name}, which is not in lower case"
+                "the catalog contains the name {name}, which is not in lower case"
             )));
         }
         self.lower_case_names = lower_case;
         Ok(())
     }
 
-    fn name_with_capital(&self) -> Option<String> {
+    fn find_uppercase_name(&self) -> Option<String> {
         let of_traffic = self.traffic.values().flat_map(|rule| &rule.database);
         let mut databases = self.databases.keys().chain(of_traffic);
         let of_jobs = self.jobs.values().flat_map(|job| &job.objects);
         let mut tables = self.tables.keys().chain(self.rules.keys()).chain(of_jobs);
-        let database = databases.find(|name| has_capital(name)).cloned();
-        database.or_else(|| tables.find(|t| has_capitals(t)).map(TableName::to_string))
+        let database = databases.find(|name| has_uppercase(name)).cloned();
+        database.or_else(|| tables.find(|t| table_has_uppercase(t)).map(TableName::to_string))
     }
 
-    /// Refuses names that no statement would find.
+    /// Rejects names with uppercase letters if the shards store names in lower case, because no statement
+    /// could find them.
     pub(crate) fn check_name_case(&self, names: &[TableName]) -> Result<(), Rejected> {
         let mut names = names.iter().filter(|_| self.lower_case_names);
-        match names.find(|name| has_capitals(name)) {
+        match names.find(|name| table_has_uppercase(name)) {
             Some(name) => Err(Rejected::Invalid(format!(
-                "the servers keep names in lower case, and {name} has a capital"
+                "the shards store names in lower case, but {name} has an uppercase letter"
             ))),
             None => Ok(()),
         }
@@ -59,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_catalog_that_says_nothing_has_names_as_written() {
+    fn names_are_case_sensitive_by_default() {
         let read = |catalog: &Catalog| {
             let text = serde_json::to_string(catalog).unwrap();
             let read: Catalog = serde_json::from_str(&text).unwrap();
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn capitals_and_lower_case_names_exclude_each_other() {
+    fn uppercase_names_conflict_with_lower_case_table_names() {
         let with_capital = Catalog::default().apply(&rule("Äb")).unwrap();
         let why = with_capital.apply(&FOLD).unwrap_err().to_string();
         assert!(why.contains("d.Äb"), "{why}");

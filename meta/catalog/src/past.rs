@@ -1,4 +1,4 @@
-//! What became of redistributions, for people: when each began, switched and ended, and on whose order.
+//! History of resharding jobs: who started each job, and when it started, cut over and ended.
 
 use crate::job::JobId;
 use crate::model::Catalog;
@@ -6,112 +6,112 @@ use crate::reshard::{Reshard, ReshardProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Redistributions that are remembered, those on their way among them.
-const REMEMBERED_MAX: usize = 500;
+/// Maximum number of jobs in the history, including running ones.
+const HISTORY_MAX: usize = 500;
 
-/// How a redistribution ended.
+/// The outcome of a resharding job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ReshardEnd {
-    /// The new copies serve.
-    Moved,
-    /// It had switched, and was taken back.
-    TakenBack,
-    /// It was given up before it switched.
+pub enum ReshardOutcome {
+    /// The job cut over to the new placement.
+    Completed,
+    /// The job cut over and was then rolled back.
+    RolledBack,
+    /// The job was cancelled before its cutover.
     Cancelled,
 }
 
-impl ReshardEnd {
-    /// It in words.
+impl ReshardOutcome {
+    /// Returns the outcome as text.
     pub fn name(self) -> &'static str {
         match self {
-            ReshardEnd::Moved => "moved",
-            ReshardEnd::TakenBack => "taken back",
-            ReshardEnd::Cancelled => "cancelled",
+            ReshardOutcome::Completed => "completed",
+            ReshardOutcome::RolledBack => "rolled back",
+            ReshardOutcome::Cancelled => "cancelled",
         }
     }
 }
 
-/// A redistribution from its order to its end. Times are in milliseconds since 1970.
+/// The history entry of a resharding job. Times are Unix milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReshardRecord {
-    /// Its number.
+    /// Job id.
     pub job: JobId,
-    /// What was asked for.
+    /// Description of the job.
     pub text: String,
-    /// Who asked.
+    /// The user who started the job.
     pub who: String,
-    /// When it began.
-    pub began_ms: u64,
-    /// When the new copies first served.
-    pub switched_ms: Option<u64>,
-    /// When it was over, and how; `None` while it is on its way.
-    pub ended: Option<(u64, ReshardEnd)>,
-    /// Rows that were copied.
+    /// Start time.
+    pub started_at_ms: u64,
+    /// Time of the first cutover.
+    pub cutover_at_ms: Option<u64>,
+    /// End time and outcome; `None` while the job is running.
+    pub ended: Option<(u64, ReshardOutcome)>,
+    /// Number of rows copied.
     pub rows: u64,
-    /// For how long statements waited for the switch, in milliseconds.
+    /// How long statements were buffered during the cutover, in milliseconds.
     pub pause_ms: Option<u64>,
 }
 
 impl ReshardRecord {
-    fn note(&mut self, now: &Reshard, at_ms: u64) {
-        if now.phase.is_switched() && self.switched_ms.is_none() {
-            self.switched_ms = Some(at_ms);
+    fn record_cutover(&mut self, now: &Reshard, at_ms: u64) {
+        if now.phase.is_cut_over() && self.cutover_at_ms.is_none() {
+            self.cutover_at_ms = Some(at_ms);
         }
     }
 
-    fn note_progress(&mut self, progress: &ReshardProgress) {
-        // The way back counts anew.
+    fn record_progress(&mut self, progress: &ReshardProgress) {
+        // The counters restart when the direction is reversed for the rollback window.
         let rows = progress.tables.iter().map(|t| t.copied).sum();
         self.rows = self.rows.max(rows);
         self.pause_ms = progress.pause_ms.or(self.pause_ms);
     }
 }
 
-/// Notes what a change has made of the redistributions: `before` are those of before it.
-pub(crate) fn note(
-    past: &mut VecDeque<ReshardRecord>,
+/// Updates the history with the difference between the catalogs before and after a change.
+pub(crate) fn update_history(
+    history: &mut VecDeque<ReshardRecord>,
     (before, catalog): (&Catalog, &Catalog),
     progress: &BTreeMap<JobId, ReshardProgress>,
     (who, at_ms): (&str, u64),
 ) {
     for (id, now) in &catalog.reshards {
         if !before.reshards.contains_key(id) {
-            past.push_back(ReshardRecord {
+            history.push_back(ReshardRecord {
                 job: *id,
-                text: now.asked.text.clone(),
+                text: now.spec.text.clone(),
                 who: who.to_string(),
-                began_ms: at_ms,
-                switched_ms: None,
+                started_at_ms: at_ms,
+                cutover_at_ms: None,
                 ended: None,
                 rows: 0,
                 pause_ms: None,
             });
         }
-        if let Some(record) = past.iter_mut().rev().find(|r| r.job == *id) {
-            record.note(now, at_ms);
+        if let Some(record) = history.iter_mut().rev().find(|r| r.job == *id) {
+            record.record_cutover(now, at_ms);
             if let Some(progress) = progress.get(id) {
-                record.note_progress(progress);
+                record.record_progress(progress);
             }
         }
     }
     for (id, last) in &before.reshards {
         let is_over = !catalog.reshards.contains_key(id);
-        let known = past.iter_mut().rev().find(|r| r.job == *id);
+        let known = history.iter_mut().rev().find(|r| r.job == *id);
         let Some(record) = known.filter(|_| is_over) else {
             continue;
         };
         if let Some(progress) = progress.get(id) {
-            record.note_progress(progress);
+            record.record_progress(progress);
         }
-        let how = match (last.phase.is_switched(), record.switched_ms) {
-            (true, _) => ReshardEnd::Moved,
-            (false, Some(_)) => ReshardEnd::TakenBack,
-            (false, None) => ReshardEnd::Cancelled,
+        let outcome = match (last.phase.is_cut_over(), record.cutover_at_ms) {
+            (true, _) => ReshardOutcome::Completed,
+            (false, Some(_)) => ReshardOutcome::RolledBack,
+            (false, None) => ReshardOutcome::Cancelled,
         };
-        record.ended = Some((at_ms, how));
+        record.ended = Some((at_ms, outcome));
     }
-    while past.len() > REMEMBERED_MAX {
-        past.pop_front();
+    while history.len() > HISTORY_MAX {
+        history.pop_front();
     }
 }

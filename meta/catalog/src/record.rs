@@ -1,16 +1,15 @@
-//! A table as proposals and files have it: with its function, or with the number of its group.
+//! The serialized form of a table, with either its sharding function or the id of its table group.
 //!
-//! A proposal states the function, because the group may not be there yet. This was also how earlier
-//! versions kept every table.
+//! Proposals include the function, because the group may not exist yet. A stored catalog has only the id.
 
 use crate::definition::TableDefinition;
 use crate::function::Function;
 use crate::group::{Sharding, TableGroup};
 use crate::model::*;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Where a table's rows are, as it is written.
+/// The serialized form of a [`Placement`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlacementRecord {
     /// See [`Placement::Single`].
@@ -23,39 +22,35 @@ pub enum PlacementRecord {
     Sharded(Box<ShardingRecord>),
 }
 
-/// How a sharded table is placed, as it is written.
+/// The serialized form of a [`Sharding`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardingRecord {
     /// The sharding key.
     pub key: Vec<KeyColumn>,
-    /// The function; without one the group must be there.
+    /// The sharding function. If absent, the group must exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<Function>,
-    /// The group; 0 is the one that is placed alike, or else a new one.
+    /// The table group. 0 selects an existing group with the same placement, or else creates one.
     pub group: GroupId,
 }
 
-/// A table as it is written.
+/// The serialized form of a [`Table`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableRecord {
-    /// Its number; 0 for a new table.
+    /// Table id; 0 for a new table.
     pub id: TableId,
-    /// Its name.
+    /// Qualified table name.
     pub name: TableName,
-    /// Where it is.
+    /// Where the rows are stored.
     pub placement: PlacementRecord,
-    /// Columns that an INSERT without a column list fills, in order: what earlier versions know of it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub columns: Vec<String>,
-    /// What it is made of.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub definition: Option<Arc<TableDefinition>>,
+    /// The table definition.
+    pub definition: Arc<TableDefinition>,
     /// See [`Table::auto_increment`].
     pub auto_increment: Option<AutoIncrement>,
 }
 
 impl PlacementRecord {
-    /// Name of the kind: single, view, reference, or the function's.
+    /// Returns `single`, `view`, `reference`, or the kind of the sharding function.
     pub fn kind(&self) -> &'static str {
         match self {
             PlacementRecord::Single(_) => "single",
@@ -90,46 +85,15 @@ impl From<&Table> for TableRecord {
                 Placement::Reference => PlacementRecord::Reference,
                 Placement::Sharded(s) => PlacementRecord::Sharded(Box::new((&**s).into())),
             },
-            columns: t.definition.visible_names(),
-            definition: t.definition.is_whole().then(|| t.definition.clone()),
+            definition: t.definition.clone(),
             auto_increment: t.auto_increment.clone(),
         }
     }
 }
 
-/// As files have it: in its group, and without what the definition says already.
-impl Serialize for Table {
-    fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        struct Written<'a> {
-            id: TableId,
-            name: &'a TableName,
-            placement: &'a Placement,
-            #[serde(skip_serializing_if = "Vec::is_empty")]
-            columns: Vec<String>,
-            #[serde(skip_serializing_if = "Option::is_none")]
-            definition: Option<&'a TableDefinition>,
-            auto_increment: &'a Option<AutoIncrement>,
-        }
-        let definition = Some(&*self.definition).filter(|d| d.is_whole());
-        let written = Written {
-            id: self.id,
-            name: &self.name,
-            placement: &self.placement,
-            columns: match definition {
-                Some(_) => Vec::new(),
-                None => self.definition.visible_names(),
-            },
-            definition,
-            auto_increment: &self.auto_increment,
-        };
-        written.serialize(s)
-    }
-}
-
 impl Catalog {
-    /// Puts a table in. Numbers that are 0 are given out, the table's before its group's: every version
-    /// gives the same ones.
+    /// Adds or replaces a table. Ids that are 0 are allocated, the table's before the group's; replaying a
+    /// log depends on this order.
     pub(crate) fn put_record(&mut self, record: TableRecord) -> Result<(), String> {
         let id = match record.id {
             TableId(0) => TableId(self.next_id()),
@@ -145,10 +109,7 @@ impl Catalog {
             id,
             name: record.name,
             placement,
-            definition: match record.definition {
-                Some(definition) => definition,
-                None => Arc::new(TableDefinition::of_names(record.columns)),
-            },
+            definition: record.definition,
             auto_increment: record.auto_increment,
         });
         Ok(())
@@ -159,7 +120,8 @@ impl Catalog {
         self.last_id
     }
 
-    /// The sharding, in the group that it names or that is placed alike; that one is made if need be.
+    /// Resolves a sharding to the group that it names or to one with the same placement, and builds a new
+    /// group if there is none.
     fn sharding(&mut self, record: ShardingRecord) -> Result<Sharding, String> {
         let ShardingRecord {
             key,
@@ -169,15 +131,15 @@ impl Catalog {
         if let Some(known) = self.groups.get(&group) {
             if function.is_some_and(|f| f != known.function()) {
                 let id = group.0;
-                return Err(format!("table group {id} has another function by now"));
+                return Err(format!("the sharding function of table group {id} has changed"));
             }
             return Sharding::in_group(key, known.clone());
         }
-        let function = function.ok_or_else(|| format!("there is no table group {}", group.0))?;
+        let function = function.ok_or_else(|| format!("table group {} does not exist", group.0))?;
         let mut new = TableGroup::of_function(group, &function, &key)?;
         if group == GroupId(0) {
-            if let Some(alike) = self.groups.values().find(|g| g.is_placed_like(&new)) {
-                return Sharding::in_group(key, alike.clone());
+            if let Some(same_placement) = self.groups.values().find(|g| g.is_placed_like(&new)) {
+                return Sharding::in_group(key, same_placement.clone());
             }
             new.id = GroupId(self.next_id());
         }

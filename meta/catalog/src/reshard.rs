@@ -1,9 +1,9 @@
-//! Online redistribution: tables whose rows are on their way to other shards.
+//! The catalog state of online resharding jobs.
 //!
-//! The new copies of the tables are filled beside the old ones and follow their changes; a switch takes the
-//! old ones away and puts the new ones in their place. Afterwards the old ones follow, so that the way back
-//! stays open. What is written here is what must survive the process that does the work; how far the rows
-//! are, it notes on the shards, and for people in a [`ReshardProgress`].
+//! A job backfills shadow tables and applies the changes of the live tables to them. The cutover swaps the
+//! two. During the rollback window, changes are applied to the old tables. This module holds the state that
+//! must survive the process running the job. Checkpoints are stored on the shards, and [`ReshardProgress`] is
+//! only for display.
 
 mod leave;
 
@@ -19,39 +19,40 @@ use crate::shard::Shard;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// A table, where its rows were and where they go.
+/// A table that a resharding job moves, with its old and new placement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moved {
-    /// Its name.
+pub struct TableMove {
+    /// Table name.
     pub name: TableName,
-    /// Its placement before.
+    /// The old placement.
     pub before: PlacementRecord,
-    /// Its placement afterwards.
+    /// The new placement.
     pub after: PlacementRecord,
-    /// Its AUTO_INCREMENT column afterwards, if ids come from the metadata service then.
+    /// The AUTO_INCREMENT column after the cutover, if its values then come from the metadata service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_increment: Option<AutoIncrement>,
-    /// The same before, for the way back.
+    /// The AUTO_INCREMENT column before the cutover, for a rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_increment_before: Option<AutoIncrement>,
-    /// Of a table that comes from a guest, or goes to one.
+    /// Set if the table moves from or to an external server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub translation: Option<Arc<Translation>>,
 }
 
-impl Moved {
-    /// A table that is to have this placement, and ids from the metadata service for this column.
-    pub fn new(table: &Table, after: Placement, auto_increment: Option<AutoIncrement>) -> Moved {
+impl TableMove {
+    /// Builds the move of `table` to the placement `after`. `auto_increment` is the column whose values will
+    /// come from the metadata service.
+    pub fn new(table: &Table, after: Placement, auto_increment: Option<AutoIncrement>) -> TableMove {
         let changed = Table {
             placement: after,
             ..table.clone()
         };
         let mut after = TableRecord::from(&changed).placement;
         if let PlacementRecord::Sharded(s) = &mut after {
-            // The group that is placed alike, or a new one.
+            // Select an existing group with the same placement, or create one.
             s.group = GroupId(0);
         }
-        Moved {
+        TableMove {
             name: table.name.clone(),
             before: TableRecord::from(table).placement,
             after,
@@ -61,8 +62,8 @@ impl Moved {
         }
     }
 
-    /// True if every shard has a part in it: one that comes later would lack something.
-    fn is_of_every_shard(&self) -> bool {
+    /// Returns true if the move involves every shard, so that a shard added during it would be incomplete.
+    fn involves_every_shard(&self) -> bool {
         use PlacementRecord::{Reference, Sharded};
         match (&self.before, &self.after) {
             (Reference, _) | (_, Reference) => true,
@@ -73,92 +74,75 @@ impl Moved {
     }
 }
 
-/// What is asked for.
+/// The specification of a resharding job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewReshard {
-    /// What was asked, for people.
+    /// Human-readable description.
     pub text: String,
-    /// The tables; those of a group go together.
-    pub tables: Vec<Moved>,
-    /// Shards that get copies of these reference tables, and are used afterwards.
+    /// The tables to move. The tables of a group move together.
+    pub tables: Vec<TableMove>,
+    /// New shards that receive copies of the reference tables in `tables`, and then become active.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joins: Vec<ShardId>,
-    /// Shards that leave the cluster: nothing is there but copies of these reference tables.
+    /// Shards to remove. They store nothing but copies of the reference tables in `tables`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaves: Vec<ShardId>,
-    /// How far it is to go by itself.
+    /// How far the job proceeds without another admin command.
     pub goal: Goal,
-    /// How fast, and how patiently.
+    /// Throttling and timeouts.
     pub limits: ReshardLimits,
 }
 
 impl NewReshard {
-    /// Tables stay where they are, and there are other shards afterwards: it has no way back.
+    /// Returns true if the job adds or removes shards instead of moving tables. Such a job cannot be rolled
+    /// back.
     fn changes_shards(&self) -> bool {
         !self.joins.is_empty() || !self.leaves.is_empty()
     }
 }
 
-/// How far a redistribution is to go.
+/// The state that a resharding job works toward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
-    /// Up to where it could switch.
+    /// Backfill and catch up, then wait for the command to cut over.
     Ready,
-    /// The new copies serve.
-    Switched,
-    /// The old ones serve again.
-    SwitchedBack,
-    /// What does not serve is dropped, and the job is over.
-    Ended,
+    /// Cut over to the new placement.
+    CutOver,
+    /// Roll the cutover back to the old placement.
+    RolledBack,
+    /// Drop the shadow tables and finish the job.
+    Finished,
 }
 
-/// How fast, and how patiently.
+/// Throttling and timeouts of a resharding job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReshardLimits {
-    /// No rows are copied, and no tables switched; changes are still followed.
+    /// Suspends backfill and cutover. Catch-up continues.
     pub paused: bool,
-    /// Rows copied in a second at most; 0 is no limit.
+    /// Maximum rows copied per second; 0 for no limit.
     pub rows_per_second: u64,
-    /// Statements running on a source or target above which copying waits; 0 is no limit.
+    /// Backfill waits while a source or target has more running statements than this; 0 for no limit.
     pub threads_running_max: u32,
-    /// Seconds that a replica of a source or target may be behind before copying waits; 0 is no limit.
-    #[serde(default = "replica_lag_s_max")]
+    /// Backfill waits while a replica of a source or target lags by more seconds than this; 0 for no limit.
     pub replica_lag_s_max: u32,
-    /// Milliseconds that a small commit may take on a source or target before copying waits; 0 is no limit.
-    #[serde(default = "commit_ms_max")]
+    /// Backfill waits while a small commit on a source or target takes more milliseconds than this; 0 for no
+    /// limit.
     pub commit_ms_max: u32,
-    /// Part of the time, in percent, in which rows are copied: between two stretches is a rest. 1 to 100.
-    #[serde(default = "work_percent_max")]
+    /// Percentage of the time spent copying, 1 to 100. Backfill sleeps between chunks for the rest.
     pub work_percent_max: u8,
-    /// Shards that rows are copied from at the same time; 0 is no limit.
-    #[serde(default)]
+    /// Maximum number of shards copied from concurrently; 0 for no limit.
     pub streams_max: u16,
-    /// Longest time that statements on the tables wait for one attempt to switch.
+    /// Maximum time that one cutover attempt buffers statements, in milliseconds.
     pub pause_ms_max: u32,
-    /// The old copies follow for so long after the switch; then they are dropped.
-    pub way_back_s: u64,
-    /// A transaction that has used one of the tables may keep the switch waiting for so long; then its
-    /// connection is ended. 0 is no limit.
-    #[serde(default)]
+    /// How long the old tables are kept up to date after the cutover before they are dropped, in seconds.
+    pub rollback_window_s: u64,
+    /// Seconds that a transaction which has used one of the tables may block the cutover before its
+    /// connection is killed; 0 for no limit.
     pub transaction_s_max: u32,
-    /// Rows are copied, and tables switched, in this part of the day; changes are followed all the time.
+    /// The daily window for backfill and cutover. Catch-up runs at all times.
     #[serde(default, skip_serializing_if = "DayWindow::is_always")]
     pub between: DayWindow,
-}
-
-/// A replica that applications read from should not be further behind than this.
-fn replica_lag_s_max() -> u32 {
-    10
-}
-
-/// A disk on which a commit takes this long has more to do than it can.
-fn commit_ms_max() -> u32 {
-    1_000
-}
-
-fn work_percent_max() -> u8 {
-    100
 }
 
 impl Default for ReshardLimits {
@@ -167,163 +151,168 @@ impl Default for ReshardLimits {
             paused: false,
             rows_per_second: 0,
             threads_running_max: 64,
-            replica_lag_s_max: replica_lag_s_max(),
-            commit_ms_max: commit_ms_max(),
-            work_percent_max: work_percent_max(),
+            // A replica that applications read from should not lag more than this.
+            replica_lag_s_max: 10,
+            // A disk on which a commit takes this long is saturated.
+            commit_ms_max: 1_000,
+            work_percent_max: 100,
             streams_max: 0,
             pause_ms_max: 1_000,
-            way_back_s: 24 * 3600,
+            rollback_window_s: 24 * 3600,
             transaction_s_max: 0,
             between: DayWindow::default(),
         }
     }
 }
 
-/// Which tables serve, and what is done to the others.
+/// The phase of a resharding job, which determines whether the old or the new tables serve statements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReshardPhase {
-    /// The old ones serve; the new ones are filled, and follow.
+    /// The old tables serve. The new ones are backfilled and catch up.
     Copying,
-    /// The old ones serve, and no statement may use them until the switch is made or given up.
-    Held,
-    /// The new ones serve since then, by milliseconds since 1970; the old ones follow.
-    Switched(u64),
-    /// The new ones serve, and no statement may use them until the switch back is made or given up.
-    HeldBack(u64),
-    /// The new ones serve if true, the old ones otherwise; the others are being dropped.
-    Ending(bool),
+    /// The old tables are still live, but statements on them are buffered until the cutover completes or is
+    /// aborted.
+    Buffering,
+    /// The new tables have served since this Unix time in milliseconds. The old ones are kept up to date.
+    CutOver(u64),
+    /// The new tables are still live, but statements on them are buffered until the rollback completes or is
+    /// aborted.
+    RollbackBuffering(u64),
+    /// The new tables serve if true, else the old ones. The others are being dropped.
+    Cleanup(bool),
 }
 
 impl ReshardPhase {
-    /// One word for it.
+    /// Returns the name of the phase.
     pub fn name(self) -> &'static str {
         match self {
             ReshardPhase::Copying => "copying",
-            ReshardPhase::Held => "held",
-            ReshardPhase::Switched(_) => "switched",
-            ReshardPhase::HeldBack(_) => "held_back",
-            ReshardPhase::Ending(_) => "ending",
+            ReshardPhase::Buffering => "buffering",
+            ReshardPhase::CutOver(_) => "cut_over",
+            ReshardPhase::RollbackBuffering(_) => "rollback_buffering",
+            ReshardPhase::Cleanup(_) => "cleanup",
         }
     }
 
-    /// Statements on the tables wait.
-    pub fn is_held(self) -> bool {
-        matches!(self, ReshardPhase::Held | ReshardPhase::HeldBack(_))
+    /// Returns true while statements on the tables are buffered.
+    pub fn is_buffering(self) -> bool {
+        matches!(self, ReshardPhase::Buffering | ReshardPhase::RollbackBuffering(_))
     }
 
-    /// The new ones serve.
-    pub fn is_switched(self) -> bool {
+    /// Returns true if the new tables are the live ones.
+    pub fn is_cut_over(self) -> bool {
         use ReshardPhase::*;
-        matches!(self, Switched(_) | HeldBack(_) | Ending(true))
+        matches!(self, CutOver(_) | RollbackBuffering(_) | Cleanup(true))
     }
 }
 
-/// A redistribution on its way.
+/// An unfinished resharding job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reshard {
-    /// What was asked for.
-    pub asked: NewReshard,
-    /// How far it is.
+    /// The job's specification.
+    pub spec: NewReshard,
+    /// The current phase.
     pub phase: ReshardPhase,
-    /// The incarnation of the proxy that does the work; 0 before the first one has taken it.
+    /// Incarnation of the proxy that runs the job; 0 until a proxy takes it.
     pub driver: u64,
-    /// The catalog's epoch when it began: transactions that are older may use the tables unnoticed.
+    /// The catalog epoch at which the job started. Older transactions may use the tables without holding
+    /// table claims.
     pub since: u64,
 }
 
-/// A step of a redistribution.
+/// A state transition of a resharding job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReshardStep {
-    /// A proxy takes the work over from the one that had it.
-    Drive {
-        /// The incarnation.
+    /// A proxy takes the job over from its current driver.
+    TakeOver {
+        /// The new driver's incarnation.
         by: u64,
-        /// The one that it thinks has it.
+        /// The expected current driver. The step is rejected if the job has another one.
         instead_of: u64,
     },
-    /// Statements on the tables wait from now on.
-    Hold,
-    /// They go on; nothing has changed.
-    Release,
-    /// The others serve from now on.
-    Switch {
-        /// Milliseconds since 1970.
+    /// Starts buffering statements on the tables.
+    StartBuffering,
+    /// Stops buffering without a cutover.
+    StopBuffering,
+    /// Swaps the live and shadow tables, for a cutover or a rollback.
+    Cutover {
+        /// Unix time in milliseconds.
         at_ms: u64,
     },
-    /// What does not serve is dropped from now on.
-    End,
-    /// It is dropped: the job is over.
-    Forget,
-    /// Another goal.
-    Aim(Goal),
-    /// Other limits.
-    Limit(ReshardLimits),
+    /// Starts dropping the tables that no longer serve.
+    StartCleanup,
+    /// Removes the job after its cleanup.
+    Remove,
+    /// Changes the job's goal.
+    SetGoal(Goal),
+    /// Changes the job's limits.
+    SetLimits(ReshardLimits),
 }
 
 impl ReshardStep {
-    /// The step for the audit; `None` for those without a consequence.
+    /// Describes the step for the audit log. Returns `None` for steps that are not logged.
     pub(crate) fn audit_text(&self, job: JobId) -> Option<String> {
         let what = match self {
-            ReshardStep::Hold | ReshardStep::Forget => return None,
-            ReshardStep::Release => "has given up an attempt to switch".to_string(),
-            ReshardStep::Drive { by, .. } => format!("is driven by incarnation {by}"),
-            ReshardStep::Switch { .. } => "has switched the tables".to_string(),
-            ReshardStep::End => "drops what does not serve".to_string(),
-            ReshardStep::Aim(goal) => match goal {
-                Goal::Ready => "prepares, and waits for the order to switch".to_string(),
-                Goal::Switched => "is to switch".to_string(),
-                Goal::SwitchedBack => "is to switch back".to_string(),
-                Goal::Ended => "is to end".to_string(),
+            ReshardStep::StartBuffering | ReshardStep::Remove => return None,
+            ReshardStep::StopBuffering => "aborted a cutover attempt".to_string(),
+            ReshardStep::TakeOver { by, .. } => format!("is now run by incarnation {by}"),
+            ReshardStep::Cutover { .. } => "cut over its tables".to_string(),
+            ReshardStep::StartCleanup => "started dropping its shadow tables".to_string(),
+            ReshardStep::SetGoal(goal) => match goal {
+                Goal::Ready => "was told to wait for the cutover command".to_string(),
+                Goal::CutOver => "was told to cut over".to_string(),
+                Goal::RolledBack => "was told to roll back".to_string(),
+                Goal::Finished => "was told to finish".to_string(),
             },
-            ReshardStep::Limit(l) if l.paused => "is paused".to_string(),
-            ReshardStep::Limit(_) => "runs with other limits".to_string(),
+            ReshardStep::SetLimits(l) if l.paused => "was paused".to_string(),
+            ReshardStep::SetLimits(_) => "was given new limits".to_string(),
         };
-        Some(format!("redistribution {} {what}", job.0))
+        Some(format!("resharding job {} {what}", job.0))
     }
 }
 
-/// How far the rows are: for people, and lost without harm.
+/// The progress of a resharding job. Used only for display, so losing it is harmless.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReshardProgress {
-    /// What it is doing.
+    /// Description of the current activity.
     pub stage: String,
-    /// Rows copied so far, by table.
+    /// Progress per table.
     pub tables: Vec<TableProgress>,
-    /// Rows copied in the last seconds, by second.
+    /// Recent copy rate.
     pub rows_per_second: u64,
-    /// How old the last change is that the copies do not have yet.
+    /// Replication lag of the shadow tables, in milliseconds.
     pub lag_ms: u64,
-    /// For how long statements waited for the switch.
+    /// How long statements were buffered during the cutover, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// Attempts to switch that were given up.
-    pub attempts_given_up: u32,
-    /// Connections that were ended because their transactions kept it waiting.
-    pub transactions_ended: u32,
-    /// What stands in the way, or went wrong last.
-    pub trouble: String,
-    /// When this was noted, in milliseconds since 1970.
+    /// Number of aborted cutover attempts.
+    pub aborted_cutovers: u32,
+    /// Number of connections that were killed because their transactions blocked the cutover.
+    pub killed_transactions: u32,
+    /// The current blocker or the last error; empty if there is none.
+    pub last_error: String,
+    /// Time of this report, in Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// How far one table is.
+/// The progress of one table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableProgress {
-    /// Its name.
+    /// Table name.
     pub name: String,
     /// Rows copied so far.
     pub copied: u64,
-    /// About how many there are.
+    /// Estimated number of rows.
     pub total: u64,
     /// Rows compared so far.
     pub compared: u64,
 }
 
 impl Reshard {
-    /// True if the job is about the table.
+    /// Returns true if the job moves `table`.
     pub fn moves(&self, table: &TableName) -> bool {
-        self.asked.tables.iter().any(|t| t.name == *table)
+        self.spec.tables.iter().any(|t| t.name == *table)
     }
 }
 
@@ -333,23 +322,23 @@ impl Catalog {
         if names.is_empty() && new.leaves.is_empty() {
             return Err(Rejected::Invalid("there is nothing to move".to_string()));
         }
-        self.check_free(&names)?;
-        self.check_all_stay()?;
-        new.leaves.iter().try_for_each(|s| self.check_leaves(*s))?;
+        self.check_unlocked(&names)?;
+        self.check_no_shard_leaving()?;
+        new.leaves.iter().try_for_each(|s| self.check_removable(*s))?;
         for t in &new.tables {
             let known = self.tables.get(&t.name);
             let known = known.ok_or_else(|| Rejected::Missing(format!("table {}", t.name)))?;
             if TableRecord::from(&**known).placement != t.before {
-                let why = format!("{} is placed otherwise by now", t.name);
+                let why = format!("the placement of {} has changed in the meantime", t.name);
                 return Err(Rejected::Invalid(why));
             }
-            // What cannot be placed there must fail now, and not when everybody waits.
-            let mut tried = self.clone();
-            tried.place(t, true).map_err(Rejected::Invalid)?;
+            // An invalid placement must fail now, not during the cutover while statements are buffered.
+            let mut trial = self.clone();
+            trial.place(t, true).map_err(Rejected::Invalid)?;
         }
         self.last_id += 1;
         let reshard = Reshard {
-            asked: new.clone(),
+            spec: new.clone(),
             phase: ReshardPhase::Copying,
             driver: 0,
             since: self.epoch,
@@ -358,26 +347,26 @@ impl Catalog {
         Ok(())
     }
 
-    /// The catalog as it is when all of these are where they are to be.
-    pub fn rearranged(&self, moved: &[Moved]) -> Result<Catalog, String> {
+    /// Returns the catalog as it would be after all the given moves.
+    pub fn after_moves(&self, moved: &[TableMove]) -> Result<Catalog, String> {
         let mut next = self.clone();
         moved.iter().try_for_each(|m| next.place(m, true))?;
         Ok(next)
     }
 
-    /// Where a table is after the switch, or was before.
-    pub fn placed(&self, moved: &Moved, after: bool) -> Result<Placement, String> {
-        let mut tried = self.clone();
-        tried.place(moved, after)?;
-        let table = tried.tables.get(&moved.name);
-        let table = table.ok_or_else(|| format!("there is no table {}", moved.name))?;
+    /// Returns a table's placement after the cutover if `after` is true, else before it.
+    pub fn placement_of(&self, moved: &TableMove, after: bool) -> Result<Placement, String> {
+        let mut trial = self.clone();
+        trial.place(moved, after)?;
+        let table = trial.tables.get(&moved.name);
+        let table = table.ok_or_else(|| format!("table {} does not exist", moved.name))?;
         Ok(table.placement.clone())
     }
 
-    /// Puts a table where it is after the switch, or was before.
-    fn place(&mut self, moved: &Moved, after: bool) -> Result<(), String> {
+    /// Applies a table's placement after the cutover if `after` is true, else the one before it.
+    fn place(&mut self, moved: &TableMove, after: bool) -> Result<(), String> {
         let known = self.tables.get(&moved.name);
-        let known = known.ok_or_else(|| format!("there is no table {}", moved.name))?;
+        let known = known.ok_or_else(|| format!("table {} does not exist", moved.name))?;
         let mut record = TableRecord::from(&**known);
         record.placement = match after {
             true => moved.after.clone(),
@@ -388,7 +377,7 @@ impl Catalog {
             false => moved.auto_increment_before.clone(),
         };
         if let Some(translation) = &moved.translation {
-            record.definition = Some(translation.definition(after).clone());
+            record.definition = translation.definition(after).clone();
         }
         self.put_record(record)
     }
@@ -399,97 +388,97 @@ impl Catalog {
         driver: u64,
         step: &ReshardStep,
     ) -> Result<(), Rejected> {
-        let missing = || Rejected::Missing(format!("redistribution {}", id.0));
+        let missing = || Rejected::Missing(format!("resharding job {}", id.0));
         let known = self.reshards.get(&id).ok_or_else(missing)?.clone();
         let mut next = Reshard::clone(&known);
-        let is_order = matches!(step, ReshardStep::Aim(_) | ReshardStep::Limit(_));
-        if let ReshardStep::Drive { by, instead_of } = step {
+        let is_admin_command = matches!(step, ReshardStep::SetGoal(_) | ReshardStep::SetLimits(_));
+        if let ReshardStep::TakeOver { by, instead_of } = step {
             if known.driver != *instead_of {
                 return Err(not_the_driver(id, known.driver));
             }
             next.driver = *by;
-        } else if !is_order && known.driver != driver {
+        } else if !is_admin_command && known.driver != driver {
             return Err(not_the_driver(id, known.driver));
         }
         use ReshardPhase::*;
-        check_wanted(id, &known, step)?;
+        check_cutover_wanted(id, &known, step)?;
         next.phase = match (step, known.phase) {
-            (ReshardStep::Drive { .. } | ReshardStep::Limit(_), phase) => phase,
-            (ReshardStep::Aim(goal), phase) => {
+            (ReshardStep::TakeOver { .. } | ReshardStep::SetLimits(_), phase) => phase,
+            (ReshardStep::SetGoal(goal), phase) => {
                 check_goal(*goal, phase)?;
-                next.asked.goal = *goal;
+                next.spec.goal = *goal;
                 phase
             }
-            (ReshardStep::Hold, Copying) => Held,
-            (ReshardStep::Hold, Switched(at)) => HeldBack(at),
-            (ReshardStep::Release, Held) => Copying,
-            (ReshardStep::Release, HeldBack(at)) => Switched(at),
-            (ReshardStep::Switch { .. }, Held) if known.asked.changes_shards() => Ending(true),
-            (ReshardStep::Switch { at_ms }, Held) => Switched(*at_ms),
-            (ReshardStep::Switch { .. }, HeldBack(_)) => Copying,
-            (ReshardStep::End, Copying | Ending(false)) => Ending(false),
-            (ReshardStep::End, Switched(_) | Ending(true)) => Ending(true),
-            (ReshardStep::Forget, Ending(_)) => {
+            (ReshardStep::StartBuffering, Copying) => Buffering,
+            (ReshardStep::StartBuffering, CutOver(at)) => RollbackBuffering(at),
+            (ReshardStep::StopBuffering, Buffering) => Copying,
+            (ReshardStep::StopBuffering, RollbackBuffering(at)) => CutOver(at),
+            (ReshardStep::Cutover { .. }, Buffering) if known.spec.changes_shards() => Cleanup(true),
+            (ReshardStep::Cutover { at_ms }, Buffering) => CutOver(*at_ms),
+            (ReshardStep::Cutover { .. }, RollbackBuffering(_)) => Copying,
+            (ReshardStep::StartCleanup, Copying | Cleanup(false)) => Cleanup(false),
+            (ReshardStep::StartCleanup, CutOver(_) | Cleanup(true)) => Cleanup(true),
+            (ReshardStep::Remove, Cleanup(_)) => {
                 self.reshards.remove(&id);
-                // Of one that was cancelled.
-                self.joining.retain(|id, _| !known.asked.joins.contains(id));
+                // Shards are still joining only if the job was cancelled.
+                self.joining.retain(|id, _| !known.spec.joins.contains(id));
                 return Ok(());
             }
             (step, phase) => {
-                let why = format!("redistribution {}: {step:?} in phase {phase:?}", id.0);
+                let why = format!("resharding job {}: step {step:?} is not allowed in phase {phase:?}", id.0);
                 return Err(Rejected::Invalid(why));
             }
         };
-        if let ReshardStep::Limit(limits) = step {
-            next.asked.limits = limits.clone();
+        if let ReshardStep::SetLimits(limits) = step {
+            next.spec.limits = limits.clone();
         }
-        if matches!(step, ReshardStep::Switch { .. }) && known.asked.changes_shards() {
-            for id in &known.asked.joins {
+        if matches!(step, ReshardStep::Cutover { .. }) && known.spec.changes_shards() {
+            for id in &known.spec.joins {
                 let joined = self.joining.remove(id);
                 self.shards.extend(joined.map(|s| (*id, s)));
             }
-            known.asked.leaves.iter().for_each(|s| self.take_out(*s));
-        } else if matches!(step, ReshardStep::Switch { .. }) {
-            self.switch(&known.asked.tables, known.phase == Held)?;
-            if known.phase != Held {
-                // The way back was taken: it goes no further by itself.
-                next.asked.goal = Goal::Ended;
+            known.spec.leaves.iter().for_each(|s| self.remove_shard(*s));
+        } else if matches!(step, ReshardStep::Cutover { .. }) {
+            self.apply_cutover(&known.spec.tables, known.phase == Buffering)?;
+            if known.phase != Buffering {
+                // After a rollback, the job must not cut over again.
+                next.spec.goal = Goal::Finished;
             }
         }
         self.reshards.insert(id, Arc::new(next));
         Ok(())
     }
 
-    /// Why there can be no new shard at the moment.
+    /// Fails if a running resharding job prevents adding a shard.
     pub(crate) fn check_new_shard(&self) -> Result<(), Rejected> {
-        self.check_all_stay()?;
-        let is_in_the_way = |r: &Reshard| {
-            let mut tables = r.asked.tables.iter();
-            r.asked.joins.is_empty() && tables.any(Moved::is_of_every_shard)
+        self.check_no_shard_leaving()?;
+        let blocks_new_shard = |r: &Reshard| {
+            let mut tables = r.spec.tables.iter();
+            r.spec.joins.is_empty() && tables.any(TableMove::involves_every_shard)
         };
-        match self.reshards.iter().find(|(_, r)| is_in_the_way(r)) {
+        match self.reshards.iter().find(|(_, r)| blocks_new_shard(r)) {
             None => Ok(()),
             Some((id, r)) => {
-                let (object, text) = ("every shard".to_string(), r.asked.text.clone());
-                Err(Rejected::Moving(id.0, object, text))
+                let (object, text) = ("every shard".to_string(), r.spec.text.clone());
+                Err(Rejected::Resharding(id.0, object, text))
             }
         }
     }
 
-    /// No shard is on its way out.
-    pub fn check_all_stay(&self) -> Result<(), Rejected> {
+    /// Fails if a shard is being removed.
+    pub fn check_no_shard_leaving(&self) -> Result<(), Rejected> {
         let mut all = self.reshards.iter();
-        match all.find(|(_, r)| !r.asked.leaves.is_empty()) {
+        match all.find(|(_, r)| !r.spec.leaves.is_empty()) {
             None => Ok(()),
             Some((id, r)) => {
-                let (object, text) = ("every shard".to_string(), r.asked.text.clone());
-                Err(Rejected::Moving(id.0, object, text))
+                let (object, text) = ("every shard".to_string(), r.spec.text.clone());
+                Err(Rejected::Resharding(id.0, object, text))
             }
         }
     }
 
-    /// Copies the reference tables to a new shard first, if there are any; false if there are none.
-    pub(crate) fn join(&mut self, shard: &Shard) -> Result<bool, Rejected> {
+    /// Starts a job that copies the reference tables to a new shard. Returns false if there are none to copy.
+    pub(crate) fn start_join(&mut self, shard: &Shard) -> Result<bool, Rejected> {
         let all = self.tables.values();
         let all: Vec<_> = all
             .filter(|t| t.placement == Placement::Reference)
@@ -499,10 +488,10 @@ impl Catalog {
         if tables.is_empty() && views.is_empty() {
             return Ok(false);
         }
-        if let Some(why) = tables.iter().find_map(|t| keeps_from_joining(t)) {
+        if let Some(why) = tables.iter().find_map(|t| join_obstacle(t)) {
             return Err(Rejected::Invalid(why));
         }
-        let moved = |t: &Arc<Table>| Moved {
+        let moved = |t: &Arc<Table>| TableMove {
             name: t.name.clone(),
             before: PlacementRecord::Reference,
             after: PlacementRecord::Reference,
@@ -515,13 +504,13 @@ impl Catalog {
             tables: tables.iter().chain(&views).map(moved).collect(),
             joins: vec![shard.id],
             leaves: Vec::new(),
-            goal: Goal::Switched,
+            goal: Goal::CutOver,
             limits: ReshardLimits::default(),
         })?;
         Ok(true)
     }
 
-    fn switch(&mut self, tables: &[Moved], after: bool) -> Result<(), Rejected> {
+    fn apply_cutover(&mut self, tables: &[TableMove], after: bool) -> Result<(), Rejected> {
         for moved in tables {
             if moved.before == moved.after {
                 continue;
@@ -533,19 +522,19 @@ impl Catalog {
             }
         }
         self.drop_empty_groups();
-        let there: std::collections::BTreeSet<_> = self.tables.values().map(|t| t.id).collect();
-        Arc::make_mut(&mut self.moved).retain(|id, _| there.contains(id));
+        let table_ids: std::collections::BTreeSet<_> = self.tables.values().map(|t| t.id).collect();
+        Arc::make_mut(&mut self.moved).retain(|id, _| table_ids.contains(id));
         Ok(())
     }
 }
 
-/// Why a reference table cannot be copied to a new shard.
-fn keeps_from_joining(table: &Table) -> Option<String> {
+/// Returns the reason why a reference table cannot be copied to a new shard, if there is one.
+fn join_obstacle(table: &Table) -> Option<String> {
     let (name, d) = (&table.name, &table.definition);
     let changing = d.foreign_keys.iter().find(|k| k.changes_rows());
-    let beyond_row = d.triggers.iter().find(|t| !t.sees_row_alone());
-    let what = match (changing, beyond_row) {
-        (Some(k), _) => format!("has the foreign key {} that changes rows", k.name),
+    let non_local = d.triggers.iter().find(|t| !t.is_row_local());
+    let what = match (changing, non_local) {
+        (Some(k), _) => format!("has the foreign key {} with a cascading action", k.name),
         (None, Some(t)) => format!("has the trigger {}", t.name),
         (None, None) if d.unique_keys.iter().all(|k| k.name != "PRIMARY") => {
             "has no primary key".to_string()
@@ -553,26 +542,26 @@ fn keeps_from_joining(table: &Table) -> Option<String> {
         (None, None) => return None,
     };
     Some(format!(
-        "the reference table {name} {what}, so that it cannot be copied to a new shard yet"
+        "the reference table {name} {what}, so it cannot be copied to a new shard yet"
     ))
 }
 
 fn not_the_driver(id: JobId, driver: u64) -> Rejected {
     Rejected::Invalid(format!(
-        "redistribution {} is driven by incarnation {driver}",
+        "resharding job {} is run by incarnation {driver}",
         id.0
     ))
 }
 
-/// Who gave the order up while statements waited has no switch.
-fn check_wanted(id: JobId, known: &Reshard, step: &ReshardStep) -> Result<(), Rejected> {
+/// Rejects a cutover or rollback if the job's goal changed while statements were buffered.
+fn check_cutover_wanted(id: JobId, known: &Reshard, step: &ReshardStep) -> Result<(), Rejected> {
     let wanted = match known.phase {
-        ReshardPhase::HeldBack(_) => Goal::SwitchedBack,
-        _ => Goal::Switched,
+        ReshardPhase::RollbackBuffering(_) => Goal::RolledBack,
+        _ => Goal::CutOver,
     };
     match step {
-        ReshardStep::Switch { .. } if known.asked.goal != wanted => Err(Rejected::Invalid(
-            format!("redistribution {} is not to switch any more", id.0),
+        ReshardStep::Cutover { .. } if known.spec.goal != wanted => Err(Rejected::Invalid(
+            format!("resharding job {} is no longer set to cut over", id.0),
         )),
         _ => Ok(()),
     }
@@ -580,9 +569,9 @@ fn check_wanted(id: JobId, known: &Reshard, step: &ReshardStep) -> Result<(), Re
 
 fn check_goal(goal: Goal, phase: ReshardPhase) -> Result<(), Rejected> {
     let why = match (goal, phase) {
-        (_, ReshardPhase::Ending(_)) => "it is ending already",
-        (Goal::Ready | Goal::Switched, phase) if phase.is_switched() => "it has switched already",
-        (Goal::SwitchedBack, phase) if !phase.is_switched() => "it has not switched yet",
+        (_, ReshardPhase::Cleanup(_)) => "the job is already finishing",
+        (Goal::Ready | Goal::CutOver, phase) if phase.is_cut_over() => "the job has already cut over",
+        (Goal::RolledBack, phase) if !phase.is_cut_over() => "the job has not cut over yet",
         _ => return Ok(()),
     };
     Err(Rejected::Invalid(why.to_string()))

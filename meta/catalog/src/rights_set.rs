@@ -1,46 +1,48 @@
-//! What a user may do, in one form for all who may do the same: they share the accounts on the shards.
+//! A user's effective privileges in canonical form. Users with equal privileges share their accounts on the
+//! shards.
 
-use crate::user::{EVERYWHERE, Right, Rights, User};
+use crate::user::{EVERYWHERE, Privilege, PrivilegeSet, User};
 use std::collections::BTreeMap;
 
-/// Rights on databases. Two users who may do the same have equal sets, however that was granted.
+/// Effective privileges by database. Users who are allowed the same operations have equal values, regardless
+/// of how the privileges were granted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct RightsSet {
-    everywhere: Rights,
-    databases: BTreeMap<String, Rights>,
+pub struct EffectivePrivileges {
+    everywhere: PrivilegeSet,
+    databases: BTreeMap<String, PrivilegeSet>,
 }
 
-impl RightsSet {
-    /// All rights on every database: users of the configuration file have them.
+impl EffectivePrivileges {
+    /// Returns all privileges on all databases, which users from the configuration file have.
     pub fn everything() -> Self {
         Self {
-            everywhere: Rights::of(&Right::ALL),
+            everywhere: PrivilegeSet::of(&Privilege::ALL),
             databases: BTreeMap::new(),
         }
     }
 
-    /// The right to read one database.
+    /// Returns the read privilege on one database.
     pub fn reading(database: &str) -> Self {
         Self {
-            everywhere: Rights::default(),
-            databases: BTreeMap::from([(database.to_string(), Rights::of(&[Right::Read]))]),
+            everywhere: PrivilegeSet::default(),
+            databases: BTreeMap::from([(database.to_string(), PrivilegeSet::of(&[Privilege::Read]))]),
         }
     }
 
-    /// What a user may do.
+    /// Returns the effective privileges of `user`.
     pub fn of(user: &User) -> Self {
         let on = |name: &str| {
             user.grants
                 .get(name)
                 .copied()
                 .unwrap_or_default()
-                .spelled_out()
+                .expanded()
         };
         let everywhere = on(EVERYWHERE);
         let named = user.grants.keys().filter(|name| *name != EVERYWHERE);
         let databases = named
             .map(|name| (name.clone(), on(name).without(everywhere)))
-            .filter(|(_, rights)| !rights.is_empty())
+            .filter(|(_, privileges)| !privileges.is_empty())
             .collect();
         Self {
             everywhere,
@@ -48,29 +50,29 @@ impl RightsSet {
         }
     }
 
-    /// What is granted on every database.
-    pub fn everywhere(&self) -> Rights {
+    /// Returns the privileges that apply to all databases.
+    pub fn everywhere(&self) -> PrivilegeSet {
         self.everywhere
     }
 
-    /// What may be done in a database.
-    pub fn on(&self, database: &str) -> Rights {
+    /// Returns the privileges on one database, including those granted on all.
+    pub fn on(&self, database: &str) -> PrivilegeSet {
         let named = self.databases.get(database).copied();
         named.unwrap_or_default().with(self.everywhere)
     }
 
-    /// True if rows may be read and written wherever structure may be changed: the account for structure
-    /// then reaches no rows that the one for rows does not.
-    pub fn has_rows_of_its_structure(&self) -> bool {
+    /// Returns true if every database with the DDL privilege also has read and write. The DDL account then
+    /// gives no access to rows beyond that of the DML account.
+    pub fn ddl_implies_row_access(&self) -> bool {
         let named = self.databases.values().map(|r| r.with(self.everywhere));
         let mut all = named.chain([self.everywhere]);
-        all.all(|r| !r.allow(Right::Ddl) || r.allow(Right::Read) && r.allow(Right::Write))
+        all.all(|r| !r.allow(Privilege::Ddl) || r.allow(Privilege::Read) && r.allow(Privilege::Write))
     }
 
-    /// True if structure may be changed anywhere.
-    pub fn changes_structure(&self) -> bool {
+    /// Returns true if any database has the DDL privilege.
+    pub fn has_ddl_privilege(&self) -> bool {
         let mut all = std::iter::once(&self.everywhere).chain(self.databases.values());
-        all.any(|rights| rights.allow(Right::Ddl))
+        all.any(|privileges| privileges.allow(Privilege::Ddl))
     }
 }
 
@@ -79,35 +81,35 @@ mod tests {
     use super::*;
     use crate::user::Verifiers;
 
-    fn set(grants: &[(&str, &str)]) -> RightsSet {
+    fn set(grants: &[(&str, &str)]) -> EffectivePrivileges {
         let mut user = User::new(Verifiers(Vec::new()));
-        for (database, rights) in grants {
-            user.grant(database, rights.parse().unwrap());
+        for (database, privileges) in grants {
+            user.grant(database, privileges.parse().unwrap());
         }
-        RightsSet::of(&user)
+        EffectivePrivileges::of(&user)
     }
 
     #[test]
-    fn who_may_do_the_same_has_the_same_set() {
+    fn equivalent_grants_give_equal_privileges() {
         let read = set(&[("*", "read")]);
         assert_eq!(set(&[("*", "read"), ("shop", "read")]), read);
         assert_ne!(set(&[("*", "read"), ("shop", "write")]), read);
         assert_eq!(
             set(&[("*", "admin"), ("shop", "read")]),
-            RightsSet::everything()
+            EffectivePrivileges::everything()
         );
         assert_eq!(
             set(&[("a", "admin")]),
             set(&[("a", "read,write,ddl,admin")])
         );
-        assert_eq!(set(&[]), RightsSet::default());
+        assert_eq!(set(&[]), EffectivePrivileges::default());
     }
 
     #[test]
-    fn rights_everywhere_count_in_each_database() {
+    fn global_privileges_apply_to_each_database() {
         let s = set(&[("*", "read"), ("shop", "write")]);
-        assert!(s.on("shop").allow(Right::Read) && s.on("shop").allow(Right::Write));
-        assert!(!s.on("bank").allow(Right::Write) && !s.changes_structure());
-        assert!(set(&[("a", "admin")]).changes_structure());
+        assert!(s.on("shop").allow(Privilege::Read) && s.on("shop").allow(Privilege::Write));
+        assert!(!s.on("bank").allow(Privilege::Write) && !s.has_ddl_privilege());
+        assert!(set(&[("a", "admin")]).has_ddl_privilege());
     }
 }

@@ -1,6 +1,6 @@
-//! Settings of the whole cluster: what there is, what it does, what it may be.
+//! Cluster-wide settings, with their defaults, valid ranges and descriptions.
 
-/// What a setting may be.
+/// The type and valid values of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingKind {
     /// An integer in a range.
@@ -12,16 +12,16 @@ pub enum SettingKind {
     },
 }
 
-/// A setting.
+/// The definition of a cluster setting.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
-    /// Its name.
+    /// Setting name.
     pub name: &'static str,
-    /// What it may be.
+    /// Type and valid values.
     pub kind: SettingKind,
-    /// Its value unless somebody sets another.
+    /// Default value.
     pub default: &'static str,
-    /// What it does.
+    /// Description for users.
     pub help: &'static str,
 }
 
@@ -47,24 +47,25 @@ pub const SETTINGS: [Setting; 2] = [
         1_000,
         60_000,
         "3000",
-        "How long a proxy may go on without reaching the metadata service before it counts as cut off.",
+        "Lease duration: how long a proxy may fail to reach the metadata service before it counts as \
+         disconnected.",
     ),
     integer(
         "fence_after_ms",
         5_000,
         86_400_000,
         "30000",
-        "How long after its last sign of life a proxy's incarnation is fenced; it must register anew.",
+        "Time without a heartbeat after which a proxy's incarnation is fenced and must register again.",
     ),
 ];
 
-/// A setting by name.
+/// Looks up a setting by name.
 pub fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|s| s.name == name)
 }
 
 impl Setting {
-    /// Why a value cannot be.
+    /// Validates a value. The error states the valid range.
     pub fn check(&self, value: &str) -> Result<(), String> {
         let SettingKind::Integer { min, max } = self.kind;
         let fits = |n: u64| (min..=max).contains(&n);
@@ -77,7 +78,7 @@ impl Setting {
         ))
     }
 
-    /// What it may be, for people.
+    /// Returns the valid range as text.
     pub fn range(&self) -> String {
         let SettingKind::Integer { min, max } = self.kind;
         format!("{min} to {max}")

@@ -1,53 +1,53 @@
-//! Shards and the server processes that they are made of.
+//! Shards and their server instances.
 
 use crate::model::ShardId;
 use serde::{Deserialize, Serialize};
 
-/// Number of an instance, unique in the catalog; it stays when the address changes.
+/// Instance id. It is unique in the catalog and does not change with the instance's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct InstanceId(pub u32);
 
-/// What an instance is to its shard.
+/// The role of an instance in its shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It takes the writes; each shard has exactly one.
+    /// Accepts writes. Each shard has exactly one primary.
     Primary,
-    /// It follows the primary.
+    /// Replicates from the primary.
     Replica,
 }
 
 /// One server process of a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instance {
-    /// Its number.
+    /// Instance id.
     pub id: InstanceId,
-    /// Name or address of its machine.
+    /// Host name or IP address.
     pub host: String,
-    /// Where it listens there.
+    /// TCP port.
     pub port: u16,
-    /// What it is to its shard.
+    /// Primary or replica.
     pub role: Role,
-    /// The part of the world that it shares its failures with; empty if nobody said.
+    /// The availability zone; empty if not specified.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub zone: String,
 }
 
-/// A replica set that holds part of the data: a primary, and its replicas.
+/// A replica set that stores part of the data: a primary and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredShard")]
 pub struct Shard {
-    /// Its number.
+    /// Shard id.
     pub id: ShardId,
-    /// Its name, for people and rules.
+    /// The name used in sharding rules and messages.
     pub name: String,
-    /// True if new databases and single tables go elsewhere.
+    /// True if no new databases or unsharded tables are placed on the shard.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
-    /// How often the primary has been replaced; wraps around.
+    /// How many times the primary has been replaced. Wraps around.
     #[serde(default, skip_serializing_if = "is_first_term")]
     pub term: u16,
-    /// The primary first; [`Shard::new`] and reading make sure of it.
+    /// The primary comes first; [`Shard::new`] and deserialization ensure this.
     instances: Vec<Instance>,
 }
 
@@ -56,7 +56,7 @@ fn is_first_term(term: &u16) -> bool {
 }
 
 impl Shard {
-    /// One with a primary alone.
+    /// Builds a shard that has only a primary.
     pub fn new(id: ShardId, name: &str, primary: InstanceId, (host, port): (&str, u16)) -> Shard {
         let primary = Instance {
             id: primary,
@@ -74,17 +74,17 @@ impl Shard {
         }
     }
 
-    /// The instance that takes the writes.
+    /// Returns the primary.
     pub fn primary(&self) -> &Instance {
         &self.instances[0]
     }
 
-    /// Every instance, the primary first.
+    /// Returns all instances, the primary first.
     pub fn instances(&self) -> &[Instance] {
         &self.instances
     }
 
-    /// Points the shard to a server. A new address begins a new term.
+    /// Sets the primary's address. A new address starts a new term.
     pub(crate) fn move_primary(&mut self, host: &str, port: u16) {
         let primary = &mut self.instances[0];
         if primary.address() != (host, port) {
@@ -95,13 +95,13 @@ impl Shard {
 }
 
 impl Instance {
-    /// Host and port.
+    /// Returns the host and port.
     pub fn address(&self) -> (&str, u16) {
         (&self.host, self.port)
     }
 }
 
-/// A shard as this and earlier versions wrote it. Versions before instances knew the primary's address.
+/// A deserialized shard whose instances have not been validated yet.
 #[derive(Deserialize)]
 struct StoredShard {
     id: ShardId,
@@ -110,24 +110,15 @@ struct StoredShard {
     disabled: bool,
     #[serde(default)]
     term: u16,
-    #[serde(default)]
     instances: Vec<Instance>,
-    host: Option<String>,
-    port: Option<u16>,
 }
 
 impl TryFrom<StoredShard> for Shard {
     type Error = String;
 
     fn try_from(s: StoredShard) -> Result<Shard, String> {
-        if let (Some(host), Some(port)) = (&s.host, s.port) {
-            // Every node that reads it, or has taken part since, gives the same number.
-            let mut shard = Shard::new(s.id, &s.name, InstanceId(s.id.0), (host, port));
-            shard.disabled = s.disabled;
-            return Ok(shard);
-        }
         let mut instances = s.instances;
-        // Stable: replicas keep their order.
+        // The sort is stable, so replicas keep their order.
         instances.sort_by_key(|i| i.role != Role::Primary);
         match instances.iter().filter(|i| i.role == Role::Primary).count() {
             1 => Ok(Shard {
@@ -148,22 +139,6 @@ mod tests {
 
     fn read(json: &str) -> Result<Shard, String> {
         serde_json::from_str(json).map_err(|e| e.to_string())
-    }
-
-    #[test]
-    fn a_shard_of_an_earlier_version_has_a_primary() {
-        let old = r#"{"id":3,"name":"s3","host":"a.example","port":3306,"disabled":true}"#;
-        let s = read(old).unwrap();
-        assert_eq!(
-            (s.primary().id, s.primary().address()),
-            (InstanceId(3), ("a.example", 3306))
-        );
-        assert_eq!(
-            (s.primary().role, s.disabled, s.instances().len()),
-            (Role::Primary, true, 1)
-        );
-        let written = serde_json::to_string(&s).unwrap();
-        assert_eq!(read(&written).unwrap(), s);
     }
 
     #[test]

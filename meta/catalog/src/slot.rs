@@ -1,17 +1,17 @@
-//! Hash slots: CRC32 of the key's canonical text, modulo 16384.
+//! Hash slots: the CRC32 of the key's canonical text, modulo 16384.
 //!
-//! CRC-32/ISO-HDLC is what the server's CRC32() computes, so a shard can tell the slot of a row:
-//! `CRC32(col) % 16384`.
+//! The server's CRC32() also computes CRC-32/ISO-HDLC, so a shard can compute a row's slot as `CRC32(col) %
+//! 16384`.
 
-/// Slots of every hash table.
+/// Number of slots of every hash function.
 pub const SLOTS: u16 = 16_384;
 
-/// The slot of a canonical text.
+/// Returns the slot of a key's canonical text.
 pub(crate) fn slot_of(canonical: &[u8]) -> u16 {
     (crc32fast::hash(canonical) % u32::from(SLOTS)) as u16
 }
 
-/// Splits the slots evenly: the exclusive upper slot of each of `n` partitions.
+/// Divides the slots evenly into `n` partitions, and returns the exclusive upper slot of each.
 pub(crate) fn even_uppers(n: usize) -> Vec<u16> {
     (1..=n)
         .map(|i| (usize::from(SLOTS) * i / n) as u16)

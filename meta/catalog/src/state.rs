@@ -1,5 +1,5 @@
-//! The state machine of the metadata service: changes in, state and answers out. Deterministic: times and
-//! names come with the change, so that every node computes the same.
+//! The replicated state machine of the metadata service. It is deterministic: timestamps and user names are
+//! part of each proposal, so that every node computes the same state.
 
 use crate::command::{Command, Rejected};
 use crate::incarnation::is_none;
@@ -14,194 +14,196 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-/// Audit records that are kept; older ones go.
+/// Maximum number of audit records. The oldest are dropped.
 pub(crate) const AUDIT_MAX: usize = 10_000;
-/// Answers that are kept for requests that come again.
+/// Maximum number of results cached to deduplicate retried requests.
 pub(crate) const REQUESTS_MAX: usize = 4_096;
-/// Longest statement or value in an audit record, in characters.
+/// Maximum length of the text of an audit record, in characters.
 const AUDIT_CHARS_MAX: usize = 400;
 
-/// A change that somebody asks for.
+/// A request to change the state; the payload of a Raft log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Number of the request, unique: the same request changes the state once, however often it comes.
+    /// Unique request id. A retried request changes the state only once.
     pub request: String,
-    /// Who asks.
+    /// The requesting user, for the audit log.
     pub who: String,
-    /// When, by the asking node's clock, in milliseconds since 1970. For people only.
+    /// Request time in Unix milliseconds, by the requester's clock. Used only for display.
     pub at_ms: u64,
-    /// The change happens only at this epoch of the catalog.
+    /// If set, the change is rejected unless the catalog is at this epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_epoch: Option<u64>,
-    /// The change.
+    /// The requested change.
     pub change: Change,
 }
 
-/// What can change.
+/// A change to the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::large_enum_variant)] // a proposal is moved a few times in its life
+#[allow(clippy::large_enum_variant)] // a proposal is moved only a few times
 pub enum Change {
-    /// The catalog.
+    /// Applies a command to the catalog.
     Catalog(Command),
-    /// Ids of a table are leased.
+    /// Leases a block of AUTO_INCREMENT values.
     LeaseIds {
-        /// The table.
+        /// Table id.
         table: TableId,
-        /// None below this.
+        /// The smallest acceptable value.
         at_least: u64,
-        /// How many.
+        /// Number of values.
         count: u64,
     },
-    /// The next id of a table is at least this (after a restore).
+    /// Advances a table's sequence, for example after a restore.
     RaiseSequence {
-        /// The table.
+        /// Table id.
         table: TableId,
-        /// The next id.
+        /// The next value to lease.
         next: u64,
     },
-    /// A whole state, into an empty one: from an older version's files, or from a backup.
+    /// Loads a complete state into an empty service.
     Import(Box<State>),
-    /// A proxy starts and gets an incarnation.
+    /// Registers a proxy under a new incarnation.
     Register(Registration),
-    /// A proxy takes no new clients and lets go of the idle ones, or goes on.
+    /// Starts or stops draining a proxy. A draining proxy accepts no new clients and disconnects idle ones.
     Drain {
-        /// The incarnation.
+        /// The proxy's incarnation.
         incarnation: u64,
-        /// False takes it back.
+        /// False stops draining.
         draining: bool,
     },
-    /// An incarnation has ended or lost its lease; its number is never used again.
+    /// Removes an incarnation that has shut down or lost its lease. Its id is never reused.
     Fence(Fence),
-    /// A table that the shards have had enters the catalog: its job ends, and ids go on behind those in
-    /// use, in one step.
+    /// Finishes an import job: atomically adds the table to the catalog and starts its sequence above the
+    /// values in use.
     FinishImport {
-        /// The job, done on every shard.
+        /// The import job, which has completed on every shard.
         job: JobId,
         /// The table, with id 0.
         table: Box<TableRecord>,
-        /// The next id, if ids come from here.
+        /// The next AUTO_INCREMENT value, if the metadata service generates the table's values.
         next: Option<u64>,
     },
-    /// A person decides a transaction that the shards cannot end by themselves. It is noted before it is
-    /// done; the state has nothing of it.
+    /// Records an administrator's decision on an in-doubt transaction before it is executed. Affects only the
+    /// audit log.
     ResolveTransaction {
-        /// Its name.
+        /// Transaction id.
         transaction: String,
-        /// What shards have of it stays; else nothing does.
+        /// True to keep the transaction's changes on the shards, false to undo them.
         keep: bool,
     },
-    /// How far a redistribution is, for people.
-    NoteReshard {
-        /// The job.
+    /// Reports the progress of a resharding job, for display.
+    ReportReshardProgress {
+        /// Job id.
         job: JobId,
-        /// How far.
+        /// The current progress.
         progress: ReshardProgress,
     },
-    /// A setting of the cluster; `None` is its default.
+    /// Changes a cluster setting.
     Set {
-        /// Its name.
+        /// Setting name.
         name: String,
-        /// Its value.
+        /// The new value; `None` restores the default.
         value: Option<String>,
     },
 }
 
-/// Who changed what, and when.
+/// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// Number of the change, counted from 1.
+    /// Sequence number of the change, starting at 1.
     pub number: u64,
-    /// Milliseconds since 1970, by the asking node's clock.
+    /// Request time in Unix milliseconds, by the requester's clock.
     pub at_ms: u64,
-    /// Who asked.
+    /// The requesting user.
     pub who: String,
-    /// What, in words.
+    /// Description of the change.
     pub what: String,
-    /// The catalog's epoch afterwards.
+    /// The catalog epoch after the change.
     pub epoch: u64,
 }
 
-/// What a change gave.
+/// The result of applying a proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
-    /// Done; the catalog is at this epoch.
+pub enum ChangeResult {
+    /// The change was applied.
     Done {
-        /// The epoch.
+        /// The catalog epoch after the change.
         epoch: u64,
     },
-    /// These ids are leased.
+    /// The leased AUTO_INCREMENT values.
     Ids(Range<u64>),
-    /// The number of the new incarnation, which has no part in session ids.
+    /// A proxy without a peer port was registered under this incarnation. It has no proxy number.
     Incarnation(u64),
-    /// A proxy is registered.
+    /// A proxy with a peer port was registered.
     Registered {
-        /// The number of the new incarnation.
+        /// The new incarnation.
         incarnation: u64,
-        /// What its sessions' ids begin with.
+        /// The proxy number, which prefixes its session ids.
         number: u16,
-        /// The catalog's epoch then. Who plans by an older one does not know what was waited for without it.
+        /// The catalog epoch at registration. The proxy must not plan against an older one, because earlier
+        /// epoch barriers did not wait for it.
         epoch: u64,
     },
-    /// Refused; nothing changed.
+    /// The change was rejected, and the state is unchanged.
     Rejected(Rejected),
 }
 
-impl Answer {
-    /// The number of the new incarnation, for a registration.
+impl ChangeResult {
+    /// Returns the new incarnation if this is the result of a registration.
     pub fn incarnation(&self) -> Option<u64> {
         match self {
-            Answer::Incarnation(n) | Answer::Registered { incarnation: n, .. } => Some(*n),
+            ChangeResult::Incarnation(n) | ChangeResult::Registered { incarnation: n, .. } => Some(*n),
             _ => None,
         }
     }
 }
 
-/// Everything that is replicated.
+/// The complete replicated state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// The catalog.
+    /// The current catalog.
     pub catalog: Catalog,
-    /// Next free id by table.
+    /// The next AUTO_INCREMENT value by table id.
     pub sequences: BTreeMap<u64, u64>,
-    /// Incarnations given out so far.
+    /// The last incarnation that was assigned.
     pub last_incarnation: u64,
-    /// Those that are not fenced.
+    /// The incarnations that have not been fenced.
     pub incarnations: BTreeMap<u64, Incarnation>,
-    /// The proxy's number that was given last.
+    /// The last proxy number that was assigned round-robin.
     #[serde(default, skip_serializing_if = "is_none")]
     pub last_number: u16,
-    /// Numbers of proxies that have ended in good order.
+    /// Proxy numbers released by a clean shutdown.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub left_numbers: BTreeSet<u16>,
+    pub released_numbers: BTreeSet<u16>,
     /// Settings that differ from their defaults.
     pub settings: BTreeMap<String, String>,
-    /// How far redistributions are, for people.
+    /// The progress of running resharding jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reshards: BTreeMap<JobId, ReshardProgress>,
-    /// What became of the last redistributions, those on their way among them, oldest first.
+    /// Recent resharding jobs, including running ones, oldest first.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
-    pub past_reshards: VecDeque<ReshardRecord>,
-    /// Changes so far.
+    pub reshard_history: VecDeque<ReshardRecord>,
+    /// Number of changes applied so far.
     pub changes: u64,
-    /// The last of them that people care about.
+    /// The audit log, oldest first.
     pub audit: VecDeque<AuditRecord>,
-    /// Answers to the last requests, oldest first.
-    pub requests: VecDeque<(String, Answer)>,
+    /// The results of recent requests by request id, oldest first.
+    pub requests: VecDeque<(String, ChangeResult)>,
 }
 
 impl State {
-    /// Carries out a change. A refused one leaves everything as it was, and is not remembered.
-    pub fn apply(&mut self, p: &Proposal) -> Answer {
+    /// Applies a proposal, or returns the cached result if it was already applied. A rejected proposal
+    /// changes nothing and is not cached.
+    pub fn apply(&mut self, p: &Proposal) -> ChangeResult {
         if let Some((_, known)) = self.requests.iter().rev().find(|(r, _)| *r == p.request) {
             return known.clone();
         }
         let now = self.catalog.epoch;
         if let Some(expected) = p.expected_epoch.filter(|e| *e != now) {
-            return Answer::Rejected(Rejected::Epoch { expected, now });
+            return ChangeResult::Rejected(Rejected::Epoch { expected, now });
         }
-        let answer = match self.change(&p.change, (&p.who, p.at_ms)) {
-            Ok(answer) => answer,
-            Err(why) => return Answer::Rejected(why),
+        let result = match self.change(&p.change, (&p.who, p.at_ms)) {
+            Ok(result) => result,
+            Err(why) => return ChangeResult::Rejected(why),
         };
         self.changes += 1;
         if let Some(what) = p.change.audit_text() {
@@ -216,19 +218,19 @@ impl State {
                 self.audit.pop_front();
             }
         }
-        self.requests.push_back((p.request.clone(), answer.clone()));
+        self.requests.push_back((p.request.clone(), result.clone()));
         if self.requests.len() > REQUESTS_MAX {
             self.requests.pop_front();
         }
-        answer
+        result
     }
 
-    fn change(&mut self, change: &Change, (who, at_ms): (&str, u64)) -> Result<Answer, Rejected> {
+    fn change(&mut self, change: &Change, (who, at_ms): (&str, u64)) -> Result<ChangeResult, Rejected> {
         match change {
             Change::Catalog(command) => {
                 let next = self.catalog.apply(command)?;
-                let (past, catalogs) = (&mut self.past_reshards, (&self.catalog, &next));
-                past::note(past, catalogs, &self.reshards, (who, at_ms));
+                let (past, catalogs) = (&mut self.reshard_history, (&self.catalog, &next));
+                past::update_history(past, catalogs, &self.reshards, (who, at_ms));
                 self.catalog = next;
             }
             Change::LeaseIds {
@@ -239,14 +241,15 @@ impl State {
                 let next = self.sequences.entry(table.0).or_insert(1);
                 let start = (*next).max(*at_least);
                 *next = start.saturating_add(*count);
-                return Ok(Answer::Ids(start..*next));
+                return Ok(ChangeResult::Ids(start..*next));
             }
             Change::RaiseSequence { table, next } => {
                 self.raise_sequence(*table, *next)?;
             }
             Change::Import(state) => {
                 if self.catalog.epoch > 0 || !self.sequences.is_empty() {
-                    let why = "there is a catalog already; a state is imported into an empty one";
+                    let why = "a catalog already exists; a state can only be imported into an empty \
+                        metadata service";
                     return Err(Rejected::Invalid(why.to_string()));
                 }
                 *self = State::clone(state);
@@ -261,15 +264,15 @@ impl State {
                 let name = table.name.clone();
                 let (job, effect) = (*job, Effect::PutTable(table.clone()));
                 self.catalog = self.catalog.apply(&Command::FinishJob { job, effect })?;
-                if let (Some(next), Some(made)) = (next, self.catalog.tables.get(&name)) {
-                    self.sequences.insert(made.id.0, *next);
+                if let (Some(next), Some(imported)) = (next, self.catalog.tables.get(&name)) {
+                    self.sequences.insert(imported.id.0, *next);
                 }
             }
             Change::ResolveTransaction { .. } => {}
-            Change::NoteReshard { job, progress } => {
-                let there = &self.catalog.reshards;
-                self.reshards.retain(|id, _| there.contains_key(id));
-                if there.contains_key(job) {
+            Change::ReportReshardProgress { job, progress } => {
+                let running = &self.catalog.reshards;
+                self.reshards.retain(|id, _| running.contains_key(id));
+                if running.contains_key(job) {
                     self.reshards.insert(*job, progress.clone());
                 }
             }
@@ -285,26 +288,26 @@ impl State {
                 }
             }
         }
-        Ok(Answer::Done {
+        Ok(ChangeResult::Done {
             epoch: self.catalog.epoch,
         })
     }
 
     fn raise_sequence(&mut self, table: TableId, next: u64) -> Result<(), Rejected> {
         if !self.catalog.tables.values().any(|t| t.id == table) {
-            return Err(Rejected::Missing(format!("table number {}", table.0)));
+            return Err(Rejected::Missing(format!("table with id {}", table.0)));
         }
         let now = self.sequences.get(&table.0).copied().unwrap_or(1);
         if next < now {
             return Err(Rejected::Invalid(format!(
-                "the next id is {now} already; a sequence never goes back, or ids would be given twice"
+                "the next id is already {now}; a sequence cannot be lowered, because ids would be reused"
             )));
         }
         self.sequences.insert(table.0, next);
         Ok(())
     }
 
-    /// The value of a setting.
+    /// Returns the value of a setting or its default; `None` if there is no such setting.
     pub fn setting(&self, name: &str) -> Option<&str> {
         let own = self.settings.get(name).map(String::as_str);
         own.or_else(|| settings::find(name).map(|s| s.default))
@@ -312,42 +315,43 @@ impl State {
 }
 
 impl Change {
-    /// The change for the audit; `None` where nobody asks later (blocks of ids, steps of jobs).
+    /// Describes the change for the audit log. Returns `None` for routine changes such as id leases and job
+    /// steps.
     fn audit_text(&self) -> Option<String> {
         let text = match self {
             Change::Catalog(c) => c.audit_text()?,
             Change::LeaseIds { .. } => return None,
             Change::RaiseSequence { table, next } => {
-                format!("the next id of table {} is {next}", table.0)
+                format!("set the next id of table {} to {next}", table.0)
             }
-            Change::Import(s) => format!("a state of epoch {} is imported", s.catalog.epoch),
+            Change::Import(s) => format!("imported a state at epoch {}", s.catalog.epoch),
             Change::Register(r) => format!("proxy {} at {} started", r.name, r.address),
             Change::Drain {
                 incarnation,
                 draining,
             } => match draining {
-                true => format!("incarnation {incarnation} is drained"),
-                false => format!("incarnation {incarnation} takes clients again"),
+                true => format!("started draining incarnation {incarnation}"),
+                false => format!("stopped draining incarnation {incarnation}"),
             },
             Change::Fence(f) if f.has_ended => {
-                format!("incarnation {} has ended: {}", f.incarnation, f.why)
+                format!("incarnation {} shut down: {}", f.incarnation, f.why)
             }
-            Change::Fence(f) => format!("incarnation {} is fenced: {}", f.incarnation, f.why),
+            Change::Fence(f) => format!("fenced incarnation {}: {}", f.incarnation, f.why),
             Change::FinishImport { table, .. } => {
                 format!(
-                    "table {} is imported as {}",
+                    "imported table {} as {}",
                     table.name,
                     table.placement.kind()
                 )
             }
             Change::ResolveTransaction { transaction, keep } => {
-                let how = if *keep { "is kept" } else { "is undone" };
-                format!("transaction {transaction} {how}, by order")
+                let how = if *keep { "kept" } else { "undone" };
+                format!("resolved transaction {transaction} manually: {how}")
             }
-            Change::NoteReshard { .. } => return None,
+            Change::ReportReshardProgress { .. } => return None,
             Change::Set { name, value } => match value {
-                Some(v) => format!("setting {name} = {v}"),
-                None => format!("setting {name} = its default"),
+                Some(v) => format!("set {name} = {v}"),
+                None => format!("reset {name} to its default"),
             },
         };
         match text.char_indices().nth(AUDIT_CHARS_MAX) {
@@ -380,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_comes_again_changes_nothing() {
+    fn a_retried_request_changes_nothing() {
         let mut s = State::default();
         let lease = Change::LeaseIds {
             table: TableId(1),
@@ -388,28 +392,28 @@ mod tests {
             count: 10,
         };
         let first = s.apply(&proposal("a", lease.clone()));
-        assert_eq!(first, Answer::Ids(1..11));
+        assert_eq!(first, ChangeResult::Ids(1..11));
         assert_eq!(s.apply(&proposal("a", lease.clone())), first);
-        assert_eq!(s.apply(&proposal("b", lease)), Answer::Ids(11..21));
+        assert_eq!(s.apply(&proposal("b", lease)), ChangeResult::Ids(11..21));
     }
 
     #[test]
-    fn the_expected_epoch_keeps_two_people_apart() {
+    fn the_expected_epoch_detects_concurrent_changes() {
         let mut s = State::default();
         let mut p = proposal("a", put("s1"));
         p.expected_epoch = Some(0);
-        assert_eq!(s.apply(&p), Answer::Done { epoch: 1 });
+        assert_eq!(s.apply(&p), ChangeResult::Done { epoch: 1 });
         p.request = "b".into();
         let refused = Rejected::Epoch {
             expected: 0,
             now: 1,
         };
-        assert_eq!(s.apply(&p), Answer::Rejected(refused));
+        assert_eq!(s.apply(&p), ChangeResult::Rejected(refused));
         assert_eq!((s.catalog.epoch, s.audit.len(), s.changes), (1, 1, 1));
     }
 
     #[test]
-    fn incarnations_are_never_given_twice() {
+    fn incarnations_are_never_reused() {
         let mut s = State::default();
         let register = |n: u64| {
             let change = Change::Register(Registration {
@@ -418,25 +422,25 @@ mod tests {
                 version: "1".into(),
                 peer: None,
                 number: 0,
-                mover: false,
+                resharding_worker: false,
             });
             proposal(&n.to_string(), change)
         };
-        assert_eq!(s.apply(&register(1)), Answer::Incarnation(1));
+        assert_eq!(s.apply(&register(1)), ChangeResult::Incarnation(1));
         let fence = Change::Fence(Fence::new(1, "test"));
         assert_eq!(
             s.apply(&proposal("f", fence.clone())),
-            Answer::Done { epoch: 0 }
+            ChangeResult::Done { epoch: 0 }
         );
         assert!(matches!(
             s.apply(&proposal("g", fence)),
-            Answer::Rejected(_)
+            ChangeResult::Rejected(_)
         ));
-        assert_eq!(s.apply(&register(2)), Answer::Incarnation(2));
+        assert_eq!(s.apply(&register(2)), ChangeResult::Incarnation(2));
     }
 
     #[test]
-    fn what_is_kept_is_bounded() {
+    fn audit_log_and_result_cache_are_bounded() {
         let mut s = State::default();
         for n in 0..AUDIT_MAX + 10 {
             let value = Some((n % 1000 + 1000).to_string());

@@ -1,7 +1,4 @@
-//! Reads the catalog as this and earlier versions wrote it: in files, in backups and on the way to proxies.
-//!
-//! Shape 1 had the function in every sharded table, and shards were one address. The number of a group is
-//! the same in both, so the groups of shape 1 are those that its tables name.
+//! Deserializes a catalog. Tables are stored with the id of their table group, which is resolved here.
 
 use crate::definition::TableDefinition;
 use crate::group::TableGroup;
@@ -18,12 +15,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 #[derive(Deserialize)]
-pub(crate) struct Stored {
+pub(crate) struct StoredCatalog {
     epoch: u64,
     last_id: u64,
     shards: BTreeMap<ShardId, Shard>,
     databases: BTreeMap<String, Database>,
-    #[serde(default)]
     groups: Vec<TableGroup>,
     tables: Vec<TableRecord>,
     rules: Vec<(TableName, PendingRule)>,
@@ -31,9 +27,9 @@ pub(crate) struct Stored {
     #[serde(default)]
     joining: BTreeMap<ShardId, Shard>,
     #[serde(default)]
-    guests: BTreeMap<ShardId, Shard>,
+    external_servers: BTreeMap<ShardId, Shard>,
     #[serde(default)]
-    left: BTreeMap<ShardId, Shard>,
+    removed_shards: BTreeMap<ShardId, Shard>,
     #[serde(default)]
     reshards: BTreeMap<JobId, Reshard>,
     #[serde(default)]
@@ -52,10 +48,10 @@ pub(crate) struct Stored {
     lower_case_names: bool,
 }
 
-impl TryFrom<Stored> for Catalog {
+impl TryFrom<StoredCatalog> for Catalog {
     type Error = String;
 
-    fn try_from(s: Stored) -> Result<Catalog, String> {
+    fn try_from(s: StoredCatalog) -> Result<Catalog, String> {
         let groups = s.groups.into_iter().map(|g| (g.id, Arc::new(g)));
         let mut catalog = Catalog {
             epoch: s.epoch,
@@ -67,8 +63,8 @@ impl TryFrom<Stored> for Catalog {
             rules: s.rules.into_iter().collect(),
             jobs: s.jobs,
             joining: s.joining,
-            guests: s.guests,
-            left: s.left,
+            external_servers: s.external_servers,
+            removed_shards: s.removed_shards,
             reshards: s.reshards.into_iter().map(|(n, r)| (n, r.into())).collect(),
             moved: Arc::new(s.moved),
             users: Arc::new(s.users),
@@ -78,15 +74,13 @@ impl TryFrom<Stored> for Catalog {
             globals: Arc::new(s.globals),
             lower_case_names: s.lower_case_names,
         };
-        // Tables of the same making are common where every tenant has its own database.
+        // Share equal definitions, which are common when each tenant has its own database.
         let mut definitions: HashSet<Arc<TableDefinition>> = HashSet::new();
         for mut table in s.tables {
             let name = table.name.clone();
-            if let Some(own) = &mut table.definition {
-                match definitions.get(&*own) {
-                    Some(known) => *own = known.clone(),
-                    None => drop(definitions.insert(own.clone())),
-                }
+            match definitions.get(&table.definition) {
+                Some(known) => table.definition = known.clone(),
+                None => drop(definitions.insert(table.definition.clone())),
             }
             let put = catalog.put_record(table);
             put.map_err(|why| format!("table {name}: {why}"))?;

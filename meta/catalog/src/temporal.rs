@@ -1,6 +1,6 @@
-//! Dates and date-times as sharding keys: only what every server reads alike is understood.
+//! DATE and DATETIME sharding key values. Accepts only formats that all servers parse the same way.
 
-/// A point in time without zone: days and microseconds, ordered.
+/// A date and time without a time zone. Sorts chronologically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DateTime {
     /// Year, month, day.
@@ -10,7 +10,7 @@ pub struct DateTime {
 }
 
 impl DateTime {
-    /// From parts; `None` if they are no date of the calendar or no time of day.
+    /// Builds a value from its parts. Returns `None` for an invalid date or time.
     pub fn new(date: (u16, u8, u8), time: (u8, u8, u8), micros: u32) -> Option<Self> {
         let (y, m, d) = date;
         let leap = y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
@@ -32,8 +32,8 @@ impl DateTime {
         })
     }
 
-    /// Reads `Y-M-D` or `Y-M-D H:M:S[.f]`: a year of four digits, the other parts of one or two, a blank or T
-    /// before the time; nothing looser.
+    /// Parses `Y-M-D` or `Y-M-D H:M:S[.f]` strictly: a four-digit year, one or two digits for the other
+    /// parts, and a space or `T` before the time.
     pub fn parse(text: &str) -> Option<Self> {
         let (date, time) = match text.find([' ', 'T']) {
             Some(at) => (&text[..at], Some(&text[at + 1..])),
@@ -62,13 +62,13 @@ impl DateTime {
         Self::new(date, (short(hour)?, short(minute)?, short(second)?), micros)
     }
 
-    /// The date alone, as text.
+    /// Formats the date part.
     pub(crate) fn date_text(self) -> String {
         let (y, m, d) = self.date;
         format!("{y:04}-{m:02}-{d:02}")
     }
 
-    /// Date and time with `fsp` fractional digits, as the server prints it.
+    /// Formats the date and time with `fsp` fractional digits, as the server does.
     pub fn text(self, fsp: u8) -> String {
         let s = self.micros / 1_000_000;
         let (h, m, s) = (s / 3600, s / 60 % 60, s % 60);
@@ -81,14 +81,14 @@ impl DateTime {
         out
     }
 
-    /// True if no digit is lost with `fsp` fractional digits.
+    /// Returns true if `fsp` fractional digits represent the value exactly.
     pub fn fits(self, fsp: u8) -> bool {
         self.micros
             .is_multiple_of(10u64.pow(6 - u32::from(fsp.min(6))))
     }
 }
 
-/// Three numbers with a character between them.
+/// Splits `text` into exactly three numbers at the separator `between`.
 fn parts(text: &str, between: char) -> Option<[&str; 3]> {
     let mut parts = text.split(between);
     let three = [parts.next()?, parts.next()?, parts.next()?];
@@ -100,7 +100,7 @@ fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
 }
 
-/// A number of one or two digits.
+/// Parses a number of one or two digits.
 fn short(text: &str) -> Option<u8> {
     (text.len() <= 2).then(|| text.parse().ok())?
 }
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_real_dates_with_all_their_parts() {
+    fn only_valid_complete_dates_are_parsed() {
         let d = DateTime::parse("2026-02-28 23:59:59.5").unwrap();
         assert_eq!(d.text(3), "2026-02-28 23:59:59.500");
         assert!(d.fits(1) && !d.fits(0));

@@ -1,28 +1,28 @@
-//! Strings as sharding keys: what a collation calls equal must land in one place.
+//! String sharding keys. Strings that are equal under a collation must be routed to the same partition.
 //!
-//! Source: MariaDB "Collations"; checked against a server by the tests of `tests/compare`.
-//! A `_bin` collation compares code points, with trailing spaces ignored unless its name has `nopad`.
-//! The case-insensitive collations listed here agree on printable ASCII: letters are equal whatever
-//! their case, all else differs. Other characters (accents!) fold differently in each: of those a server
-//! says the weights ([`weights`]).
+//! Source: MariaDB "Collations", verified against a server by `tests/compare`. A `_bin` collation compares
+//! code points and ignores trailing spaces unless its name contains `nopad`. The case-insensitive collations
+//! listed here agree on printable ASCII: letters are equal regardless of case, and all other characters are
+//! distinct. Other characters, such as accented ones, fold differently in each collation, so their weights
+//! are fetched from a server ([`weights`]).
 
 pub mod weights;
 
 use serde::{Deserialize, Serialize};
 
-/// How the strings of a column compare.
+/// The comparison rules of a string column's collation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TextRule {
-    /// ASCII letters are equal whatever their case; other than ASCII is not routable.
+    /// ASCII letters compare case-insensitively. Non-ASCII strings cannot be routed without their weights.
     pub fold_ascii: bool,
-    /// Trailing spaces do not count.
+    /// Trailing spaces are ignored (PAD SPACE).
     pub pad_space: bool,
-    /// Folded ASCII sorts as the collation sorts it, so ranges can be decided.
+    /// Case-folded ASCII sorts in the collation's order, so that range partitions are possible.
     pub ordered: bool,
 }
 
 impl TextRule {
-    /// The rule of a collation, or `None` where it is not known exactly.
+    /// Returns the rules of a collation, or `None` if they are not known exactly.
     pub fn of_collation(collation: &str) -> Option<TextRule> {
         let name = collation.to_ascii_lowercase();
         let pad_space = !name.contains("nopad") && !name.contains("0900");
@@ -78,7 +78,8 @@ impl TextRule {
         })
     }
 
-    /// The value with what the collation ignores taken away, or why it cannot be placed.
+    /// Returns `value` without the differences that the collation ignores, or the reason why it cannot be
+    /// routed.
     pub fn canonical(self, value: &[u8]) -> Result<Vec<u8>, &'static str> {
         let mut out = value.to_vec();
         if self.fold_ascii {
@@ -98,19 +99,19 @@ impl TextRule {
     }
 }
 
-/// The letters that a column's character set has.
+/// The set of characters that a column's character set can represent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repertoire {
-    /// All; a `_bin` collation sorts them as UTF-8 does.
+    /// All of Unicode. A `_bin` collation sorts it in UTF-8 byte order.
     Unicode,
-    /// The same, but for letters of four bytes.
+    /// Unicode without four-byte characters, sorted in the same order.
     BasicPlane,
-    /// A server knows which beyond ASCII, and in which order.
+    /// Only a server knows the non-ASCII characters and their order.
     Other,
 }
 
 impl Repertoire {
-    /// Of the character set of a collation.
+    /// Returns the repertoire of a collation's character set.
     pub fn of(collation: &str) -> Self {
         match collation.split('_').next() {
             Some("utf8mb4" | "utf32") => Repertoire::Unicode,
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_under_the_collation_is_equal_here() {
+    fn canonical_form_follows_the_collation() {
         let ci = TextRule::of_collation("utf8mb4_general_ci").unwrap();
         assert_eq!(ci.canonical(b"Abc  "), ci.canonical(b"aBC"));
         assert!(ci.canonical("é".as_bytes()).is_err());

@@ -1,44 +1,45 @@
-//! Traffic rules: which statements are refused, or run only so many at once or in a second.
+//! Traffic rules, which block statements or limit their concurrency or rate.
 
 use crate::command::Rejected;
 use crate::model::Catalog;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Rules at once: each statement is compared with all of them.
+/// Maximum number of rules. Every statement is matched against all of them.
 pub(crate) const TRAFFIC_RULES_MAX: usize = 100;
-/// Longest name or reason in a rule, in bytes.
+/// Maximum length of a name or reason, in bytes.
 const TEXT_BYTES_MAX: usize = 400;
 
-/// A rule. It concerns statements that are like it in all that it names; without a limit they are refused.
+/// A traffic rule. It matches the statements that equal it in every field that is set, and blocks them if it
+/// has no limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TrafficRule {
-    /// Statements of this digest.
+    /// The statement digest to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// Of this user.
+    /// The user to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// While this database is current.
+    /// The current database to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// From this address.
+    /// The client address to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// So many run at once at each proxy.
+    /// Maximum number of concurrent statements per proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub running_max: Option<u32>,
-    /// So many begin in a second at each proxy.
+    pub concurrency_max: Option<u32>,
+    /// Maximum number of statements started per second per proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub per_second_max: Option<u32>,
-    /// Until when, in milliseconds since 1970; for good without it.
+    pub qps_max: Option<u32>,
+    /// Expiry time in Unix milliseconds; `None` for a permanent rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
-    /// Statements are counted and let through.
+    /// If true, statements that the rule would block are only counted.
     #[serde(default)]
     pub only_count: bool,
-    /// Why, for those whose statements it stops.
+    /// The reason shown to clients whose statements are blocked.
     #[serde(default)]
     pub reason: String,
 }
@@ -49,24 +50,24 @@ impl TrafficRule {
         let mut texts = names.into_iter().flatten().chain([&self.reason]);
         if texts.any(|t| t.len() > TEXT_BYTES_MAX || t.contains(char::is_control)) {
             return Err(format!(
-                "names and reasons have at most {TEXT_BYTES_MAX} bytes, in one line"
+                "names and reasons must be a single line of at most {TEXT_BYTES_MAX} bytes"
             ));
         }
         let is_digest = |d: &String| d.len() == 16 && d.bytes().all(|b| b.is_ascii_hexdigit());
         if !self.digest.as_ref().is_none_or(is_digest) {
-            return Err("a digest has 16 hexadecimal digits".to_string());
+            return Err("a digest must have 16 hexadecimal digits".to_string());
         }
         if names.iter().all(|n| n.is_none()) {
             return Err(
-                "a traffic rule names at least a digest, a user, a database or a client"
+                "a traffic rule must specify a digest, a user, a database or a client"
                     .to_string(),
             );
         }
         Ok(())
     }
 
-    /// Which statements, in words.
-    pub fn whose(&self) -> String {
+    /// Describes the matched statements.
+    pub fn describe_match(&self) -> String {
         let named = [
             ("digest", &self.digest),
             ("user", &self.user),
@@ -80,13 +81,13 @@ impl TrafficRule {
         named.join(", ")
     }
 
-    /// What becomes of them, in words.
+    /// Describes the rule's effect on the matched statements.
     pub fn effect(&self) -> String {
-        let limit = match (self.running_max, self.per_second_max) {
+        let limit = match (self.concurrency_max, self.qps_max) {
             (None, None) => "refused".to_string(),
-            (Some(n), None) => format!("at most {n} at once"),
-            (None, Some(n)) => format!("at most {n} a second"),
-            (Some(n), Some(m)) => format!("at most {n} at once and {m} a second"),
+            (Some(n), None) => format!("at most {n} concurrent"),
+            (None, Some(n)) => format!("at most {n} QPS"),
+            (Some(n), Some(m)) => format!("at most {n} concurrent and {m} QPS"),
         };
         match self.only_count {
             true => format!("only counted (would be: {limit})"),
@@ -100,7 +101,7 @@ impl Catalog {
         rule.check().map_err(Rejected::Invalid)?;
         if self.traffic.len() >= TRAFFIC_RULES_MAX {
             let why =
-                format!("there are {TRAFFIC_RULES_MAX} traffic rules already: drop one first");
+                format!("the limit of {TRAFFIC_RULES_MAX} traffic rules is reached: drop one first");
             return Err(Rejected::Invalid(why));
         }
         self.last_id += 1;
@@ -121,10 +122,10 @@ mod tests {
     use crate::Command;
 
     #[test]
-    fn rules_come_with_a_number_and_go() {
+    fn rules_are_added_with_an_id_and_dropped() {
         let rule = TrafficRule {
             user: Some("report".to_string()),
-            running_max: Some(2),
+            concurrency_max: Some(2),
             ..Default::default()
         };
         let empty = Catalog::default();
@@ -138,19 +139,19 @@ mod tests {
         assert!(!serde_json::to_string(&gone).unwrap().contains("traffic"));
         assert!(gone.apply(&Command::DropTrafficRule { number }).is_err());
         assert_eq!(
-            (rule.whose(), rule.effect()),
-            ("user report".into(), "at most 2 at once".into())
+            (rule.describe_match(), rule.effect()),
+            ("user report".into(), "at most 2 concurrent".into())
         );
     }
 
     #[test]
-    fn a_rule_for_everybody_or_with_odd_names_is_refused() {
-        let odd = |rule: TrafficRule| Catalog::default().apply(&Command::PutTrafficRule(rule));
-        assert!(odd(TrafficRule::default()).is_err());
+    fn a_rule_without_criteria_or_with_invalid_names_is_refused() {
+        let add_rule = |rule: TrafficRule| Catalog::default().apply(&Command::PutTrafficRule(rule));
+        assert!(add_rule(TrafficRule::default()).is_err());
         for digest in ["x", "<b>", "0123456789abcdeg"] {
             let digest = Some(digest.to_string());
             assert!(
-                odd(TrafficRule {
+                add_rule(TrafficRule {
                     digest,
                     ..Default::default()
                 })
@@ -159,7 +160,7 @@ mod tests {
         }
         let user = Some("a\nb".to_string());
         assert!(
-            odd(TrafficRule {
+            add_rule(TrafficRule {
                 user,
                 ..Default::default()
             })

@@ -1,33 +1,33 @@
-//! Users of the cluster: verifiers of their passwords, and rights by database.
+//! Cluster users, their password verifiers, and their privileges by database.
 
 use crate::command::Rejected;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// In place of a database's name: every database.
+/// The database name that stands for all databases in a grant.
 pub const EVERYWHERE: &str = "*";
 
-/// An error says why a database cannot have this name.
+/// Validates a database name. The error explains why it is not allowed.
 pub fn check_database(name: &str) -> Result<(), String> {
     match name == EVERYWHERE {
-        true => Err("rights on * are rights on all databases".to_string()),
+        true => Err("* is reserved for privileges on all databases".to_string()),
         false => Ok(()),
     }
 }
 
-/// Database whose tables show what the proxies know. A user who may read it sees the sessions and statements
-/// of all.
+/// The virtual database whose tables expose the proxies' state. A user who may read it sees the sessions and
+/// statements of all users.
 pub const VIRTUAL_DATABASE: &str = "shardwright";
 
-/// Longest user name, in characters (MariaDB's limit).
+/// Maximum length of a user name, in characters (MariaDB's limit).
 const NAME_CHARS_MAX: usize = 80;
-/// Most verifiers of one password: one for each authentication plugin.
+/// Maximum number of verifiers per password: one for each authentication plugin.
 const VERIFIERS_MAX: usize = 2;
-/// Longest verifier, in bytes.
+/// Maximum length of a verifier, in bytes.
 const VERIFIER_BYTES_MAX: usize = 256;
 
-/// What a password is checked against, never the password: `*HEX` for mysql_native_password and
-/// `$5$rounds=...$salt$hash` for caching_sha2_password.
+/// The hashes that a password is verified against: `*HEX` for mysql_native_password and
+/// `$5$rounds=...$salt$hash` for caching_sha2_password. The password itself is never stored.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Verifiers(pub Vec<String>);
@@ -39,7 +39,7 @@ impl std::fmt::Debug for Verifiers {
 }
 
 impl Verifiers {
-    /// Why they cannot be.
+    /// Validates the number and format of the verifiers.
     pub fn check(&self) -> Result<(), String> {
         let native = |v: &str| {
             let hex = v.strip_prefix('*').unwrap_or_default();
@@ -50,45 +50,46 @@ impl Verifiers {
         if fine && (1..=VERIFIERS_MAX).contains(&self.0.len()) {
             return Ok(());
         }
-        Err("a password comes as what `shardwright hash-password` prints for it".to_string())
+        Err("the password must be given as the hash that `shardwright hash-password` prints".to_string())
     }
 }
 
-/// Why a user cannot have this name.
+/// Validates a user name.
 pub fn check_name(name: &str) -> Result<(), String> {
     let count = name.chars().count();
     if (1..=NAME_CHARS_MAX).contains(&count) && !name.chars().any(char::is_control) {
         return Ok(());
     }
     Err(format!(
-        "a user's name has 1 to {NAME_CHARS_MAX} characters, none of them a control character"
+        "a user name must have 1 to {NAME_CHARS_MAX} characters and no control characters"
     ))
 }
 
-/// One thing that a user may do.
+/// A privilege on a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Right {
-    /// SELECT and looking at structure.
+pub enum Privilege {
+    /// SELECT, and viewing the schema.
     Read,
     /// INSERT, UPDATE, DELETE, CALL, locks.
     Write,
-    /// CREATE, ALTER, DROP and the like of tables, indexes, views and routines.
+    /// CREATE, ALTER, DROP and similar statements on tables, indexes, views and routines.
     Ddl,
-    /// All of these, and the database itself; on every database: the server's own matters too.
+    /// All other privileges, and managing the database itself. When granted on all databases, also server
+    /// administration.
     Admin,
 }
 
-impl Right {
-    /// All of them.
-    pub const ALL: [Right; 4] = [Right::Read, Right::Write, Right::Ddl, Right::Admin];
+impl Privilege {
+    /// All privileges.
+    pub const ALL: [Privilege; 4] = [Privilege::Read, Privilege::Write, Privilege::Ddl, Privilege::Admin];
 
-    /// Its name.
+    /// Returns the name of the privilege in lower case.
     pub fn name(self) -> &'static str {
         match self {
-            Right::Read => "read",
-            Right::Write => "write",
-            Right::Ddl => "ddl",
-            Right::Admin => "admin",
+            Privilege::Read => "read",
+            Privilege::Write => "write",
+            Privilege::Ddl => "ddl",
+            Privilege::Admin => "admin",
         }
     }
 
@@ -97,143 +98,144 @@ impl Right {
     }
 }
 
-/// A set of rights; `read,write` as text.
+/// A set of privileges. Its text form is a list such as `read,write`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Rights(u8);
+pub struct PrivilegeSet(u8);
 
-impl Rights {
-    /// The set with these.
-    pub fn of(list: &[Right]) -> Self {
+impl PrivilegeSet {
+    /// Builds a set from a list.
+    pub fn of(list: &[Privilege]) -> Self {
         Self(list.iter().fold(0, |bits, r| bits | r.bit()))
     }
 
-    /// True if a right is in it, by itself or because `admin` is.
-    pub fn allow(self, right: Right) -> bool {
-        self.0 & (right.bit() | Right::Admin.bit()) != 0
+    /// Returns true if the set contains the privilege, or `admin`, which implies it.
+    pub fn allow(self, privilege: Privilege) -> bool {
+        self.0 & (privilege.bit() | Privilege::Admin.bit()) != 0
     }
 
-    /// The rights of both.
-    pub fn with(self, other: Rights) -> Self {
+    /// Returns the union of both sets.
+    pub fn with(self, other: PrivilegeSet) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// Those that the other has not.
-    pub fn without(self, other: Rights) -> Self {
+    /// Returns the privileges that are not in `other`.
+    pub fn without(self, other: PrivilegeSet) -> Self {
         Self(self.0 & !other.0)
     }
 
-    /// One of them, if it is there.
-    pub fn only(self, right: Right) -> Self {
-        Self(self.0 & right.bit())
+    /// Returns the intersection with a single privilege.
+    pub fn only(self, privilege: Privilege) -> Self {
+        Self(self.0 & privilege.bit())
     }
 
-    /// The same set with every right in it that it implies: `admin` implies all.
-    pub fn spelled_out(self) -> Self {
-        match self.allow(Right::Admin) {
-            true => Self::of(&Right::ALL),
+    /// Returns the set with implied privileges made explicit: `admin` implies all others.
+    pub fn expanded(self) -> Self {
+        match self.allow(Privilege::Admin) {
+            true => Self::of(&Privilege::ALL),
             false => self,
         }
     }
 
-    /// True if there is none.
+    /// Returns true if the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 }
 
-impl std::fmt::Display for Rights {
+impl std::fmt::Display for PrivilegeSet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let names = Right::ALL.iter().filter(|r| self.0 & r.bit() != 0);
+        let names = Privilege::ALL.iter().filter(|r| self.0 & r.bit() != 0);
         let names: Vec<_> = names.map(|r| r.name()).collect();
         f.write_str(&names.join(","))
     }
 }
 
-impl std::str::FromStr for Rights {
+impl std::str::FromStr for PrivilegeSet {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut out = Rights::default();
+        let mut out = PrivilegeSet::default();
         for word in text.split(',').map(str::trim) {
-            let right = Right::ALL.iter().find(|r| r.name() == word);
-            let right = right.ok_or_else(|| {
-                format!("{word:?} is no right; there are read, write, ddl and admin")
+            let privilege = Privilege::ALL.iter().find(|r| r.name() == word);
+            let privilege = privilege.ok_or_else(|| {
+                format!("{word:?} is not a privilege; use read, write, ddl or admin")
             })?;
-            out.0 |= right.bit();
+            out.0 |= privilege.bit();
         }
         Ok(out)
     }
 }
 
-impl TryFrom<String> for Rights {
+impl TryFrom<String> for PrivilegeSet {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
         text.parse()
     }
 }
 
-impl From<Rights> for String {
-    fn from(rights: Rights) -> String {
-        rights.to_string()
+impl From<PrivilegeSet> for String {
+    fn from(privileges: PrivilegeSet) -> String {
+        privileges.to_string()
     }
 }
 
-/// A user of the cluster.
+/// A cluster user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// What its password is checked against.
+    /// Password verifiers.
     pub password: Verifiers,
-    /// Rights by database; those under `*` hold for every database.
+    /// Privileges by database. Those under `*` apply to all databases.
     #[serde(default)]
-    pub grants: BTreeMap<String, Rights>,
+    pub grants: BTreeMap<String, PrivilegeSet>,
 }
 
 impl User {
-    /// One without rights.
+    /// Builds a user without privileges.
     pub fn new(password: Verifiers) -> Self {
         let grants = BTreeMap::new();
         Self { password, grants }
     }
 
-    /// More rights on a database.
-    pub fn grant(&mut self, database: &str, rights: Rights) {
+    /// Grants privileges on a database.
+    pub fn grant(&mut self, database: &str, privileges: PrivilegeSet) {
         let own = self.grants.entry(database.to_string()).or_default();
-        own.0 |= rights.0;
+        own.0 |= privileges.0;
     }
 
-    /// Fewer rights on a database. What was granted on all cannot be taken from one.
-    pub fn revoke(&mut self, database: &str, rights: Rights) -> Result<(), Rejected> {
+    /// Revokes privileges on a database. Fails if none of them is granted on it; privileges granted on `*`
+    /// cannot be revoked for a single database.
+    pub fn revoke(&mut self, database: &str, privileges: PrivilegeSet) -> Result<(), Rejected> {
         let own = self
             .grants
             .get_mut(database)
-            .filter(|own| own.0 & rights.0 != 0);
+            .filter(|own| own.0 & privileges.0 != 0);
         let Some(own) = own else {
             return Err(Rejected::Missing(format!(
-                "a grant of {rights} on {database}"
+                "a grant of {privileges} on {database}"
             )));
         };
-        own.0 &= !rights.0;
+        own.0 &= !privileges.0;
         if own.is_empty() {
             self.grants.remove(database);
         }
         Ok(())
     }
 
-    /// True if the user may do this in a database.
-    pub fn may(&self, right: Right, database: &str) -> bool {
-        let on = |name: &str| self.grants.get(name).is_some_and(|r| r.allow(right));
+    /// Returns true if the user has the privilege on a database.
+    pub fn has_privilege(&self, privilege: Privilege, database: &str) -> bool {
+        let on = |name: &str| self.grants.get(name).is_some_and(|r| r.allow(privilege));
         on(database) || on(EVERYWHERE)
     }
 
-    /// True if the user has any right in a database.
-    pub fn may_enter(&self, database: &str) -> bool {
-        Right::ALL.iter().any(|r| self.may(*r, database))
+    /// Returns true if the user has any privilege on a database.
+    pub fn has_any_privilege(&self, database: &str) -> bool {
+        Privilege::ALL.iter().any(|r| self.has_privilege(*r, database))
     }
 
-    /// True if the user may do everything, the server's own matters included.
+    /// Returns true for a superuser, who has `admin` on all databases.
     pub fn is_admin(&self) -> bool {
         let all = self.grants.get(EVERYWHERE);
-        all.is_some_and(|r| r.allow(Right::Admin))
+        all.is_some_and(|r| r.allow(Privilege::Admin))
     }
 }
 
@@ -246,38 +248,38 @@ mod tests {
     }
 
     #[test]
-    fn rights_add_up_and_go() {
+    fn privileges_accumulate_and_are_revoked() {
         let mut u = user();
-        assert!(!u.may_enter("shop"));
-        u.grant("shop", Rights::of(&[Right::Read]));
+        assert!(!u.has_any_privilege("shop"));
+        u.grant("shop", PrivilegeSet::of(&[Privilege::Read]));
         u.grant("shop", "write,ddl".parse().unwrap());
-        assert!(u.may(Right::Ddl, "shop") && !u.may(Right::Admin, "shop"));
-        assert!(!u.may_enter("other"));
+        assert!(u.has_privilege(Privilege::Ddl, "shop") && !u.has_privilege(Privilege::Admin, "shop"));
+        assert!(!u.has_any_privilege("other"));
         u.revoke("shop", "read,ddl".parse().unwrap()).unwrap();
         assert_eq!(u.grants["shop"].to_string(), "write");
-        assert!(u.revoke("shop", Rights::of(&[Right::Read])).is_err());
-        u.revoke("shop", Rights::of(&[Right::Write])).unwrap();
+        assert!(u.revoke("shop", PrivilegeSet::of(&[Privilege::Read])).is_err());
+        u.revoke("shop", PrivilegeSet::of(&[Privilege::Write])).unwrap();
         assert!(u.grants.is_empty());
     }
 
     #[test]
-    fn admin_is_everything_where_it_is_granted() {
+    fn admin_implies_all_privileges_where_it_is_granted() {
         let mut u = user();
-        u.grant("shop", Rights::of(&[Right::Admin]));
-        assert!(u.may(Right::Write, "shop") && !u.is_admin());
-        u.grant(EVERYWHERE, Rights::of(&[Right::Admin]));
-        assert!(u.is_admin() && u.may(Right::Ddl, "other"));
+        u.grant("shop", PrivilegeSet::of(&[Privilege::Admin]));
+        assert!(u.has_privilege(Privilege::Write, "shop") && !u.is_admin());
+        u.grant(EVERYWHERE, PrivilegeSet::of(&[Privilege::Admin]));
+        assert!(u.is_admin() && u.has_privilege(Privilege::Ddl, "other"));
     }
 
     #[test]
-    fn what_is_no_password_is_refused() {
+    fn malformed_verifiers_and_privileges_are_refused() {
         assert!(user().password.check().is_ok());
         for bad in [vec![], vec!["secret"], vec!["*12"], vec!["$6$x"]] {
             let list = bad.into_iter().map(String::from).collect();
             assert!(Verifiers(list).check().is_err());
         }
-        assert!("read, write".parse::<Rights>().is_ok());
-        assert!("drop".parse::<Rights>().is_err() && "".parse::<Rights>().is_err());
+        assert!("read, write".parse::<PrivilegeSet>().is_ok());
+        assert!("drop".parse::<PrivilegeSet>().is_err() && "".parse::<PrivilegeSet>().is_err());
         let shown = format!("{:?}", user());
         assert!(!shown.contains("000"), "{shown}");
     }

@@ -1,15 +1,15 @@
-//! The state machine under a seeded, unkind network: replicas that get the same log stay equal, whatever
-//! was sent twice, late or by whom; one invariant a test.
+//! Property tests of the state machine with seeded logs that contain duplicated and delayed proposals. Each
+//! test checks one invariant.
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use catalog::*;
 use std::collections::BTreeSet;
 
-/// A seeded sequence of numbers.
-struct Dice(u64);
+/// A seeded random number generator.
+struct SeededRng(u64);
 
-impl Dice {
-    fn roll(&mut self, sides: u64) -> u64 {
+impl SeededRng {
+    fn below(&mut self, sides: u64) -> u64 {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -18,71 +18,71 @@ impl Dice {
     }
 }
 
-fn change(d: &mut Dice) -> Change {
-    match d.roll(8) {
+fn change(d: &mut SeededRng) -> Change {
+    match d.below(8) {
         7 => Change::RaiseSequence {
-            table: TableId(d.roll(3)),
-            next: d.roll(90),
+            table: TableId(d.below(3)),
+            next: d.below(90),
         },
         0 | 1 => Change::Catalog(Command::PutShard {
-            name: format!("s{}", d.roll(5)),
+            name: format!("s{}", d.below(5)),
             host: "127.0.0.1".into(),
-            port: d.roll(9) as u16 + 1,
+            port: d.below(9) as u16 + 1,
         }),
         2 => Change::LeaseIds {
-            table: TableId(d.roll(3)),
-            at_least: d.roll(50),
-            count: d.roll(20) + 1,
+            table: TableId(d.below(3)),
+            at_least: d.below(50),
+            count: d.below(20) + 1,
         },
         3 => Change::Register(Registration {
-            name: format!("p{}", d.roll(6)),
+            name: format!("p{}", d.below(6)),
             address: "a".into(),
             version: "1".into(),
-            peer: (d.roll(4) > 0).then(|| PeerPort {
+            peer: (d.below(4) > 0).then(|| PeerPort {
                 address: "b".into(),
                 key: "00".into(),
             }),
-            number: d.roll(5) as u16,
-            mover: d.roll(5) == 0,
+            number: d.below(5) as u16,
+            resharding_worker: d.below(5) == 0,
         }),
         4 => Change::Fence(Fence {
-            incarnation: d.roll(40) + 1,
+            incarnation: d.below(40) + 1,
             why: "late".into(),
-            has_ended: d.roll(2) == 0,
+            has_ended: d.below(2) == 0,
         }),
         5 => Change::Set {
-            name: ["lease_ms", "fence_after_ms", "nothing"][d.roll(3) as usize].into(),
-            value: Some(d.roll(9_000).to_string()),
+            name: ["lease_ms", "fence_after_ms", "nothing"][d.below(3) as usize].into(),
+            value: Some(d.below(9_000).to_string()),
         },
         _ => Change::Catalog(Command::DisableShard {
-            name: format!("s{}", d.roll(6)),
-            disabled: d.roll(2) == 0,
+            name: format!("s{}", d.below(6)),
+            disabled: d.below(2) == 0,
         }),
     }
 }
 
-/// A log: proposals of several clients, of which some were sent again, early or late.
+/// Generates a log of proposals from several clients, some of which are retried at random positions.
 fn log(seed: u64) -> Vec<Proposal> {
-    let mut d = Dice(seed);
+    let mut d = SeededRng(seed);
     let mut out: Vec<Proposal> = Vec::new();
     for n in 0..400 {
-        if n > 0 && d.roll(4) == 0 {
-            let again = out[d.roll(out.len() as u64) as usize].clone();
+        if n > 0 && d.below(4) == 0 {
+            let again = out[d.below(out.len() as u64) as usize].clone();
             out.push(again);
             continue;
         }
         out.push(Proposal {
             request: format!("r{n}"),
-            who: format!("client{}", d.roll(3)),
-            at_ms: d.roll(1000),
-            expected_epoch: (d.roll(5) == 0).then(|| d.roll(60)),
+            who: format!("client{}", d.below(3)),
+            at_ms: d.below(1000),
+            expected_epoch: (d.below(5) == 0).then(|| d.below(60)),
             change: change(&mut d),
         });
     }
     out
 }
 
-/// A state with table number 1, so that its sequence can be raised.
+/// Returns a state with a table of id 1, so that its sequence can be raised.
 fn with_a_table() -> State {
     let table = Table {
         id: TableId(1),
@@ -103,12 +103,12 @@ fn replicas_with_the_same_log_are_equal_even_through_snapshots() {
     for seed in SEEDS {
         let log = log(seed);
         let mut one = State::default();
-        let answers: Vec<_> = log.iter().map(|p| one.apply(p)).collect();
+        let results: Vec<_> = log.iter().map(|p| one.apply(p)).collect();
         let mut two = State::default();
-        let mut d = Dice(seed + 1000);
+        let mut d = SeededRng(seed + 1000);
         for (n, p) in log.iter().enumerate() {
-            assert_eq!(two.apply(p), answers[n], "seed {seed}, entry {n}");
-            if d.roll(30) == 0 {
+            assert_eq!(two.apply(p), results[n], "seed {seed}, entry {n}");
+            if d.below(30) == 0 {
                 let text = serde_json::to_string(&two).unwrap();
                 two = serde_json::from_str(&text).unwrap();
             }
@@ -118,31 +118,31 @@ fn replicas_with_the_same_log_are_equal_even_through_snapshots() {
 }
 
 #[test]
-fn a_request_that_is_sent_again_gets_its_answer_and_changes_nothing() {
+fn a_retried_request_gets_its_cached_result_and_changes_nothing() {
     for seed in SEEDS {
         let mut s = with_a_table();
         let mut accepted = std::collections::BTreeMap::new();
         for p in log(seed) {
             let before = s.clone();
-            let answer = s.apply(&p);
+            let result = s.apply(&p);
             match accepted.get(&p.request) {
                 Some(first) => {
                     assert_eq!(
-                        (&answer, &s),
+                        (&result, &s),
                         (first, &before),
                         "seed {seed}, {}",
                         p.request
                     );
                 }
-                None if matches!(answer, Answer::Rejected(_)) => assert_eq!(s, before),
-                None => drop(accepted.insert(p.request.clone(), answer)),
+                None if matches!(result, ChangeResult::Rejected(_)) => assert_eq!(s, before),
+                None => drop(accepted.insert(p.request.clone(), result)),
             }
         }
     }
 }
 
 #[test]
-fn no_id_and_no_incarnation_is_given_twice() {
+fn no_id_and_no_incarnation_is_assigned_twice() {
     for seed in SEEDS {
         let mut s = with_a_table();
         let (mut ids, mut incarnations, mut seen) =
@@ -152,11 +152,11 @@ fn no_id_and_no_incarnation_is_given_twice() {
                 continue;
             }
             match (s.apply(&p), &p.change) {
-                (Answer::Ids(range), Change::LeaseIds { table, .. }) => {
+                (ChangeResult::Ids(range), Change::LeaseIds { table, .. }) => {
                     range.for_each(|id| assert!(ids.insert((*table, id)), "seed {seed}: {id}"));
                 }
-                (answer, _) => {
-                    if let Some(n) = answer.incarnation() {
+                (result, _) => {
+                    if let Some(n) = result.incarnation() {
                         assert!(incarnations.insert(n), "seed {seed}: {n}");
                     }
                 }
@@ -184,7 +184,7 @@ fn no_two_live_proxies_share_a_number() {
 }
 
 #[test]
-fn epochs_rise_by_one_with_each_change_of_the_catalog_and_only_then() {
+fn the_epoch_is_incremented_exactly_when_the_catalog_changes() {
     for seed in SEEDS {
         let mut s = State::default();
         for p in log(seed) {

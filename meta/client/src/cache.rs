@@ -1,42 +1,43 @@
-//! The last catalog that a proxy saw, in a file, so that it can start while the service is down.
+//! A file cache of the last catalog that a proxy saw, so that it can start while the metadata service is
+//! down.
 
 use catalog::Catalog;
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-/// Marks the file; the digit is the version of its encoding.
-const MAGIC: &[u8; 8] = b"SWCACHE1";
+/// The file signature. The digit is the format version.
+const MAGIC: &[u8; 8] = b"SWCACHE2";
 
-/// Why there is no cached catalog.
+/// An error reading or writing the cached catalog.
 #[derive(Debug, thiserror::Error)]
-pub enum NoCache {
+pub enum CacheError {
     /// The file cannot be read or written.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// The file does not match its checksum.
-    #[error("it is damaged: {0}; delete it once the metadata service can be reached")]
+    /// The file is corrupt or has another format version.
+    #[error("the cached catalog is damaged: {0}; delete it once the metadata service is reachable")]
     Damaged(String),
 }
 
-/// Reads the catalog of a file that [`write()`] made.
-pub fn read(path: &Path) -> Result<Catalog, NoCache> {
+/// Reads the catalog from a file created by [`write()`].
+pub fn read(path: &Path) -> Result<Catalog, CacheError> {
     let bytes = std::fs::read(path)?;
-    let damaged = |why: &str| NoCache::Damaged(why.to_string());
+    let damaged = |why: &str| CacheError::Damaged(why.to_string());
     let rest = bytes
         .strip_prefix(MAGIC)
-        .ok_or_else(|| damaged("not such a file"))?;
+        .ok_or_else(|| damaged("unknown file type or format version"))?;
     let (crc, json) = rest
         .split_at_checked(4)
         .ok_or_else(|| damaged("too short"))?;
     if crc != crc32fast::hash(json).to_le_bytes() {
         return Err(damaged("wrong checksum"));
     }
-    serde_json::from_slice(json).map_err(|e| NoCache::Damaged(e.to_string()))
+    serde_json::from_slice(json).map_err(|e| CacheError::Damaged(e.to_string()))
 }
 
-/// Replaces the file by the catalog; at no moment is there half a file.
-pub fn write(path: &Path, catalog: &Catalog) -> Result<(), NoCache> {
+/// Atomically replaces the file with `catalog`.
+pub fn write(path: &Path, catalog: &Catalog) -> Result<(), CacheError> {
     let json = serde_json::to_vec(catalog).map_err(std::io::Error::other)?;
     let tmp = path.with_extension("new");
     let mut file = File::create(&tmp)?;
@@ -53,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_byte_is_seen() {
+    fn any_corrupted_byte_is_detected() {
         let path = std::env::temp_dir().join(format!("shardwright-cache-{}", std::process::id()));
         let catalog = Catalog {
             epoch: 7,
@@ -66,7 +67,7 @@ mod tests {
             let mut bad = good.clone();
             bad[at] ^= 4;
             std::fs::write(&path, &bad).unwrap();
-            assert!(matches!(read(&path), Err(NoCache::Damaged(_))), "byte {at}");
+            assert!(matches!(read(&path), Err(CacheError::Damaged(_))), "byte {at}");
         }
         std::fs::remove_file(&path).unwrap();
     }

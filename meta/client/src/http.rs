@@ -1,4 +1,4 @@
-//! Requests to nodes of the service: JSON over HTTP/1.1, a token in every one.
+//! The HTTP client for metadata nodes: JSON over HTTP/1.1, with a bearer token in every request.
 
 use crate::MetaError;
 use serde::Serialize;
@@ -6,10 +6,10 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a connection may take.
-const CONNECT_TIME: Duration = Duration::from_millis(1_000);
+/// Connect timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_000);
 
-/// A client of many nodes.
+/// An HTTP client that can send requests to any node.
 #[derive(Clone)]
 pub struct Http {
     client: reqwest::Client,
@@ -18,38 +18,37 @@ pub struct Http {
     user: Option<Arc<str>>,
 }
 
-/// Names the person behind a request, for the audit.
+/// The header that names the requesting user, for the audit log.
 pub const USER_HEADER: &str = "x-shardwright-user";
 
-/// True if an Authorization header carries the token. Every byte is compared, so that the time which it
-/// takes tells nothing.
-pub fn bears(authorization: Option<&str>, token: &str) -> bool {
+/// Returns true if an Authorization header carries the bearer token. The comparison takes constant time.
+pub fn has_bearer_token(authorization: Option<&str>, token: &str) -> bool {
     let sent = authorization
         .and_then(|v| v.strip_prefix("Bearer "))
         .unwrap_or_default();
     aws_lc_rs::constant_time::verify_slices_are_equal(sent.as_bytes(), token.as_bytes()).is_ok()
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum HttpError {
-    /// It was never sent.
+    /// The request was not sent.
     #[error("{at}: {why}")]
     NotSent {
-        /// The node.
+        /// Address of the node.
         at: String,
-        /// What the system said.
+        /// The system's error message.
         why: String,
     },
-    /// It was sent, and no whole answer came.
+    /// The request was sent, but no complete response arrived.
     #[error("{at}: {why}")]
-    NoAnswer {
-        /// The node.
+    NoResponse {
+        /// Address of the node.
         at: String,
-        /// What happened.
+        /// The error message.
         why: String,
     },
-    /// The node refused.
+    /// The node returned an error.
     #[error(transparent)]
     Refused(#[from] MetaError),
 }
@@ -58,13 +57,13 @@ impl From<HttpError> for MetaError {
     fn from(e: HttpError) -> Self {
         match e {
             HttpError::NotSent { .. } => MetaError::Unavailable(e.to_string()),
-            HttpError::NoAnswer { .. } => MetaError::Unknown(e.to_string()),
+            HttpError::NoResponse { .. } => MetaError::Unknown(e.to_string()),
             HttpError::Refused(e) => e,
         }
     }
 }
 
-/// The innermost cause: "Connection refused" rather than "error sending request".
+/// Returns the root cause of an error: "Connection refused" rather than "error sending request".
 fn cause(e: &dyn std::error::Error) -> String {
     let mut e = e;
     while let Some(inner) = e.source() {
@@ -74,12 +73,12 @@ fn cause(e: &dyn std::error::Error) -> String {
 }
 
 impl Http {
-    /// A client that sends this token; over TLS if there is a configuration for it.
+    /// Builds a client that sends `token`, over TLS if `tls` is given.
     pub fn new(token: &str, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Self, String> {
-        // One provider for the whole process; a second call only says that it is there.
+        // The provider is process-wide. A second call only reports that it is already installed.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIME)
+            .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .no_proxy();
         let scheme = if let Some(tls) = tls {
@@ -88,7 +87,7 @@ impl Http {
                 .https_only(true);
             "https"
         } else {
-            // Nothing is verified by a plain connection; the roots only must not be asked for.
+            // A plain connection verifies no certificates. This only avoids loading the system's roots.
             builder = builder.tls_certs_only([]);
             "http"
         };
@@ -100,8 +99,8 @@ impl Http {
         })
     }
 
-    /// The same client, in a person's name.
-    pub fn in_name_of(self, user: &str) -> Self {
+    /// Returns a client that sends its requests on behalf of `user`.
+    pub fn on_behalf_of(self, user: &str) -> Self {
         Self {
             user: Some(user.into()),
             ..self
@@ -112,7 +111,7 @@ impl Http {
         format!("{}://{at}{path}", self.scheme)
     }
 
-    /// GET with an answer of JSON.
+    /// Sends a GET request and parses the JSON response.
     pub async fn get<R: DeserializeOwned>(
         &self,
         at: &str,
@@ -123,7 +122,7 @@ impl Http {
         self.send(at, request, timeout).await
     }
 
-    /// POST of JSON.
+    /// Sends a POST request with a JSON body and parses the JSON response.
     pub async fn post<B: Serialize, R: DeserializeOwned>(
         &self,
         at: &str,
@@ -135,7 +134,7 @@ impl Http {
         self.send(at, request, timeout).await
     }
 
-    /// POST of bytes.
+    /// Sends a POST request with a raw body and parses the JSON response.
     pub async fn post_bytes<R: DeserializeOwned>(
         &self,
         at: &str,
@@ -153,30 +152,30 @@ impl Http {
         request: reqwest::RequestBuilder,
         timeout: Duration,
     ) -> Result<R, HttpError> {
-        let no_answer = |e: reqwest::Error| {
+        let to_error = |e: reqwest::Error| {
             let (at, why) = (at.to_string(), cause(&e));
             match e.is_connect() {
                 true => HttpError::NotSent { at, why },
-                false => HttpError::NoAnswer { at, why },
+                false => HttpError::NoResponse { at, why },
             }
         };
         let mut request = request.timeout(timeout).bearer_auth(&self.token);
         if let Some(user) = &self.user {
             request = request.header(USER_HEADER, &**user);
         }
-        let response = request.send().await.map_err(no_answer)?;
+        let response = request.send().await.map_err(to_error)?;
         let status = response.status();
-        let bytes = response.bytes().await.map_err(no_answer)?;
+        let bytes = response.bytes().await.map_err(to_error)?;
         if status.is_success() {
-            return serde_json::from_slice(&bytes).map_err(|e| HttpError::NoAnswer {
+            return serde_json::from_slice(&bytes).map_err(|e| HttpError::NoResponse {
                 at: at.to_string(),
-                why: format!("an answer that this version does not know: {e}"),
+                why: format!("cannot parse the response: {e}"),
             });
         }
         let refused = serde_json::from_slice::<MetaError>(&bytes);
         Err(match refused {
             Ok(e) => e.into(),
-            Err(_) => HttpError::NoAnswer {
+            Err(_) => HttpError::NoResponse {
                 at: at.to_string(),
                 why: format!("HTTP status {status}"),
             },

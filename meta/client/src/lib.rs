@@ -1,7 +1,7 @@
-//! What the rest of Shardwright may ask of the metadata service.
+//! The client interface of the metadata service.
 //!
-//! One trait, so that an embedded node and a replicated service look the same. The service is never
-//! on the way of a statement: a proxy plans against the snapshot that it holds.
+//! One trait covers both an embedded node and a replicated service. The service is never on a statement's
+//! path: a proxy plans against its local snapshot of the catalog.
 
 pub mod cache;
 pub mod http;
@@ -11,11 +11,11 @@ pub mod remote;
 pub mod request;
 pub mod token;
 
-pub use premise::Premise;
+pub use premise::Precondition;
 pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};
 
-use catalog::{Answer, Catalog, Change, Command, Rejected, State, TableId};
+use catalog::{ChangeResult, Catalog, Change, Command, Rejected, State, TableId};
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::ops::Range;
@@ -23,18 +23,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Why the service did not do what was asked.
+/// An error of a request to the metadata service.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum MetaError {
-    /// The change is against the rules of the catalog.
+    /// The change was rejected by the state machine.
     #[error(transparent)]
     Rejected(#[from] Rejected),
-    /// The change could not be stored or the service cannot be reached; it did not happen.
+    /// The service is unreachable or could not store the change. The change was not applied.
     #[error("the metadata service cannot store the change: {0}")]
     Unavailable(String),
-    /// No answer came: the change may have happened.
+    /// No response arrived, so the change may or may not have been applied.
     #[error(
-        "the metadata service gave no answer ({0}); check whether it happened before you repeat it"
+        "the metadata service did not respond ({0}); check whether the change was applied before you retry it"
     )]
     Unknown(String),
     /// The token is missing or wrong.
@@ -42,37 +42,37 @@ pub enum MetaError {
     Unauthorized,
 }
 
-/// A future without a lifetime of its own.
+/// A boxed `'static` future.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// The metadata service as its clients see it.
+/// The operations of the metadata service.
 pub trait MetaService: Send + Sync {
-    /// The newest catalog, and news of later ones.
+    /// Returns a receiver for the current catalog and its updates.
     fn watch(&self) -> watch::Receiver<Arc<Catalog>>;
 
-    /// Asks for a change in somebody's name. It is done and durable when the answer comes, and happens
-    /// once however often it is sent on the way. With `expected_epoch` it is refused if somebody else
-    /// was faster. An answer is never [`Answer::Rejected`]; that is an error.
+    /// Submits a change on behalf of the user `who`. On success it is applied and durable, exactly once
+    /// despite retries. With `expected_epoch`, it is rejected if the catalog is at another epoch. Rejections
+    /// are returned as errors, never as [`ChangeResult::Rejected`].
     fn submit(
         &self,
         who: &str,
         change: Change,
         expected_epoch: Option<u64>,
-    ) -> BoxFuture<Result<Answer, MetaError>>;
+    ) -> BoxFuture<Result<ChangeResult, MetaError>>;
 
-    /// The whole state, at least as new as every change acknowledged before the call.
+    /// Returns the whole state, including every change that was acknowledged before the call.
     fn state(&self) -> BoxFuture<Result<State, MetaError>>;
 
-    /// The nodes of the service.
+    /// Returns the nodes of the service.
     fn cluster(&self) -> BoxFuture<Result<ClusterView, MetaError>>;
 
     /// Adds, promotes or removes a node.
     fn change_members(&self, change: MemberChange) -> BoxFuture<Result<ClusterView, MetaError>>;
 
-    /// The proxies and when each was heard of.
+    /// Returns the registered proxies and the age of their last heartbeat.
     fn proxies(&self) -> BoxFuture<Result<Vec<ProxyView>, MetaError>>;
 
-    /// Changes the catalog; [`MetaService::watch`] shows it when it returns.
+    /// Applies a command to the catalog. On return, [`MetaService::watch`] includes the change.
     fn propose(
         &self,
         command: Command,
@@ -81,7 +81,7 @@ pub trait MetaService: Send + Sync {
         self.propose_as("proxy", command, expected_epoch)
     }
 
-    /// The same in somebody's name.
+    /// Like [`MetaService::propose`], on behalf of the user `who`.
     fn propose_as(
         &self,
         who: &str,
@@ -89,20 +89,20 @@ pub trait MetaService: Send + Sync {
         expected_epoch: Option<u64>,
     ) -> BoxFuture<Result<Arc<Catalog>, MetaError>> {
         let submitted = self.submit(who, Change::Catalog(command), expected_epoch);
-        let mut news = self.watch();
+        let mut updates = self.watch();
         Box::pin(async move {
-            let Answer::Done { epoch } = submitted.await? else {
+            let ChangeResult::Done { epoch } = submitted.await? else {
                 return Err(MetaError::Unknown(
-                    "another answer than asked for".to_string(),
+                    "unexpected type of response".to_string(),
                 ));
             };
-            let seen = news.wait_for(|c| c.epoch >= epoch).await;
+            let seen = updates.wait_for(|c| c.epoch >= epoch).await;
             let seen = seen.map_err(|_| MetaError::Unknown("shutting down".to_string()))?;
             Ok(seen.clone())
         })
     }
 
-    /// Leases `count` AUTO_INCREMENT values of a table, none below `at_least`. Never twice the same.
+    /// Leases `count` AUTO_INCREMENT values of a table, none below `at_least`. No value is ever leased twice.
     fn lease_ids(
         &self,
         table: TableId,
@@ -117,9 +117,9 @@ pub trait MetaService: Send + Sync {
         let submitted = self.submit("proxy", lease, None);
         Box::pin(async move {
             match submitted.await? {
-                Answer::Ids(range) => Ok(range),
+                ChangeResult::Ids(range) => Ok(range),
                 _ => Err(MetaError::Unknown(
-                    "another answer than asked for".to_string(),
+                    "unexpected type of response".to_string(),
                 )),
             }
         })

@@ -1,7 +1,7 @@
-//! Changes that are right only as long as a part of the catalog stays as it was.
+//! Catalog changes that are valid only while a precondition on the catalog holds.
 //!
-//! The service compares epochs, and every change of anything makes a new one. Who began its work anew for
-//! each of these would never finish in a busy cluster.
+//! The service compares only epochs, and every change increments the epoch. In a busy cluster, a caller that
+//! restarted its work after each unrelated change would never finish.
 
 use crate::{MetaError, MetaService};
 use catalog::{Catalog, Command, Rejected};
@@ -9,36 +9,36 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// What a change rests on.
-pub struct Premise<F> {
-    /// The epoch of a catalog in which it holds.
+/// A condition on the catalog that a change depends on.
+pub struct Precondition<F> {
+    /// The epoch of a catalog in which the condition holds.
     pub epoch: u64,
-    /// True if it holds in this later catalog, too.
+    /// Returns true if the condition also holds in a later catalog.
     pub holds: F,
-    /// For how long others may be faster.
-    pub patience: Duration,
+    /// How long to retry after conflicts with concurrent changes.
+    pub timeout: Duration,
 }
 
-impl<F: Fn(&Catalog) -> bool> Premise<F> {
-    /// Changes the catalog in somebody's name, and gives one that has the change.
+impl<F: Fn(&Catalog) -> bool> Precondition<F> {
+    /// Applies `command` on behalf of the user `who`, and returns a catalog that includes the change.
     ///
     /// # Errors
-    /// Those of [`MetaService::propose_as`]; [`Rejected::Epoch`] only if the premise holds no more or the
-    /// patience is at its end.
+    /// The errors of [`MetaService::propose_as`]. [`Rejected::Epoch`] is returned only if the condition no
+    /// longer holds or the retry time has elapsed.
     pub async fn propose(
         self,
         meta: &dyn MetaService,
         who: &str,
         command: Command,
     ) -> Result<Arc<Catalog>, MetaError> {
-        let (mut epoch, until) = (self.epoch, Instant::now() + self.patience);
-        let mut news = meta.watch();
+        let (mut epoch, until) = (self.epoch, Instant::now() + self.timeout);
+        let mut updates = meta.watch();
         loop {
             let done = meta.propose_as(who, command.clone(), Some(epoch)).await;
             let Err(MetaError::Rejected(Rejected::Epoch { now, .. })) = done else {
                 return done;
             };
-            let later = timeout_at(until, news.wait_for(|c| c.epoch >= now)).await;
+            let later = timeout_at(until, updates.wait_for(|c| c.epoch >= now)).await;
             let Ok(Ok(later)) = later.map(|seen| seen.map(|catalog| catalog.clone())) else {
                 return done;
             };

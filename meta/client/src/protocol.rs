@@ -1,55 +1,55 @@
-//! What travels between clients and nodes of the service, as JSON over HTTP.
+//! The messages between clients and nodes of the metadata service, sent as JSON over HTTP.
 
 use catalog::{Catalog, Command, PeerPort};
 use serde::{Deserialize, Serialize};
 
-/// Longest time that a node holds a request for news.
-pub const NEWS_WAIT_MS_MAX: u64 = 30_000;
+/// Maximum time that a node holds a long poll for catalog updates.
+pub const LONG_POLL_MS_MAX: u64 = 30_000;
 
-/// News behind an epoch. Without news in time, both fields are empty.
+/// The catalog updates after a given epoch. Both fields are empty if the long poll timed out.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct NewsReply {
-    /// Changes in order.
+pub struct CatalogUpdateResponse {
+    /// The commands to apply, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Command>,
-    /// The whole catalog, where changes alone would not do.
+    /// The whole catalog, if incremental changes are not available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catalog: Option<Catalog>,
 }
 
-/// A proxy says that it lives.
+/// A proxy's heartbeat, which renews its lease.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Renew {
-    /// Its incarnation.
+    /// The proxy's incarnation.
     pub incarnation: u64,
-    /// The epoch that every worker of it plans against.
+    /// The catalog epoch that all of the proxy's workers have reached.
     pub epoch: u64,
 }
 
-/// The answer to [`Renew`].
+/// The response to [`Renew`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RenewReply {
-    /// The lease holds for so long from when the request was sent.
+    /// The lease was renewed.
     Leased {
-        /// Milliseconds.
+        /// Lease duration in milliseconds, counted from when the request was sent.
         lease_ms: u64,
-        /// The proxy is to let go of its clients.
+        /// True if the proxy must drain its clients.
         #[serde(default)]
         draining: bool,
     },
-    /// The incarnation is fenced: register anew.
+    /// The incarnation is fenced, and the proxy must register again.
     Fenced,
 }
 
-/// What a node of the service is.
+/// The Raft role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberRole {
-    /// It orders the changes.
+    /// Orders and commits changes.
     Leader,
-    /// It votes.
+    /// Replicates the log and votes.
     Follower,
-    /// It follows without a vote, until it is promoted.
+    /// Replicates the log, but does not vote until it is promoted.
     Learner,
 }
 
@@ -66,26 +66,26 @@ impl std::fmt::Display for MemberRole {
 /// A node of the service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
-    /// Its number.
+    /// Node id.
     pub id: u64,
     /// Host and port.
     pub address: String,
-    /// What it is.
+    /// Raft role.
     pub role: MemberRole,
-    /// Last log entry known to be there; unknown to followers.
+    /// Index of the last log entry that the node is known to have. Followers know only their own.
     pub log_index: Option<u64>,
 }
 
-/// The service, as one node sees it.
+/// The state of the Raft cluster as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// The node that answers.
+    /// Id of the responding node.
     pub node: u64,
-    /// The leader, if there is one.
+    /// Id of the leader, if there is one.
     pub leader: Option<u64>,
-    /// The election that made it.
+    /// The current Raft term.
     pub term: u64,
-    /// Last applied log entry.
+    /// Index of the last applied log entry.
     pub applied_index: Option<u64>,
     /// Epoch of the catalog.
     pub epoch: u64,
@@ -93,25 +93,25 @@ pub struct ClusterView {
     pub members: Vec<MemberView>,
 }
 
-/// A change of the service's nodes.
+/// A change of the Raft membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberChange {
-    /// A node joins as a learner and is sent everything.
+    /// Adds a node as a learner and replicates the state to it.
     Add {
-        /// Its number.
+        /// Node id.
         id: u64,
         /// Host and port.
         address: String,
     },
-    /// A learner gets a vote.
+    /// Promotes a learner to a voter.
     Promote {
-        /// Its number.
+        /// Node id.
         id: u64,
     },
-    /// A node leaves.
+    /// Removes a node.
     Remove {
-        /// Its number.
+        /// Node id.
         id: u64,
     },
 }
@@ -119,29 +119,29 @@ pub enum MemberChange {
 /// A registered proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProxyView {
-    /// Its incarnation.
+    /// The proxy's incarnation.
     pub incarnation: u64,
-    /// Its name.
+    /// Proxy name.
     pub name: String,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub address: String,
-    /// Its version.
+    /// Software version.
     pub version: String,
-    /// When it registered, in milliseconds since 1970.
+    /// Registration time, in Unix milliseconds.
     pub since_ms: u64,
-    /// The epoch that it last acknowledged; unknown right after a change of leader.
+    /// The last catalog epoch that the proxy acknowledged; unknown right after a leader change.
     pub epoch: Option<u64>,
-    /// How long ago it was heard of, in milliseconds.
+    /// Time since the last heartbeat, in milliseconds.
     pub silent_ms: Option<u64>,
-    /// True if it takes no new clients.
+    /// True if the proxy accepts no new clients.
     pub draining: bool,
-    /// Where other proxies reach it, if its version has a channel between proxies.
+    /// The endpoint at which other proxies reach it, if any.
     #[serde(default)]
     pub peer: Option<PeerPort>,
-    /// What its sessions' ids begin with; 0 if they are unique in the proxy alone.
+    /// The proxy number that prefixes its session ids; 0 if the ids are unique only within the proxy.
     #[serde(default)]
     pub number: u16,
-    /// True if it only moves rows.
+    /// True for a resharding worker, which never accepts clients.
     #[serde(default)]
-    pub mover: bool,
+    pub resharding_worker: bool,
 }

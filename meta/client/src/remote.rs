@@ -1,13 +1,12 @@
-//! The service over the network, as a proxy uses it: a local snapshot that follows by a stream, a lease,
-//! and changes that go to whichever node answers.
+//! A proxy's client of a remote metadata service. It keeps a local snapshot of the catalog up to date by long
+//! polling, renews the proxy's lease, and sends changes to any node that responds.
 
 use crate::cache;
 use crate::http::{Http, HttpError};
-use crate::protocol::{NewsReply, Renew, RenewReply};
+use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
 use crate::{BoxFuture, ClusterView, MemberChange, MetaError, MetaService, ProxyView};
-use catalog::earlier::SHAPE;
-use catalog::{Answer, Catalog, Change, Fence, PeerPort, Registration, State};
+use catalog::{ChangeResult, Catalog, Change, Fence, PeerPort, Registration, State};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -15,96 +14,98 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 
-/// How long a call goes from node to node before it is given up.
-const CALL_TIME: Duration = Duration::from_secs(12);
-/// How long one node may take to read.
-const READ_TIME: Duration = Duration::from_secs(10);
-/// How long one node may take for a change; the same request then goes to the next node.
-const TRY_TIME: Duration = Duration::from_millis(2_500);
-/// How long a node is asked to wait for news. A node that froze is left after [`TRY_TIME`].
-const NEWS_WAIT_MS: u64 = 1_000;
-/// How long a change of the nodes may take.
-const MEMBER_TIME: Duration = Duration::from_secs(70);
-/// Pause after every node failed.
-const PAUSE: Duration = Duration::from_millis(250);
-/// How long a start waits for the service before it takes the cached catalog.
-const START_TIME: Duration = Duration::from_secs(3);
-/// How often a proxy renews its lease.
-const RENEW: Duration = Duration::from_secs(1);
-/// How long one renewal may take.
-const RENEW_TIME: Duration = Duration::from_millis(2_500);
-/// How long a proxy that ends waits for the service to know.
-const LEAVE_TIME: Duration = Duration::from_millis(1_000);
-/// An epoch that no catalog has: the answer is the whole catalog.
+/// Total timeout of a call, across all nodes.
+const CALL_TIMEOUT: Duration = Duration::from_secs(12);
+/// Timeout of a read on one node.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout of a change on one node. The same request is then retried on the next node.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// Duration of a long poll for catalog updates. A frozen node is abandoned after [`ATTEMPT_TIMEOUT`].
+const LONG_POLL_MS: u64 = 1_000;
+/// Timeout of a membership change.
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(70);
+/// Delay before retrying after every node has failed.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How long startup waits for the service before it falls back to the cached catalog.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval between lease renewals.
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout of one lease renewal.
+const RENEW_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// How long a proxy that shuts down waits to deregister.
+const DEREGISTER_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// An epoch that no catalog has. Polling with it returns the whole catalog.
 const NO_EPOCH: u64 = u64::MAX;
 
-/// Where the service is and who asks.
+/// How to reach the metadata service, and the identity of this proxy.
 pub struct RemoteConfig {
     /// Host and port of each node.
     pub endpoints: Vec<String>,
     /// The cluster's token.
     pub token: String,
-    /// TLS toward the nodes; without it they must be on loopback.
+    /// TLS for connections to the nodes. Without it, the nodes must be on loopback.
     pub tls: Option<Arc<rustls::ClientConfig>>,
-    /// File for the last catalog.
+    /// Path of the catalog cache file.
     pub cache: Option<PathBuf>,
     /// Name of this proxy.
     pub name: String,
-    /// Where its clients reach it.
+    /// The address that clients connect to.
     pub address: String,
-    /// Its version.
+    /// Software version.
     pub version: String,
-    /// Where other proxies reach it, if they do.
+    /// The endpoint at which other proxies reach this one, if any.
     pub peer: Option<PeerPort>,
-    /// True if it is there to move rows, and never takes clients.
-    pub mover: bool,
+    /// True for a resharding worker, which never accepts clients.
+    pub resharding_worker: bool,
 }
 
-/// What a registration gave.
+/// The result of a proxy's registration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Registered {
     /// The incarnation; 0 before the first registration and after a fence.
     pub incarnation: u64,
-    /// What new sessions' ids begin with; 0 if they are unique in this proxy alone. It stays through a
-    /// fence, because sessions do.
+    /// The proxy number that prefixes new session ids; 0 if the ids are unique only within this proxy. It
+    /// survives a fence, as the sessions do.
     pub number: u16,
-    /// The catalog's epoch at the registration: changes up to it were not held up for this proxy.
+    /// The catalog epoch at registration. Changes up to this epoch did not wait for this proxy.
     pub epoch: u64,
 }
 
 struct Inner {
     config: RemoteConfig,
     http: Http,
-    /// The node that answered last.
+    /// Index of the node that responded last.
     preferred: AtomicUsize,
     catalog: watch::Sender<Arc<Catalog>>,
-    /// Requests run here, whatever thread asks: connections belong to one runtime.
-    home: tokio::runtime::Handle,
+    /// The runtime that runs all requests, whichever thread makes them, because connections belong to one
+    /// runtime.
+    runtime: tokio::runtime::Handle,
     registered: Mutex<Registered>,
     lease_until: Mutex<Option<Instant>>,
-    /// The epoch that the whole proxy plans against.
+    /// The catalog epoch that all workers have reached.
     reached: AtomicU64,
     draining: AtomicBool,
-    /// The catalog is that of the last run: no node has answered yet.
+    /// True while the catalog comes from the cache file because no node has responded yet.
     cached: AtomicBool,
-    /// The process ends: it is not to register anew.
+    /// True during shutdown, when the proxy must not register again.
     leaving: AtomicBool,
     renew_now: Notify,
 }
 
-/// A client of the service.
+/// A client of a remote metadata service.
 #[derive(Clone)]
 pub struct RemoteMeta(Arc<Inner>);
 
 impl RemoteMeta {
-    /// Gets the catalog from any node, or from the cache with a warning, and goes on following it.
+    /// Fetches the catalog from any node, or from the cache with a warning, and starts the tasks that watch
+    /// it and renew the lease.
     pub async fn start(config: RemoteConfig) -> Result<Self, MetaError> {
         let http = Http::new(&config.token, config.tls.clone()).map_err(MetaError::Unavailable)?;
         let remote = Self(Arc::new(Inner {
             http,
             preferred: AtomicUsize::new(0),
             catalog: watch::Sender::new(Arc::default()),
-            home: tokio::runtime::Handle::current(),
+            runtime: tokio::runtime::Handle::current(),
             registered: Mutex::default(),
             lease_until: Mutex::new(None),
             reached: AtomicU64::new(0),
@@ -115,28 +116,28 @@ impl RemoteMeta {
             config,
         }));
         remote.first_catalog().await?;
-        let (follower, holder) = (remote.clone(), remote.clone());
-        supervisor::spawn("catalog_watch", move || follower.clone().follow());
-        supervisor::spawn("lease_renewal", move || holder.clone().hold_lease());
+        let (watcher, holder) = (remote.clone(), remote.clone());
+        supervisor::spawn("catalog_watch", move || watcher.clone().watch_catalog());
+        supervisor::spawn("lease_renewal", move || holder.clone().renew_lease_loop());
         Ok(remote)
     }
 
     async fn first_catalog(&self) -> Result<(), MetaError> {
-        let path = format!("/v1/news?epoch={NO_EPOCH}&wait_ms=0&shape={SHAPE}");
-        let got: Result<NewsReply, _> = self.get(&path, START_TIME).await;
+        let path = format!("/v1/catalog?epoch={NO_EPOCH}&wait_ms=0");
+        let got: Result<CatalogUpdateResponse, _> = self.get(&path, STARTUP_TIMEOUT).await;
         let cached = self.0.config.cache.as_deref().map(cache::read);
         match (got.map(|n| n.catalog), cached) {
             (Ok(Some(c)), Some(Ok(newer))) if newer.epoch > c.epoch => {
                 self.check_history(&newer).await?;
-                self.take(newer);
+                self.publish(newer);
             }
-            (Ok(Some(c)), _) => self.take(c),
+            (Ok(Some(c)), _) => self.publish(c),
             (Err(MetaError::Unauthorized), _) => return Err(MetaError::Unauthorized),
             (Err(error), Some(Ok(c))) => {
                 tracing::warn!(
                     epoch = c.epoch, %error,
-                    "THE METADATA SERVICE CANNOT BE REACHED: starting with the catalog of the last run. \
-                     Statements are served; changes of structure wait"
+                    "THE METADATA SERVICE CANNOT BE REACHED: starting with the cached catalog. Statements \
+                     are served, but schema changes have to wait"
                 );
                 self.0.catalog.send_replace(Arc::new(c));
                 self.0.cached.store(true, Ordering::Release);
@@ -153,14 +154,15 @@ impl RemoteMeta {
             }
             (Err(e), None) => return Err(e),
             (Ok(None), _) => {
-                return Err(MetaError::Unavailable("a node sent no catalog".to_string()));
+                return Err(MetaError::Unavailable("a node returned no catalog".to_string()));
             }
         }
         Ok(())
     }
 
-    /// A node may lag behind what this proxy knew in its last run. If the whole service does, it was restored
-    /// from a backup: two proxies would look for the same rows in different places.
+    /// Fails if the service is at an older epoch than the cached catalog. A single node may lag, but if the
+    /// whole service does, it was restored from a backup, and two proxies could route the same rows to
+    /// different shards.
     async fn check_history(&self, known: &Catalog) -> Result<(), MetaError> {
         let Ok(state) = self.state().await else {
             return Ok(());
@@ -171,31 +173,31 @@ impl RemoteMeta {
         }
         let cache = self.0.config.cache.as_deref().unwrap_or("".as_ref());
         Err(MetaError::Unavailable(format!(
-            "it is at epoch {service}, and this proxy knew {own}: it was restored from a backup. See \
-             docs/guides/backup.md, then remove {}",
+            "the service is at epoch {service}, but this proxy's cache is at {own}: it was restored from a \
+             backup. See docs/guides/backup.md, then remove {}",
             cache.display()
         )))
     }
 
-    /// The epoch that every worker of this proxy plans against.
+    /// Reports the catalog epoch that all workers of this proxy have reached.
     pub fn reached(&self, epoch: u64) {
         if self.0.reached.swap(epoch, Ordering::AcqRel) != epoch {
-            // Somebody may be waiting for it.
+            // Renew at once, because a schema change may be waiting for this epoch.
             self.0.renew_now.notify_one();
         }
     }
 
-    /// True if this proxy is to let go of its clients.
+    /// Returns true if this proxy must drain its clients.
     pub fn is_draining(&self) -> bool {
         self.0.draining.load(Ordering::Acquire)
     }
 
-    /// This proxy's incarnation; 0 before it is registered.
+    /// Returns this proxy's incarnation; 0 until it is registered.
     pub fn incarnation(&self) -> u64 {
         self.registered().incarnation
     }
 
-    /// What the last registration gave.
+    /// Returns the result of the last registration.
     pub fn registered(&self) -> Registered {
         *self.registration()
     }
@@ -205,7 +207,7 @@ impl RemoteMeta {
         registered.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// True while the service knows that this proxy lives.
+    /// Returns true while this proxy's lease is valid.
     pub fn holds_lease(&self) -> bool {
         let until = self
             .0
@@ -215,22 +217,22 @@ impl RemoteMeta {
         until.is_some_and(|t| Instant::now() < t)
     }
 
-    fn take(&self, catalog: Catalog) {
+    fn publish(&self, catalog: Catalog) {
         if let Some(path) = &self.0.config.cache
             && let Err(error) = cache::write(path, &catalog)
         {
-            tracing::warn!(path = %path.display(), %error, "cannot keep the catalog for a restart");
+            tracing::warn!(path = %path.display(), %error, "cannot write the catalog cache");
         }
         self.0.catalog.send_replace(Arc::new(catalog));
         self.0.cached.store(false, Ordering::Release);
     }
 
-    /// True while the catalog is that of the last run, because no node has answered.
+    /// Returns true while the catalog comes from the cache file because no node has responded.
     pub fn is_cached(&self) -> bool {
         self.0.cached.load(Ordering::Acquire)
     }
 
-    /// The process ends: nobody waits for this incarnation any more.
+    /// Deregisters this proxy at shutdown, so that nothing waits for its incarnation.
     pub async fn leave(&self) {
         self.0.leaving.store(true, Ordering::Release);
         let Registered { incarnation, .. } = self.registered();
@@ -243,17 +245,17 @@ impl RemoteMeta {
             has_ended: true,
         });
         let sent = self.send(&self.0.config.name, ended, None);
-        match tokio::time::timeout(LEAVE_TIME, sent).await {
+        match tokio::time::timeout(DEREGISTER_TIMEOUT, sent).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
-                tracing::warn!(%error, "the service does not know that this proxy ends")
+                tracing::warn!(%error, "cannot deregister this proxy from the metadata service")
             }
-            Err(_) => tracing::warn!("the service does not answer that this proxy ends"),
+            Err(_) => tracing::warn!("timed out deregistering this proxy from the metadata service"),
         }
     }
 
-    /// Asks one node after the other until one answers; safe for what may come twice.
-    async fn call<R, F, Fut>(&self, time: Duration, ask: F) -> Result<R, MetaError>
+    /// Tries the nodes in turn until one responds or `time` has elapsed. The request must be idempotent.
+    async fn call<R, F, Fut>(&self, time: Duration, request: F) -> Result<R, MetaError>
     where
         F: Fn(String) -> Fut,
         Fut: Future<Output = Result<R, HttpError>>,
@@ -264,15 +266,15 @@ impl RemoteMeta {
         loop {
             for _ in endpoints {
                 let at = self.0.preferred.load(Ordering::Relaxed) % endpoints.len();
-                match ask(endpoints[at].clone()).await {
-                    Ok(answer) => return Ok(answer),
+                match request(endpoints[at].clone()).await {
+                    Ok(response) => return Ok(response),
                     Err(HttpError::Refused(
                         e @ (MetaError::Rejected(_) | MetaError::Unauthorized),
                     )) => {
                         return Err(e);
                     }
                     Err(e) => {
-                        // That something may have happened stays true, whatever the next node says.
+                        // Once an attempt has an unknown outcome, later errors must not hide that.
                         let unknown = matches!(failed, Some(MetaError::Unknown(_)));
                         let e = MetaError::from(e);
                         if !unknown || matches!(e, MetaError::Unknown(_)) {
@@ -285,18 +287,18 @@ impl RemoteMeta {
                     break;
                 }
             }
-            if Instant::now() + PAUSE > until {
+            if Instant::now() + RETRY_DELAY > until {
                 let none = || MetaError::Unavailable("no endpoint is configured".to_string());
                 return Err(failed.unwrap_or_else(none));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
     async fn get<R: DeserializeOwned>(&self, path: &str, time: Duration) -> Result<R, MetaError> {
         let http = &self.0.http;
         self.call(time, |at| async move {
-            http.get(&at, path, READ_TIME.min(time)).await
+            http.get(&at, path, READ_TIMEOUT.min(time)).await
         })
         .await
     }
@@ -306,64 +308,64 @@ impl RemoteMeta {
         who: &str,
         change: Change,
         epoch: Option<u64>,
-    ) -> Result<Answer, MetaError> {
+    ) -> Result<ChangeResult, MetaError> {
         let p = proposal(who, change, epoch)?;
         let (http, p) = (&self.0.http, &p);
-        let post = |at: String| async move { http.post(&at, "/v1/submit", p, TRY_TIME).await };
-        accepted(self.call(CALL_TIME, post).await?)
+        let post = |at: String| async move { http.post(&at, "/v1/submit", p, ATTEMPT_TIMEOUT).await };
+        accepted(self.call(CALL_TIMEOUT, post).await?)
     }
 
-    async fn follow(self) {
+    async fn watch_catalog(self) {
         let mut epoch = self.0.catalog.borrow().epoch;
         loop {
-            let path = format!("/v1/news?epoch={epoch}&wait_ms={NEWS_WAIT_MS}&shape={SHAPE}");
-            let time = TRY_TIME;
+            let path = format!("/v1/catalog?epoch={epoch}&wait_ms={LONG_POLL_MS}");
+            let time = ATTEMPT_TIMEOUT;
             let at =
                 self.0.preferred.load(Ordering::Relaxed) % self.0.config.endpoints.len().max(1);
             let Some(endpoint) = self.0.config.endpoints.get(at) else {
                 return;
             };
-            let news: Result<NewsReply, _> = self.0.http.get(endpoint, &path, time).await;
-            match news {
-                Ok(news) => {
-                    epoch = self.follow_up(news);
+            let update: Result<CatalogUpdateResponse, _> = self.0.http.get(endpoint, &path, time).await;
+            match update {
+                Ok(update) => {
+                    epoch = self.apply_update(update);
                     supervisor::succeeded();
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "no news of the catalog");
+                    tracing::debug!(%error, "cannot poll for catalog updates");
                     self.0.preferred.store(at + 1, Ordering::Relaxed);
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
     }
 
-    /// Takes news over; returns the epoch to ask with next.
-    fn follow_up(&self, news: NewsReply) -> u64 {
+    /// Applies catalog updates, and returns the epoch for the next poll.
+    fn apply_update(&self, update: CatalogUpdateResponse) -> u64 {
         let now = self.0.catalog.borrow().clone();
-        if let Some(whole) = news.catalog {
-            // A node that lags behind the one asked before must not turn the time back.
+        if let Some(whole) = update.catalog {
+            // A node that lags behind the previous one must not roll the catalog back.
             if whole.epoch > now.epoch {
-                self.take(whole);
+                self.publish(whole);
             }
-        } else if !news.changes.is_empty() {
+        } else if !update.changes.is_empty() {
             let mut next = (*now).clone();
-            for change in &news.changes {
+            for change in &update.changes {
                 match next.apply(change) {
                     Ok(c) => next = c,
                     Err(error) => {
-                        tracing::warn!(%error, "a change does not fit; asking for the whole catalog");
+                        tracing::warn!(%error, "cannot apply a catalog change; fetching the whole catalog");
                         return NO_EPOCH;
                     }
                 }
             }
-            self.take(next);
+            self.publish(next);
         }
         self.0.catalog.borrow().epoch
     }
 
-    async fn hold_lease(self) {
-        let mut tick = tokio::time::interval(RENEW);
+    async fn renew_lease_loop(self) {
+        let mut tick = tokio::time::interval(RENEW_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         loop {
             tokio::select! {
@@ -381,8 +383,8 @@ impl RemoteMeta {
                 epoch: self.0.reached.load(Ordering::Acquire),
             };
             let (sent, http, r) = (Instant::now(), &self.0.http, &r);
-            let post = |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIME).await };
-            match self.call(RENEW_TIME, post).await {
+            let post = |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIMEOUT).await };
+            match self.call(RENEW_TIMEOUT, post).await {
                 Ok(RenewReply::Leased { lease_ms, draining }) => {
                     supervisor::succeeded();
                     self.0.draining.store(draining, Ordering::Release);
@@ -394,10 +396,10 @@ impl RemoteMeta {
                         .unwrap_or_else(PoisonError::into_inner) = until;
                 }
                 Ok(RenewReply::Fenced) => {
-                    tracing::warn!(r.incarnation, "this proxy was fenced; it registers anew");
+                    tracing::warn!(r.incarnation, "this proxy was fenced and will register again");
                     self.registration().incarnation = 0;
                 }
-                Err(error) => tracing::debug!(%error, "the lease is not renewed"),
+                Err(error) => tracing::debug!(%error, "cannot renew the lease"),
             }
         }
     }
@@ -410,10 +412,10 @@ impl RemoteMeta {
             version: c.version.clone(),
             peer: c.peer.clone(),
             number: self.registered().number,
-            mover: c.mover,
+            resharding_worker: c.resharding_worker,
         });
         let new = match self.send(&c.name, register, None).await {
-            Ok(Answer::Registered {
+            Ok(ChangeResult::Registered {
                 incarnation,
                 number,
                 epoch,
@@ -422,14 +424,14 @@ impl RemoteMeta {
                 number,
                 epoch,
             },
-            // A node of a version without session numbers.
-            Ok(Answer::Incarnation(incarnation)) => Registered {
+            // A proxy without a peer port gets no proxy number.
+            Ok(ChangeResult::Incarnation(incarnation)) => Registered {
                 incarnation,
                 ..Default::default()
             },
             Ok(_) => return false,
             Err(error) => {
-                tracing::warn!(%error, "not registered with the metadata service yet");
+                tracing::warn!(%error, "cannot register with the metadata service yet");
                 return false;
             }
         };
@@ -443,24 +445,24 @@ impl RemoteMeta {
         true
     }
 
-    /// Runs a request where the connections live.
-    fn at_home<T: Send + 'static>(&self, ask: impl AsyncAsk<T>) -> BoxFuture<Result<T, MetaError>> {
-        let task = self.0.home.spawn(ask.ask(self.clone()));
+    /// Runs a request on the runtime that owns the connections.
+    fn spawn_request<T: Send + 'static>(&self, request: impl RemoteRequest<T>) -> BoxFuture<Result<T, MetaError>> {
+        let task = self.0.runtime.spawn(request.request(self.clone()));
         let ended = |e: tokio::task::JoinError| Err(MetaError::Unknown(e.to_string()));
         Box::pin(async move { task.await.unwrap_or_else(ended) })
     }
 }
 
-/// A request, ready to be sent from the home runtime.
-trait AsyncAsk<T> {
-    fn ask(self, remote: RemoteMeta) -> BoxFuture<Result<T, MetaError>>;
+/// A request that can be spawned on the client's runtime.
+trait RemoteRequest<T> {
+    fn request(self, remote: RemoteMeta) -> BoxFuture<Result<T, MetaError>>;
 }
 
-impl<T, F> AsyncAsk<T> for F
+impl<T, F> RemoteRequest<T> for F
 where
     F: FnOnce(RemoteMeta) -> BoxFuture<Result<T, MetaError>>,
 {
-    fn ask(self, remote: RemoteMeta) -> BoxFuture<Result<T, MetaError>> {
+    fn request(self, remote: RemoteMeta) -> BoxFuture<Result<T, MetaError>> {
         self(remote)
     }
 }
@@ -475,40 +477,39 @@ impl MetaService for RemoteMeta {
         who: &str,
         change: Change,
         expected_epoch: Option<u64>,
-    ) -> BoxFuture<Result<Answer, MetaError>> {
+    ) -> BoxFuture<Result<ChangeResult, MetaError>> {
         let who = who.to_string();
-        self.at_home(move |r: RemoteMeta| -> BoxFuture<_> {
+        self.spawn_request(move |r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move { r.send(&who, change, expected_epoch).await })
         })
     }
 
     fn state(&self) -> BoxFuture<Result<State, MetaError>> {
-        self.at_home(|r: RemoteMeta| -> BoxFuture<_> {
-            let path = format!("/v1/state?shape={SHAPE}");
-            Box::pin(async move { r.get(&path, CALL_TIME).await })
+        self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
+            Box::pin(async move { r.get("/v1/state", CALL_TIMEOUT).await })
         })
     }
 
     fn cluster(&self) -> BoxFuture<Result<ClusterView, MetaError>> {
-        self.at_home(|r: RemoteMeta| -> BoxFuture<_> {
-            Box::pin(async move { r.get("/v1/cluster", CALL_TIME).await })
+        self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
+            Box::pin(async move { r.get("/v1/cluster", CALL_TIMEOUT).await })
         })
     }
 
     fn change_members(&self, change: MemberChange) -> BoxFuture<Result<ClusterView, MetaError>> {
-        self.at_home(move |r: RemoteMeta| -> BoxFuture<_> {
+        self.spawn_request(move |r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move {
                 let (http, c) = (&r.0.http, &change);
                 let post =
-                    |at: String| async move { http.post(&at, "/v1/members", c, MEMBER_TIME).await };
-                r.call(MEMBER_TIME, post).await
+                    |at: String| async move { http.post(&at, "/v1/members", c, MEMBERSHIP_TIMEOUT).await };
+                r.call(MEMBERSHIP_TIMEOUT, post).await
             })
         })
     }
 
     fn proxies(&self) -> BoxFuture<Result<Vec<ProxyView>, MetaError>> {
-        self.at_home(|r: RemoteMeta| -> BoxFuture<_> {
-            Box::pin(async move { r.get("/v1/proxies", CALL_TIME).await })
+        self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
+            Box::pin(async move { r.get("/v1/proxies", CALL_TIMEOUT).await })
         })
     }
 }

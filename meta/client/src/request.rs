@@ -1,19 +1,19 @@
-//! Requests get a number that nobody else uses, so that one that comes twice happens once.
+//! Builds proposals with unique request ids, so that a retried request is applied only once.
 
 use crate::MetaError;
-use catalog::{Answer, Change, Proposal};
+use catalog::{ChangeResult, Change, Proposal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Bytes of a request's number.
+/// Length of a request id, in bytes.
 const REQUEST_BYTES: usize = 16;
 
-/// Milliseconds since 1970, for people to read.
+/// Returns the current Unix time in milliseconds, for display.
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |d| d.as_millis() as u64)
 }
 
-/// A proposal with a new number.
+/// Builds a proposal with a new request id.
 pub fn proposal(
     who: &str,
     change: Change,
@@ -28,18 +28,18 @@ pub fn proposal(
     })
 }
 
-/// Random bytes as hexadecimal digits.
+/// Returns `bytes` random bytes in hexadecimal.
 pub(crate) fn random_hex(bytes: usize) -> Result<String, MetaError> {
     let mut buf = vec![0; bytes];
-    let failed = |_| MetaError::Unavailable("no random numbers".to_string());
+    let failed = |_| MetaError::Unavailable("cannot generate random numbers".to_string());
     aws_lc_rs::rand::fill(&mut buf).map_err(failed)?;
     Ok(buf.iter().map(|b| format!("{b:02x}")).collect())
 }
 
-/// A refusal is an error to callers.
-pub fn accepted(answer: Answer) -> Result<Answer, MetaError> {
-    match answer {
-        Answer::Rejected(why) => Err(why.into()),
+/// Converts a rejection into an error.
+pub fn accepted(result: ChangeResult) -> Result<ChangeResult, MetaError> {
+    match result {
+        ChangeResult::Rejected(why) => Err(why.into()),
         other => Ok(other),
     }
 }

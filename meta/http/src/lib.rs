@@ -1,7 +1,7 @@
-//! An HTTP port that is bounded before anybody has shown a token: so many connections, so long for a TLS
-//! handshake and for the head of a request. Nodes of the metadata service and the admin port listen by it.
+//! An HTTP listener with limits that apply before authentication: a connection limit, and timeouts for the
+//! TLS handshake and the request header. Used by metadata nodes and the admin port.
 //!
-//! Layer 1. It knows no routes and no tokens.
+//! Layer 1. Independent of routes and tokens.
 
 use axum::Router;
 use axum::body::Body;
@@ -19,24 +19,24 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tower_http::timeout::TimeoutBody;
 
-/// Pause after a failed accept, such as one for want of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long requests may go on once the port stops.
-const STOP_TIME: Duration = Duration::from_secs(2);
+/// Delay after a failed accept, e.g. when out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Grace period for in-flight requests at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// What a port allows to those that have not shown who they are.
+/// Limits that apply to unauthenticated clients.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Connections at once; more wait to be accepted.
+    /// Maximum concurrent connections; further ones wait to be accepted.
     pub connections: usize,
-    /// How long a TLS handshake may take.
+    /// TLS handshake timeout.
     pub handshake: Duration,
-    /// How long the head of a request may take, from the end of the last one: idle connections end with
-    /// it, and clients open another. No part of a body may take longer either.
+    /// Timeout for a request header, measured from the end of the previous request. It also closes idle
+    /// connections (clients reconnect) and applies to each chunk of a body.
     pub head: Duration,
 }
 
-/// Serves until `stopping` is done, then lets requests that have begun come to their end for a moment.
+/// Serves until `stopping` completes, then gives in-flight requests a short grace period.
 pub async fn serve(
     listener: TcpListener,
     routes: Router,
@@ -48,16 +48,16 @@ pub async fn serve(
     let routes = routes.layer(map_request(move |request: Request| async move {
         request.map(|body| Body::new(TimeoutBody::new(limits.head, body)))
     }));
-    let room = Arc::new(Semaphore::new(limits.connections));
+    let permits = Arc::new(Semaphore::new(limits.connections));
     let graceful = GracefulShutdown::new();
     let accepting = async {
         loop {
-            // Never closed.
-            let Ok(permit) = room.clone().acquire_owned().await else {
+            // The semaphore is never closed.
+            let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
             };
             let Ok((stream, _)) = listener.accept().await else {
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
             let accepted = Accepted {
@@ -74,10 +74,10 @@ pub async fn serve(
         () = stopping => {}
     }
     drop(listener);
-    let _ = tokio::time::timeout(STOP_TIME, graceful.shutdown()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_GRACE, graceful.shutdown()).await;
 }
 
-/// One connection.
+/// An accepted connection.
 struct Accepted {
     routes: Router,
     watcher: Watcher,
@@ -87,7 +87,7 @@ struct Accepted {
 
 impl Accepted {
     async fn serve(self, stream: TcpStream, acceptor: Option<TlsAcceptor>) {
-        // Messages are small and somebody waits for each.
+        // Messages are small and latency-sensitive.
         let _ = stream.set_nodelay(true);
         let Some(acceptor) = acceptor else {
             return self.http(stream).await;
@@ -110,7 +110,7 @@ impl Accepted {
                 TowerToHyperService::new(self.routes.clone()),
             );
         if let Err(error) = self.watcher.watch(served).await {
-            tracing::debug!(%error, "a connection ended");
+            tracing::debug!(%error, "HTTP connection closed with an error");
         }
     }
 }
@@ -128,7 +128,7 @@ mod tests {
         head: Duration::from_millis(300),
     };
 
-    /// A port with these limits, for as long as the runtime lives.
+    /// Starts a listener with these limits, which runs until the runtime is dropped.
     fn start(limits: Limits) -> (tokio::runtime::Runtime, SocketAddr) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_request_is_cut_off() {
+    fn an_incomplete_header_times_out() {
         let (_runtime, at) = start(LIMITS);
         let mut stream = half_a_request(at);
         stream
@@ -175,27 +175,27 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_does_not_come_is_not_waited_for() {
+    fn an_incomplete_body_times_out() {
         let (_runtime, at) = start(LIMITS);
         let mut stream = TcpStream::connect(at).unwrap();
         let head = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nhalf";
         stream.write_all(head).unwrap();
         let limit = Some(Duration::from_secs(20));
         stream.set_read_timeout(limit).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.starts_with("HTTP/1.1 4"), "{response}");
     }
 
     #[test]
-    fn the_next_waits_until_one_of_those_before_is_gone() {
+    fn connections_over_the_limit_wait() {
         let (_runtime, at) = start(LIMITS);
         let idle = [half_a_request(at), half_a_request(at)];
         let mut third = half_a_request(at);
         third.write_all(b"Connection: close\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        third.read_to_string(&mut answer).unwrap();
-        assert!(answer.ends_with("here"), "{answer}");
+        let mut response = String::new();
+        third.read_to_string(&mut response).unwrap();
+        assert!(response.ends_with("here"), "{response}");
         let is_closed = |mut stream: TcpStream| {
             stream.set_nonblocking(true).unwrap();
             stream.read_to_end(&mut Vec::new()).is_ok()

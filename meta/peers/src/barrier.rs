@@ -1,109 +1,109 @@
-//! Waiting until no proxy uses a catalog older than some epoch for some tables.
+//! The epoch barrier: waits until no proxy uses a catalog older than a given epoch for some tables.
 //!
-//! Why that is enough: the list of proxies is read after the change that made the epoch. Who registers later
-//! learns from the registration an epoch at least as new, and plans by it before it serves
-//! (`meta::Service::register`). Who is fenced while it is waited for is not waited for any more: its
-//! accounts on the shards are ended. And a worker that plans by the epoch begins nothing older.
+//! This is sufficient because the proxy list is read after the change that created the epoch. A proxy that
+//! registers later receives an epoch at least as new and plans with it before serving
+//! (`meta::Service::register`). A proxy that is fenced during the wait is no longer waited for, because its
+//! shard accounts are shut down. A worker that has reached the epoch starts no statement with an older one.
 
-use crate::call::epochs::{Behind, EpochAsked, SessionOf, StatementBehind};
-use crate::peers::{Asked, Heard, Peers};
-use crate::silent::{CallRefused, Silent};
+use crate::call::epochs::{EpochLag, EpochRequest, SessionRef, StaleStatement};
+use crate::peers::{PeerReplies, PeerOutcome, Peers};
+use crate::silent::{CallRefused, PeerError};
 use catalog::TableName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Longest wait of one call, so that a proxy that freezes is noticed.
+/// Maximum wait of one call, so that a frozen proxy is detected.
 const SLICE: Duration = Duration::from_millis(500);
-/// Pause before a proxy that did not answer is asked again.
+/// Delay before retrying a proxy that did not reply.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What is waited for.
+/// The condition that a barrier waits for.
 #[derive(Debug, Clone)]
-pub struct Wanted {
-    /// Every worker of every proxy plans by this epoch.
+pub struct BarrierTarget {
+    /// Every worker of every proxy must plan with at least this epoch.
     pub epoch: u64,
-    /// And no statement that may use one of these was planned by an older one; a name without a table means
-    /// the whole database.
+    /// No statement planned with an older epoch may still use these tables. A name without a table means the
+    /// whole database.
     pub tables: Vec<TableName>,
-    /// CONNECTION_ID() of a session here that is not waited for.
+    /// CONNECTION_ID() of a local session to ignore.
     pub except: Option<u32>,
 }
 
-/// How long.
+/// Timeouts of a barrier.
 #[derive(Debug, Clone, Copy)]
-pub struct Patience {
-    /// For statements that run (lock_wait_timeout).
+pub struct BarrierTimeouts {
+    /// Timeout for running statements (lock_wait_timeout).
     pub statements: Duration,
-    /// For proxies that do not answer or whose workers do not follow (peers.follow_timeout_ms).
-    pub silence: Duration,
+    /// Timeout for proxies that do not reply or whose workers lag (peers.catalog_sync_timeout_ms).
+    pub unresponsive: Duration,
 }
 
-/// What was waited for in vain.
+/// Why a barrier timed out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotReached {
-    /// A statement still runs, or its cursor is open.
+pub enum BarrierError {
+    /// A statement is still running, or its cursor is open.
     #[error(
-        "session {} of proxy {proxy} has used it for {} s", statement.session, statement.for_ms / 1_000
+        "session {} of proxy {proxy} has been using it for {} s", statement.session, statement.for_ms / 1_000
     )]
     InUse {
-        /// The proxy.
+        /// Proxy name.
         proxy: String,
-        /// The statement.
-        statement: StatementBehind,
+        /// The blocking statement.
+        statement: StaleStatement,
     },
-    /// A worker does not take the new catalog over.
+    /// A worker has not loaded the new catalog.
     #[error(
-        "worker {worker} of proxy {proxy} does not follow: it plans by epoch {epoch} of the catalog"
+        "worker {worker} of proxy {proxy} is lagging: it still uses catalog epoch {epoch}"
     )]
-    WorkerBehind {
-        /// The proxy.
+    LaggingWorker {
+        /// Proxy name.
         proxy: String,
-        /// The worker.
+        /// Worker index.
         worker: usize,
-        /// Its epoch.
+        /// The worker's epoch.
         epoch: u64,
     },
-    /// A proxy gave no answer.
+    /// A proxy did not reply.
     #[error("proxy {proxy} {why}")]
-    Silent {
-        /// The proxy.
+    NoReply {
+        /// Proxy name.
         proxy: String,
-        /// Why not.
-        why: Silent,
+        /// Why the call failed.
+        why: PeerError,
     },
-    /// Which proxies there are is not known.
+    /// The proxy list is unavailable.
     #[error("{0}")]
-    Unlisted(String),
+    NoProxyList(String),
 }
 
 impl Peers {
-    /// The patience of the settings with proxies, and this one with statements.
-    pub fn patience(&self, statements: Duration) -> Patience {
-        Patience {
+    /// Barrier timeouts: `statements` for running statements, and the configured one for proxies.
+    pub fn timeouts(&self, statements: Duration) -> BarrierTimeouts {
+        BarrierTimeouts {
             statements,
-            silence: self.config().follow_timeout(),
+            unresponsive: self.config().catalog_sync_timeout(),
         }
     }
 
-    /// Waits until nobody is behind, or says whom it waited for in vain.
+    /// Waits until every proxy has reached the target. On timeout, the error names the blocker.
     pub async fn wait_for_epoch(
         &self,
-        wanted: &Wanted,
-        patience: Patience,
-    ) -> Result<(), NotReached> {
+        target: &BarrierTarget,
+        timeouts: BarrierTimeouts,
+    ) -> Result<(), BarrierError> {
         let incarnation = self.me().registered().incarnation;
-        let except = wanted.except.map(|id| SessionOf { incarnation, id });
-        let mut barrier = Barrier::new(wanted.epoch, patience, Instant::now());
+        let except = target.except.map(|id| SessionRef { incarnation, id });
+        let mut barrier = Barrier::new(target.epoch, timeouts, Instant::now());
         loop {
             let wait = barrier.slice(Instant::now());
-            let asked = self.ask_all(EpochAsked {
-                epoch: wanted.epoch,
-                tables: wanted.tables.clone(),
+            let replies = self.call_all(EpochRequest {
+                epoch: target.epoch,
+                tables: target.tables.clone(),
                 except,
                 wait_ms: wait.as_millis() as u64,
             });
-            match barrier.round(asked.await, Instant::now()) {
+            match barrier.round(replies.await, Instant::now()) {
                 Round::Reached => return Ok(()),
                 Round::Failed(why) => return Err(why),
                 Round::Again { pause: false } => {}
@@ -113,69 +113,70 @@ impl Peers {
     }
 }
 
-/// What a round of answers means.
+/// Outcome of one round of replies.
 #[derive(Debug, PartialEq, Eq)]
 enum Round {
     Reached,
     Again { pause: bool },
-    Failed(NotReached),
+    Failed(BarrierError),
 }
 
-/// The wait, as a function of answers and times.
+/// The barrier as a pure state machine over replies and time.
 struct Barrier {
     epoch: u64,
-    patience: Patience,
+    timeouts: BarrierTimeouts,
     started: Instant,
-    /// Proxies that are not behind; none falls back.
+    /// Proxies that have reached the epoch; they never fall back.
     reached: BTreeSet<u64>,
-    /// Since when a proxy has given no answer, or its workers have not followed; 0 stands for the list.
-    held_up: BTreeMap<u64, Instant>,
+    /// Since when each proxy has been unresponsive or has had lagging workers. Key 0 is the proxy list
+    /// itself.
+    stalled_since: BTreeMap<u64, Instant>,
 }
 
 impl Barrier {
-    fn new(epoch: u64, patience: Patience, now: Instant) -> Self {
+    fn new(epoch: u64, timeouts: BarrierTimeouts, now: Instant) -> Self {
         Self {
             epoch,
-            patience,
+            timeouts,
             started: now,
             reached: BTreeSet::new(),
-            held_up: BTreeMap::new(),
+            stalled_since: BTreeMap::new(),
         }
     }
 
-    /// How long the next calls may wait.
+    /// Maximum wait for the next round of calls.
     fn slice(&self, now: Instant) -> Duration {
         let spent = now.saturating_duration_since(self.started);
-        self.patience.statements.saturating_sub(spent).min(SLICE)
+        self.timeouts.statements.saturating_sub(spent).min(SLICE)
     }
 
-    fn round(&mut self, asked: Asked<Behind>, now: Instant) -> Round {
+    fn round(&mut self, replies: PeerReplies<EpochLag>, now: Instant) -> Round {
         let mut failed = None;
         let mut pause = false;
         let mut waiting = false;
-        if let Some(why) = asked.stale {
+        if let Some(why) = replies.stale {
             (waiting, pause) = (true, true);
-            if self.is_held_up(0, now) {
-                failed = Some(NotReached::Unlisted(why));
+            if self.has_timed_out(0, now) {
+                failed = Some(BarrierError::NoProxyList(why));
             }
         } else {
-            self.held_up.remove(&0);
+            self.stalled_since.remove(&0);
         }
-        for heard in asked.heard {
-            let incarnation = heard.proxy.incarnation;
+        for reply in replies.per_proxy {
+            let incarnation = reply.proxy.incarnation;
             if self.reached.contains(&incarnation) {
                 continue;
             }
-            let Some(why) = self.behind(heard, now, &mut pause) else {
+            let Some(why) = self.blocker(reply, now, &mut pause) else {
                 self.reached.insert(incarnation);
                 continue;
             };
             waiting = true;
-            let is_over = match &why {
-                NotReached::InUse { .. } => now >= self.started + self.patience.statements,
-                _ => self.is_held_up(incarnation, now),
+            let timed_out = match &why {
+                BarrierError::InUse { .. } => now >= self.started + self.timeouts.statements,
+                _ => self.has_timed_out(incarnation, now),
             };
-            if is_over {
+            if timed_out {
                 failed.get_or_insert(why);
             }
         }
@@ -186,47 +187,47 @@ impl Barrier {
         }
     }
 
-    /// Why a proxy is to be waited for; `None` if it is not.
-    fn behind(
+    /// Why this proxy must still be waited for; `None` if it has reached the epoch.
+    fn blocker(
         &mut self,
-        heard: Heard<Behind>,
+        reply: PeerOutcome<EpochLag>,
         now: Instant,
         pause: &mut bool,
-    ) -> Option<NotReached> {
-        let (incarnation, proxy) = (heard.proxy.incarnation, heard.proxy.name);
-        match heard.answer {
-            Ok(behind) => {
-                if let Some(w) = behind.workers.first() {
+    ) -> Option<BarrierError> {
+        let (incarnation, proxy) = (reply.proxy.incarnation, reply.proxy.name);
+        match reply.result {
+            Ok(lag) => {
+                if let Some(w) = lag.workers.first() {
                     *pause = true;
                     let (worker, epoch) = (w.worker, w.epoch);
-                    return Some(NotReached::WorkerBehind {
+                    return Some(BarrierError::LaggingWorker {
                         proxy,
                         worker,
                         epoch,
                     });
                 }
-                self.held_up.remove(&incarnation);
-                let statement = behind.statements.first().copied()?;
-                Some(NotReached::InUse { proxy, statement })
+                self.stalled_since.remove(&incarnation);
+                let statement = lag.statements.first().copied()?;
+                Some(BarrierError::InUse { proxy, statement })
             }
-            // A version without this call: all that it says is what its workers plan by.
-            Err(Silent::NoPort(_) | Silent::Refused(CallRefused::UnknownCall { .. }))
-                if heard.proxy.epoch.is_some_and(|e| e >= self.epoch) =>
+            // A version without this call reports only the epoch of its workers.
+            Err(PeerError::NoPort(_) | PeerError::Refused(CallRefused::UnknownCall { .. }))
+                if reply.proxy.epoch.is_some_and(|e| e >= self.epoch) =>
             {
                 None
             }
             Err(why) => {
                 *pause = true;
-                self.held_up.entry(incarnation).or_insert(now);
-                Some(NotReached::Silent { proxy, why })
+                self.stalled_since.entry(incarnation).or_insert(now);
+                Some(BarrierError::NoReply { proxy, why })
             }
         }
     }
 
-    /// True once it has been so for too long.
-    fn is_held_up(&mut self, incarnation: u64, now: Instant) -> bool {
-        let since = *self.held_up.entry(incarnation).or_insert(now);
-        now.saturating_duration_since(since) >= self.patience.silence
+    /// True once the proxy has been stalled for longer than the timeout.
+    fn has_timed_out(&mut self, incarnation: u64, now: Instant) -> bool {
+        let since = *self.stalled_since.entry(incarnation).or_insert(now);
+        now.saturating_duration_since(since) >= self.timeouts.unresponsive
     }
 }
 

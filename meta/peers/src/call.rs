@@ -1,5 +1,5 @@
-//! What proxies ask each other: one call a file. Calls and answers are values; an older proxy answers a
-//! call that it does not know with [`CallRefused::UnknownCall`](crate::CallRefused).
+//! The RPCs between proxies, one topic per file. An older proxy replies to a call it does not know with
+//! [`CallRefused::UnknownCall`](crate::CallRefused).
 
 mod commits;
 mod contenders;
@@ -11,86 +11,86 @@ mod log;
 mod sessions;
 mod statistics;
 
-pub use commits::{CommitsAsked, HoldCommits, ReleaseCommits};
-pub use contenders::{BranchConnection, Contender, ContendersAsked, GiveWay};
-pub use counters::{Counters, CountersAsked, FAILING_TASK, POOL_STATES};
-pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesAsked, TableBits};
-pub use kill::{KillAsked, Killed};
-pub use log::{LogAsked, Logged};
-pub use sessions::{KeptReshard, SessionView, SessionsAsked};
-pub use statistics::{DigestsAsked, LoadAsked, PartitionsAsked, SlowAsked};
+pub use commits::{CommitsRequest, HoldCommits, ReleaseCommits};
+pub use contenders::{BranchConnection, Contender, ContendersRequest, AbortVictim};
+pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES};
+pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
+pub use kill::{KillRequest, KillOutcome};
+pub use log::{LogFilterRequest, LogFilterResult};
+pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
+pub use statistics::{DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest};
 
-use epochs::{Behind, EpochAsked};
+use epochs::{EpochLag, EpochRequest};
 use serde::{Deserialize, Serialize};
-use stats::{DigestSums, LoadSecond, PartitionKey, PartitionLoad, SlowStatement};
+use stats::{DigestReport, LoadSecond, PartitionKey, PartitionLoad, SlowStatement};
 use std::time::Duration;
 
-/// For whom a call is made. The asking proxy has checked it: it knows its session.
+/// The sessions that a call may access. The calling proxy determines this from its session's privileges.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Whose {
-    /// Somebody who may see and end every session.
-    Anybodys,
-    /// A user of the cluster, who may see and end sessions of that name alone.
+pub enum SessionScope {
+    /// May see and kill every session.
+    All,
+    /// A cluster user, who may see and kill only the sessions of that user name.
     User(String),
 }
 
-/// A call.
+/// A request from one proxy to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerCall {
-    /// The sessions.
-    Sessions(SessionsAsked),
-    /// End a session or its statement.
-    Kill(KillAsked),
-    /// The counters.
-    Counters(CountersAsked),
-    /// Statements that use an older catalog.
-    Epoch(EpochAsked),
-    /// Statements that may be part of a deadlock over several shards.
-    Contenders(ContendersAsked),
-    /// End one of them.
-    GiveWay(GiveWay),
-    /// Commits over several shards that are on their way.
-    Commits(CommitsAsked),
-    /// Hold up commits over several shards.
+    /// List sessions.
+    Sessions(SessionsRequest),
+    /// Kill a session or its statement.
+    Kill(KillRequest),
+    /// Read the counters.
+    Counters(CountersRequest),
+    /// List workers and statements that use an older catalog epoch.
+    Epoch(EpochRequest),
+    /// List statements that may be part of a cross-shard deadlock.
+    Contenders(ContendersRequest),
+    /// Abort a deadlock victim.
+    AbortVictim(AbortVictim),
+    /// List in-flight distributed commits.
+    Commits(CommitsRequest),
+    /// Block distributed commits.
     HoldCommits(HoldCommits),
-    /// Let them go on.
+    /// Unblock distributed commits.
     ReleaseCommits(ReleaseCommits),
-    /// A commit that moves rows to other shards begins.
+    /// Announce a commit that moves rows to other shards.
     KeyMove(KeyMove),
-    /// It has ended.
+    /// Announce the end of such a commit.
     KeyMoveEnded(KeyMoveEnded),
-    /// Such commits that are on their way.
-    KeyMoves(KeyMovesAsked),
-    /// What was counted by digest.
-    Digests(DigestsAsked),
-    /// Slow statements.
-    Slow(SlowAsked),
-    /// The load of the last seconds.
-    Load(LoadAsked),
-    /// How much each partition is used.
-    Partitions(PartitionsAsked),
-    /// What is logged, and what shall be.
-    Log(LogAsked),
+    /// List in-flight commits that move rows.
+    KeyMoves(KeyMovesRequest),
+    /// Read digest statistics.
+    Digests(DigestsRequest),
+    /// List slow statements.
+    Slow(SlowLogRequest),
+    /// Read the recent load history.
+    Load(LoadRequest),
+    /// Read the load per partition.
+    Partitions(PartitionsRequest),
+    /// Read or set the log filter.
+    Log(LogFilterRequest),
 }
 
-/// Its answer.
+/// The reply to a [`PeerCall`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PeerAnswer {
+pub enum PeerReply {
     /// To [`PeerCall::Sessions`].
     Sessions(Vec<SessionView>),
     /// To [`PeerCall::Kill`].
-    Kill(Killed),
+    Kill(KillOutcome),
     /// To [`PeerCall::Counters`].
     Counters(Counters),
     /// To [`PeerCall::Epoch`].
-    Epoch(Behind),
+    Epoch(EpochLag),
     /// To [`PeerCall::Contenders`].
     Contenders(Vec<Contender>),
-    /// To [`PeerCall::GiveWay`]: false if it has ended already.
-    GiveWay(bool),
+    /// To [`PeerCall::AbortVictim`]: false if the statement has already ended.
+    AbortVictim(bool),
     /// To [`PeerCall::Commits`].
     Commits(Vec<String>),
-    /// To [`PeerCall::HoldCommits`]: true once none is on its way.
+    /// To [`PeerCall::HoldCommits`]: true once no commit is in flight.
     HoldCommits(bool),
     /// To [`PeerCall::ReleaseCommits`].
     ReleaseCommits(()),
@@ -101,7 +101,7 @@ pub enum PeerAnswer {
     /// To [`PeerCall::KeyMoves`].
     KeyMoves(Vec<KeyMove>),
     /// To [`PeerCall::Digests`].
-    Digests(DigestSums),
+    Digests(DigestReport),
     /// To [`PeerCall::Slow`].
     Slow(Vec<SlowStatement>),
     /// To [`PeerCall::Load`].
@@ -109,64 +109,64 @@ pub enum PeerAnswer {
     /// To [`PeerCall::Partitions`].
     Partitions(Vec<(PartitionKey, PartitionLoad)>),
     /// To [`PeerCall::Log`].
-    Log(Logged),
+    Log(LogFilterResult),
 }
 
-/// A call together with the type of its answer.
-pub trait Ask: Clone + Into<PeerCall> + Send + Sync + 'static {
-    /// What it gives.
-    type Answer: Send + 'static;
+/// A request type together with its reply type.
+pub trait Rpc: Clone + Into<PeerCall> + Send + Sync + 'static {
+    /// The reply type.
+    type Reply: Send + 'static;
 
-    /// True if a call that was sent twice does what one does: it may go over a connection that the other
-    /// side may just be closing, and is sent again then.
-    const REPEATABLE: bool;
+    /// True if sending the call twice has the same effect as sending it once. Such a call may use a pooled
+    /// connection that the peer is just closing, and is then retried.
+    const IDEMPOTENT: bool;
 
-    /// How long the other side may take on purpose, on top of `peers.call_timeout_ms`.
+    /// How long the peer may deliberately wait before replying, in addition to `peers.call_timeout_ms`.
     fn wait(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// The answer, if it is one to this call.
-    fn answer(answer: PeerAnswer) -> Option<Self::Answer>;
+    /// Extracts the typed reply; `None` if it belongs to a different call.
+    fn extract_reply(reply: PeerReply) -> Option<Self::Reply>;
 }
 
 impl From<HoldCommits> for PeerCall {
-    fn from(asked: HoldCommits) -> PeerCall {
-        PeerCall::HoldCommits(asked)
+    fn from(request: HoldCommits) -> PeerCall {
+        PeerCall::HoldCommits(request)
     }
 }
 
-impl Ask for HoldCommits {
-    type Answer = bool;
-    const REPEATABLE: bool = true;
+impl Rpc for HoldCommits {
+    type Reply = bool;
+    const IDEMPOTENT: bool = true;
 
     fn wait(&self) -> Duration {
         self.time
     }
 
-    fn answer(answer: PeerAnswer) -> Option<bool> {
-        match answer {
-            PeerAnswer::HoldCommits(quiet) => Some(quiet),
+    fn extract_reply(reply: PeerReply) -> Option<bool> {
+        match reply {
+            PeerReply::HoldCommits(quiet) => Some(quiet),
             _ => None,
         }
     }
 }
 
-macro_rules! ask {
-    ($call:ident ($asked:ty) -> $answer:ty, repeatable: $repeatable:literal) => {
-        impl From<$asked> for PeerCall {
-            fn from(asked: $asked) -> PeerCall {
-                PeerCall::$call(asked)
+macro_rules! rpc {
+    ($call:ident ($request:ty) -> $reply:ty, idempotent: $idempotent:literal) => {
+        impl From<$request> for PeerCall {
+            fn from(request: $request) -> PeerCall {
+                PeerCall::$call(request)
             }
         }
 
-        impl Ask for $asked {
-            type Answer = $answer;
-            const REPEATABLE: bool = $repeatable;
+        impl Rpc for $request {
+            type Reply = $reply;
+            const IDEMPOTENT: bool = $idempotent;
 
-            fn answer(answer: PeerAnswer) -> Option<$answer> {
-                match answer {
-                    PeerAnswer::$call(answer) => Some(answer),
+            fn extract_reply(reply: PeerReply) -> Option<$reply> {
+                match reply {
+                    PeerReply::$call(reply) => Some(reply),
                     _ => None,
                 }
             }
@@ -174,19 +174,19 @@ macro_rules! ask {
     };
 }
 
-ask!(Sessions(SessionsAsked) -> Vec<SessionView>, repeatable: true);
-// A second KILL QUERY could end the statement after the one that was meant.
-ask!(Kill(KillAsked) -> Killed, repeatable: false);
-ask!(Counters(CountersAsked) -> Counters, repeatable: true);
-ask!(Contenders(ContendersAsked) -> Vec<Contender>, repeatable: true);
-ask!(Commits(CommitsAsked) -> Vec<String>, repeatable: true);
-ask!(ReleaseCommits(ReleaseCommits) -> (), repeatable: true);
-ask!(KeyMove(KeyMove) -> (), repeatable: true);
-ask!(KeyMoveEnded(KeyMoveEnded) -> (), repeatable: true);
-ask!(KeyMoves(KeyMovesAsked) -> Vec<KeyMove>, repeatable: true);
-ask!(GiveWay(GiveWay) -> bool, repeatable: true);
-ask!(Log(LogAsked) -> Logged, repeatable: true);
-ask!(Digests(DigestsAsked) -> DigestSums, repeatable: true);
-ask!(Slow(SlowAsked) -> Vec<SlowStatement>, repeatable: true);
-ask!(Load(LoadAsked) -> Vec<LoadSecond>, repeatable: true);
-ask!(Partitions(PartitionsAsked) -> Vec<(PartitionKey, PartitionLoad)>, repeatable: true);
+rpc!(Sessions(SessionsRequest) -> Vec<SessionView>, idempotent: true);
+// A second KILL QUERY could kill the statement after the intended one.
+rpc!(Kill(KillRequest) -> KillOutcome, idempotent: false);
+rpc!(Counters(CountersRequest) -> Counters, idempotent: true);
+rpc!(Contenders(ContendersRequest) -> Vec<Contender>, idempotent: true);
+rpc!(Commits(CommitsRequest) -> Vec<String>, idempotent: true);
+rpc!(ReleaseCommits(ReleaseCommits) -> (), idempotent: true);
+rpc!(KeyMove(KeyMove) -> (), idempotent: true);
+rpc!(KeyMoveEnded(KeyMoveEnded) -> (), idempotent: true);
+rpc!(KeyMoves(KeyMovesRequest) -> Vec<KeyMove>, idempotent: true);
+rpc!(AbortVictim(AbortVictim) -> bool, idempotent: true);
+rpc!(Log(LogFilterRequest) -> LogFilterResult, idempotent: true);
+rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);
+rpc!(Slow(SlowLogRequest) -> Vec<SlowStatement>, idempotent: true);
+rpc!(Load(LoadRequest) -> Vec<LoadSecond>, idempotent: true);
+rpc!(Partitions(PartitionsRequest) -> Vec<(PartitionKey, PartitionLoad)>, idempotent: true);

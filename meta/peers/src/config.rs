@@ -1,25 +1,26 @@
-//! `[peers]`: the channel between the proxies of one metadata service.
+//! `[peers]`: the RPC channel between the proxies of one metadata service.
 
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Settings of the channel. It opens with `meta.endpoints`: an embedded metadata node has one proxy.
+/// Settings of the peer channel. It is used only with `meta.endpoints`, since an embedded metadata node has
+/// one proxy.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PeersConfig {
-    /// Address that other proxies connect to; the host of `proxy.listen` and a free port by default.
+    /// Listen address for other proxies. Defaults to the host of `proxy.listen` and a free port.
     pub listen: Option<SocketAddr>,
-    /// Host and port under which they reach it, where that is not `listen`.
+    /// Host and port that other proxies connect to, if different from `listen`.
     pub advertise: Option<String>,
-    /// A proxy that does not answer within this time is named as silent.
+    /// A proxy that does not reply within this time is reported as unresponsive.
     pub call_timeout_ms: u64,
-    /// A change of structure is given up when a proxy has not answered for this long, or a worker of one
-    /// has not taken the catalog over.
-    pub follow_timeout_ms: u64,
-    /// Largest answer of one proxy, in bytes.
-    pub answer_bytes_max: usize,
-    /// Calls that a proxy answers at once, and calls that it makes at once.
+    /// A schema change is aborted if a proxy has not replied for this long, or one of its workers has not
+    /// loaded the new catalog.
+    pub catalog_sync_timeout_ms: u64,
+    /// Maximum size of one proxy's reply, in bytes.
+    pub reply_bytes_max: usize,
+    /// Concurrency limit for incoming calls, and separately for outgoing calls.
     pub calls_max: usize,
 }
 
@@ -29,8 +30,8 @@ impl Default for PeersConfig {
             listen: None,
             advertise: None,
             call_timeout_ms: 1_000,
-            follow_timeout_ms: 4_000,
-            answer_bytes_max: 16 << 20,
+            catalog_sync_timeout_ms: 4_000,
+            reply_bytes_max: 16 << 20,
             calls_max: 64,
         }
     }
@@ -41,16 +42,16 @@ impl PeersConfig {
         Duration::from_millis(self.call_timeout_ms)
     }
 
-    pub(crate) fn follow_timeout(&self) -> Duration {
-        Duration::from_millis(self.follow_timeout_ms)
+    pub(crate) fn catalog_sync_timeout(&self) -> Duration {
+        Duration::from_millis(self.catalog_sync_timeout_ms)
     }
 
-    /// What only people can get wrong.
+    /// Validates the settings; the error names the offending key.
     pub fn check(&self) -> Result<(), String> {
         let positive = [
             ("call_timeout_ms", self.call_timeout_ms),
-            ("follow_timeout_ms", self.follow_timeout_ms),
-            ("answer_bytes_max", self.answer_bytes_max as u64),
+            ("catalog_sync_timeout_ms", self.catalog_sync_timeout_ms),
+            ("reply_bytes_max", self.reply_bytes_max as u64),
             ("calls_max", self.calls_max as u64),
         ];
         if let Some((name, _)) = positive.iter().find(|(_, n)| *n == 0) {
@@ -58,7 +59,7 @@ impl PeersConfig {
         }
         match &self.advertise {
             Some(a) if !has_port(a) => Err(format!(
-                "peers.advertise = {a}: give host and port, as in proxy-1:3308"
+                "peers.advertise = {a}: expected host and port, such as proxy-1:3308"
             )),
             _ => Ok(()),
         }
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_nobody_can_mean_are_refused() {
+    fn invalid_settings_are_refused() {
         assert_eq!(PeersConfig::default().check(), Ok(()));
         let with = |advertise: &str| PeersConfig {
             advertise: Some(advertise.into()),

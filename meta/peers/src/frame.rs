@@ -1,19 +1,19 @@
-//! Messages on the wire: four bytes of length, most significant first, and so many bytes of JSON.
+//! Message framing: a four-byte big-endian length followed by that many bytes of JSON.
 
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const HEAD_LEN: usize = 4;
 
-/// A message longer than agreed on; nothing of it was read.
+/// A message exceeds the size limit; its body was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a message of {bytes} bytes, where at most {limit} are taken")]
+#[error("message of {bytes} bytes exceeds the limit of {limit}")]
 pub(crate) struct TooLong {
     pub(crate) bytes: usize,
     pub(crate) limit: usize,
 }
 
-/// Reads a message; `None` if the other side has closed between two.
+/// Reads a message; `None` if the peer closed the connection between messages.
 pub(crate) async fn read<S: AsyncRead + Unpin>(
     stream: &mut S,
     limit: usize,
@@ -42,7 +42,7 @@ pub(crate) async fn write<S: AsyncWrite + Unpin>(stream: &mut S, body: &[u8]) ->
     stream.flush().await
 }
 
-/// The length of a message that was refused for it.
+/// Extracts the [`TooLong`] from an I/O error, if it is one.
 pub(crate) fn too_long(e: &io::Error) -> Option<TooLong> {
     e.get_ref()?.downcast_ref().copied()
 }
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn messages_come_out_as_they_went_in_and_a_long_one_is_refused_unread() {
+    async fn messages_round_trip_and_an_oversized_one_is_refused_unread() {
         let (mut a, mut b) = tokio::io::duplex(64);
         write(&mut a, b"one").await.unwrap();
         write(&mut a, b"").await.unwrap();
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_end_between_messages_is_no_error_and_one_within_is() {
+    async fn eof_is_an_error_only_within_a_message() {
         let (mut a, mut b) = tokio::io::duplex(64);
         write(&mut a, b"x").await.unwrap();
         a.write_all(&[0, 0]).await.unwrap();

@@ -1,5 +1,5 @@
-//! Who a proxy is to others: a key pair that is made at each start and lives in memory alone. What is
-//! registered is the SHA-256 of its certificate, which is no secret.
+//! A proxy's identity toward its peers: a key pair generated at each start and held only in memory. Only the
+//! SHA-256 of the certificate, which is not secret, is registered.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use rustls::crypto::CryptoProvider;
@@ -23,17 +23,17 @@ impl std::fmt::Debug for Identity {
 }
 
 impl Identity {
-    /// A new one.
+    /// Generates a key pair and a self-signed certificate.
     pub fn generate() -> Result<Self, String> {
-        let failed = |e: &dyn std::fmt::Display| format!("no certificate for other proxies: {e}");
-        let made = rcgen::generate_simple_self_signed(vec!["shardwright-peer".to_string()]);
-        let made = made.map_err(|e| failed(&e))?;
-        let key = PrivateKeyDer::try_from(made.signing_key.serialize_der());
+        let failed = |e: &dyn std::fmt::Display| format!("cannot generate the peer certificate: {e}");
+        let generated = rcgen::generate_simple_self_signed(vec!["shardwright-peer".to_string()]);
+        let generated = generated.map_err(|e| failed(&e))?;
+        let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der());
         let provider = Arc::new(default_provider());
         let key = key.map_err(|e| failed(&e))?;
         let key = provider.key_provider.load_private_key(key);
         let key = key.map_err(|e| failed(&e))?;
-        let certificate = made.cert.der().clone();
+        let certificate = generated.cert.der().clone();
         Ok(Self {
             fingerprint: fingerprint(&certificate).into(),
             certified: Arc::new(CertifiedKey::new(vec![certificate], key)),
@@ -50,7 +50,7 @@ impl Identity {
         self.provider.clone()
     }
 
-    /// Shows the certificate and signs with its key.
+    /// A rustls resolver that presents the certificate and signs with its key.
     pub(crate) fn resolver(&self) -> Arc<SingleCertAndKey> {
         Arc::new(SingleCertAndKey::from(self.certified.clone()))
     }

@@ -1,10 +1,10 @@
-//! The channel between proxies: an authenticated, bounded call to every proxy that is registered.
+//! The peer channel: authenticated, bounded RPCs to every registered proxy.
 //!
-//! Layer 1. A call is a value of [`PeerCall`]; who asks gets an answer of each proxy, or why there is none:
-//! a proxy that does not answer is never left out in silence. Calls are frames of JSON over TLS 1.3 in
-//! which both sides show a certificate that they made at their start and that the metadata service has
-//! registered (docs/decisions/0007-channel-between-proxies.md). This package knows nothing of sessions:
-//! the proxy answers through [`Answering`].
+//! Layer 1. A request is a [`PeerCall`]. The caller gets a reply or an error for each proxy, so an
+//! unresponsive proxy is never silently omitted. Calls are JSON frames over mutual TLS 1.3, with certificates
+//! that are generated at startup and registered with the metadata service
+//! (docs/decisions/0007-channel-between-proxies.md). This crate is independent of sessions: the proxy handles
+//! calls through [`CallHandler`].
 
 mod barrier;
 pub mod call;
@@ -19,10 +19,10 @@ mod server;
 mod silent;
 mod trust;
 
-pub use barrier::{NotReached, Patience, Wanted};
-pub use call::{Ask, PeerAnswer, PeerCall, Whose};
+pub use barrier::{BarrierError, BarrierTimeouts, BarrierTarget};
+pub use call::{Rpc, PeerReply, PeerCall, SessionScope};
 pub use config::PeersConfig;
 pub use identity::Identity;
-pub use peers::{Answering, Asked, Heard, Listing, Me, Peers};
+pub use peers::{CallHandler, PeerReplies, PeerOutcome, ProxyListFn, LocalPeer, Peers};
 pub use port::OwnPort;
-pub use silent::{CallRefused, Silent};
+pub use silent::{CallRefused, PeerError};

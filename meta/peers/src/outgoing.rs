@@ -1,8 +1,8 @@
-//! Calls to other proxies: connections are opened when they are needed and kept for a while.
+//! Outgoing calls to other proxies. Connections are opened on demand and pooled.
 
 use crate::frame;
 use crate::identity::Identity;
-use crate::silent::{CallRefused, Silent};
+use crate::silent::{CallRefused, PeerError};
 use crate::trust;
 use catalog::PeerPort;
 use rustls::pki_types::ServerName;
@@ -16,9 +16,9 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Unused connections that are kept to one proxy.
+/// Maximum idle connections per peer.
 const IDLE_MAX: usize = 2;
-/// How long they are kept; the other side closes later.
+/// Idle timeout; shorter than the peer's.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
 type Conn = TlsStream<TcpStream>;
@@ -28,29 +28,29 @@ struct Idle {
     since: Instant,
 }
 
-/// Connections to others.
+/// The client side of the peer channel, with its connection pool.
 pub(crate) struct Outgoing {
     me: Identity,
-    answer_bytes_max: usize,
+    reply_bytes_max: usize,
     idle: Mutex<HashMap<u64, Vec<Idle>>>,
 }
 
-/// What is sent where.
-pub(crate) struct Errand<'a> {
-    /// The incarnation that is to answer.
+/// An encoded request and its destination.
+pub(crate) struct OutgoingCall<'a> {
+    /// Incarnation of the target proxy.
     pub(crate) to: u64,
-    /// Where it is.
+    /// Address and certificate fingerprint of the target.
     pub(crate) port: &'a PeerPort,
     pub(crate) request: &'a [u8],
-    /// It may be sent twice.
-    pub(crate) repeatable: bool,
+    /// The request may safely be sent twice.
+    pub(crate) idempotent: bool,
 }
 
 impl Outgoing {
-    pub(crate) fn new(me: Identity, answer_bytes_max: usize) -> Self {
+    pub(crate) fn new(me: Identity, reply_bytes_max: usize) -> Self {
         Self {
             me,
-            answer_bytes_max,
+            reply_bytes_max,
             idle: Mutex::default(),
         }
     }
@@ -59,64 +59,64 @@ impl Outgoing {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets go of connections to proxies that are gone, and of those unused for long.
-    pub(crate) fn tidy(&self, is_registered: impl Fn(u64) -> bool) {
+    /// Drops expired idle connections and those to proxies that are no longer registered.
+    pub(crate) fn prune(&self, is_registered: impl Fn(u64) -> bool) {
         self.idle().retain(|incarnation, list| {
             list.retain(|i| i.since.elapsed() < IDLE_TIME);
             !list.is_empty() && is_registered(*incarnation)
         });
     }
 
-    /// Sends a request and reads the answer. Who calls bounds the time.
-    pub(crate) async fn run(&self, e: &Errand<'_>) -> Result<Vec<u8>, Silent> {
-        if e.repeatable
-            && let Some(mut conn) = self.take(e.to)
-            && let Ok(answer) = self.exchange(&mut conn, e).await
+    /// Sends a request and reads the reply. The caller applies the timeout.
+    pub(crate) async fn run(&self, call: &OutgoingCall<'_>) -> Result<Vec<u8>, PeerError> {
+        if call.idempotent
+            && let Some(mut conn) = self.take(call.to)
+            && let Ok(reply) = self.exchange(&mut conn, call).await
         {
-            self.keep(e.to, conn);
-            return Ok(answer);
+            self.release(call.to, conn);
+            return Ok(reply);
         }
-        let mut conn = self.connect(e.port).await?;
-        let answer = self.exchange(&mut conn, e).await.map_err(|error| {
+        let mut conn = self.connect(call.port).await?;
+        let reply = self.exchange(&mut conn, call).await.map_err(|error| {
             if let Some(long) = frame::too_long(&error) {
-                return Silent::Refused(CallRefused::TooLarge {
+                return PeerError::Refused(CallRefused::TooLarge {
                     bytes: long.bytes,
                     limit: long.limit,
                 });
             }
-            let (at, why) = (e.port.address.clone(), error.to_string());
-            Silent::Lost { at, why }
+            let (at, why) = (call.port.address.clone(), error.to_string());
+            PeerError::Lost { at, why }
         })?;
-        self.keep(e.to, conn);
-        Ok(answer)
+        self.release(call.to, conn);
+        Ok(reply)
     }
 
-    async fn exchange(&self, conn: &mut Conn, e: &Errand<'_>) -> io::Result<Vec<u8>> {
-        frame::write(conn, e.request).await?;
-        let answer = frame::read(conn, self.answer_bytes_max).await?;
-        answer.ok_or_else(|| io::Error::other("it ended the connection instead of answering"))
+    async fn exchange(&self, conn: &mut Conn, call: &OutgoingCall<'_>) -> io::Result<Vec<u8>> {
+        frame::write(conn, call.request).await?;
+        let reply = frame::read(conn, self.reply_bytes_max).await?;
+        reply.ok_or_else(|| io::Error::other("no reply was sent"))
     }
 
-    async fn connect(&self, port: &PeerPort) -> Result<Conn, Silent> {
+    async fn connect(&self, port: &PeerPort) -> Result<Conn, PeerError> {
         let at = port.address.clone();
-        let unreachable = |why: String| Silent::Unreachable {
+        let unreachable = |why: String| PeerError::Unreachable {
             at: at.clone(),
             why,
         };
         let config = trust::client(&self.me, &port.key).map_err(|e| unreachable(e.to_string()))?;
         let tcp = TcpStream::connect(&port.address).await;
         let tcp = tcp.map_err(|e| match e.kind() {
-            io::ErrorKind::ConnectionRefused => Silent::Closed(at.clone()),
+            io::ErrorKind::ConnectionRefused => PeerError::Closed(at.clone()),
             _ => unreachable(e.to_string()),
         })?;
-        // Messages are small and somebody waits for each.
+        // Messages are small and latency-sensitive.
         tcp.set_nodelay(true)
             .map_err(|e| unreachable(e.to_string()))?;
-        // TLS wants a name, which means nothing here.
+        // TLS requires a server name, which is ignored here.
         let name = ServerName::IpAddress(Ipv4Addr::LOCALHOST.into());
         let handshake = TlsConnector::from(config).connect(name, tcp).await;
-        handshake.map_err(|e| match is_another(&e) {
-            true => Silent::NotItself(at.clone()),
+        handshake.map_err(|e| match is_certificate_mismatch(&e) {
+            true => PeerError::WrongCertificate(at.clone()),
             false => unreachable(e.to_string()),
         })
     }
@@ -128,7 +128,7 @@ impl Outgoing {
         list.pop().map(|i| i.conn)
     }
 
-    fn keep(&self, to: u64, conn: Conn) {
+    fn release(&self, to: u64, conn: Conn) {
         let mut idle = self.idle();
         let list = idle.entry(to).or_default();
         if list.len() < IDLE_MAX {
@@ -138,8 +138,8 @@ impl Outgoing {
     }
 }
 
-/// True if the handshake failed for the certificate.
-fn is_another(e: &io::Error) -> bool {
+/// True if the handshake failed because of the certificate.
+fn is_certificate_mismatch(e: &io::Error) -> bool {
     let inner = e.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
     matches!(inner, Some(rustls::Error::InvalidCertificate(_)))
 }

@@ -1,13 +1,13 @@
-//! Asking the proxies: all of them, or the one with a number.
+//! Calls to all proxies, or to one proxy by its number.
 
-use crate::call::{Ask, PeerAnswer, PeerCall};
+use crate::call::{Rpc, PeerReply, PeerCall};
 use crate::config::PeersConfig;
 use crate::identity::Identity;
-use crate::outgoing::{Errand, Outgoing};
+use crate::outgoing::{OutgoingCall, Outgoing};
 use crate::port::OwnPort;
 use crate::roster::Roster;
 use crate::server::{self, Reply, Request};
-use crate::silent::{CallRefused, Silent};
+use crate::silent::{CallRefused, PeerError};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
 use serde_json::value::to_raw_value;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -17,30 +17,30 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// Reads the list of registered proxies.
-pub type Listing =
+/// Fetches the list of registered proxies.
+pub type ProxyListFn =
     Arc<dyn Fn() -> BoxFuture<Result<Vec<ProxyView>, MetaError>> + Send + Sync + 'static>;
 
-/// What a proxy answers to others, and to itself.
-pub trait Answering: Send + Sync + 'static {
-    /// Answers a call of a registered proxy. The future is dropped when nobody waits for it any more.
-    fn answer(&self, call: PeerCall) -> BoxFuture<PeerAnswer>;
+/// Handles the calls that a proxy receives from its peers and from itself.
+pub trait CallHandler: Send + Sync + 'static {
+    /// Handles a call from a registered proxy. The future is dropped when the caller stops waiting.
+    fn handle(&self, call: PeerCall) -> BoxFuture<PeerReply>;
 }
 
-/// This proxy.
+/// The local proxy's name, address and registration.
 #[derive(Clone)]
-pub struct Me {
-    /// Its name.
+pub struct LocalPeer {
+    /// Proxy name.
     pub name: String,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub address: String,
-    /// Its version.
+    /// Software version.
     pub version: String,
     registered: Arc<dyn Fn() -> Registered + Send + Sync>,
 }
 
-impl Me {
-    /// A proxy that is registered as `registered` says.
+impl LocalPeer {
+    /// Describes the local proxy; `registered` returns its current registration.
     pub fn new(
         name: impl Into<String>,
         address: impl Into<String>,
@@ -54,63 +54,63 @@ impl Me {
         }
     }
 
-    /// Its registration now.
+    /// The current registration.
     pub fn registered(&self) -> Registered {
         (self.registered)()
     }
 }
 
-/// What one proxy said.
+/// The outcome of a call to one proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Heard<T> {
-    /// The proxy, as the metadata service knows it.
+pub struct PeerOutcome<T> {
+    /// The proxy's entry in the metadata service.
     pub proxy: ProxyView,
-    /// Its answer, or why there is none.
-    pub answer: Result<T, Silent>,
+    /// The reply, or why the call failed.
+    pub result: Result<T, PeerError>,
 }
 
-/// What the proxies said.
+/// The outcome of a call to several proxies.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked<T> {
-    /// One entry for each registered proxy that was asked; if this one was, it is the first.
-    pub heard: Vec<Heard<T>>,
-    /// Why proxies may be missing: the service could not be asked which there are.
+pub struct PeerReplies<T> {
+    /// One entry per proxy called. The local proxy, if called, comes first.
+    pub per_proxy: Vec<PeerOutcome<T>>,
+    /// Set if proxies may be missing because the proxy list could not be refreshed; holds the reason.
     pub stale: Option<String>,
 }
 
 pub(crate) struct Inner {
     pub(crate) config: PeersConfig,
     pub(crate) identity: Identity,
-    pub(crate) me: Me,
+    pub(crate) me: LocalPeer,
     pub(crate) roster: Roster,
     listener: Mutex<Option<TcpListener>>,
-    pub(crate) answering: OnceLock<Arc<dyn Answering>>,
-    pub(crate) answering_room: Semaphore,
+    pub(crate) handler: OnceLock<Arc<dyn CallHandler>>,
+    pub(crate) incoming_permits: Semaphore,
     outgoing: Outgoing,
-    asking_room: Semaphore,
-    /// Connections belong to one runtime, whatever thread asks.
-    home: Handle,
+    outgoing_permits: Semaphore,
+    /// The runtime that owns the connections, regardless of the calling thread.
+    runtime: Handle,
 }
 
-/// The proxies of the cluster.
+/// Handle for calling the proxies of the cluster.
 #[derive(Clone)]
 pub struct Peers(Arc<Inner>);
 
 impl Peers {
-    /// The proxies that `listing` names. Must run on the runtime that stays. Others are answered once
-    /// [`Peers::answer_with`] says how.
-    pub fn new(config: PeersConfig, port: OwnPort, me: Me, listing: Listing) -> Self {
+    /// Creates a handle for the proxies that `listing` returns. Must be called on a long-lived runtime.
+    /// Incoming calls are served after [`Peers::set_handler`].
+    pub fn new(config: PeersConfig, port: OwnPort, me: LocalPeer, listing: ProxyListFn) -> Self {
         let OwnPort { identity, listener } = port;
-        // A proxy that is asked may have to read the list itself, within the time of the call.
+        // The callee may have to fetch the list itself within the call timeout.
         let reading = config.call_timeout() / 2;
         let inner = Inner {
             roster: Roster::new(listing, reading),
             listener: Mutex::new(listener),
-            answering: OnceLock::new(),
-            answering_room: Semaphore::new(config.calls_max),
-            outgoing: Outgoing::new(identity.clone(), config.answer_bytes_max),
-            asking_room: Semaphore::new(config.calls_max),
-            home: Handle::current(),
+            handler: OnceLock::new(),
+            incoming_permits: Semaphore::new(config.calls_max),
+            outgoing: Outgoing::new(identity.clone(), config.reply_bytes_max),
+            outgoing_permits: Semaphore::new(config.calls_max),
+            runtime: Handle::current(),
             config,
             identity,
             me,
@@ -118,26 +118,26 @@ impl Peers {
         Self(Arc::new(inner))
     }
 
-    /// A proxy without others: its metadata node is inside of it.
-    pub fn alone(me: Me) -> Result<Self, String> {
-        let nobody: Listing = Arc::new(|| Box::pin(async { Ok(Vec::new()) }));
+    /// Creates a handle for a proxy with an embedded metadata node, which has no peers.
+    pub fn alone(me: LocalPeer) -> Result<Self, String> {
+        let empty: ProxyListFn = Arc::new(|| Box::pin(async { Ok(Vec::new()) }));
         let port = OwnPort {
             identity: Identity::generate()?,
             listener: None,
         };
-        Ok(Self::new(PeersConfig::default(), port, me, nobody))
+        Ok(Self::new(PeersConfig::default(), port, me, empty))
     }
 
-    /// Answers from now on, itself and others. A second call changes nothing.
-    pub fn answer_with(&self, answering: Arc<dyn Answering>) {
-        if self.0.answering.set(answering).is_err() {
+    /// Starts serving local and remote calls with this handler. A second call has no effect.
+    pub fn set_handler(&self, handler: Arc<dyn CallHandler>) {
+        if self.0.handler.set(handler).is_err() {
             return;
         }
         let mut listener = self.0.listener.lock();
         let listener = listener.as_mut().ok().and_then(|l| l.take());
         if let Some(listener) = listener {
             let (inner, listener) = (self.0.clone(), Arc::new(listener));
-            let _runtime = self.0.home.enter();
+            let _runtime = self.0.runtime.enter();
             supervisor::spawn("peer_listener", move || {
                 server::serve(inner.clone(), listener.clone())
             });
@@ -148,82 +148,82 @@ impl Peers {
         &self.0.config
     }
 
-    /// This proxy.
-    pub fn me(&self) -> &Me {
+    /// The local proxy.
+    pub fn me(&self) -> &LocalPeer {
         &self.0.me
     }
 
-    /// Asks every registered proxy, this one too. Ends within `peers.call_timeout_ms` and half of it, and
-    /// what the call waits for on purpose; with more proxies than `peers.calls_max`, within a multiple.
-    pub async fn ask_all<A: Ask>(&self, ask: A) -> Asked<A::Answer> {
+    /// Calls every registered proxy, including this one. Takes at most 1.5 times `peers.call_timeout_ms` plus
+    /// the call's deliberate wait, or a multiple of that with more than `peers.calls_max` proxies.
+    pub async fn call_all<A: Rpc>(&self, rpc: A) -> PeerReplies<A::Reply> {
         let inner = self.0.clone();
-        let asked = self.at_home(async move { inner.ask_all(&ask).await });
-        asked.await.unwrap_or_else(|| self.shutting_down())
+        let replies = self.on_runtime(async move { inner.call_all(&rpc).await });
+        replies.await.unwrap_or_else(|| self.shutting_down())
     }
 
-    /// Asks the proxy whose sessions' ids begin with `number`; nobody is heard if none is registered.
-    pub async fn ask_number<A: Ask>(&self, number: u16, ask: A) -> Asked<A::Answer> {
+    /// Calls the proxy whose session ids start with `number`. The result is empty if none is registered.
+    pub async fn call_by_number<A: Rpc>(&self, number: u16, rpc: A) -> PeerReplies<A::Reply> {
         let inner = self.0.clone();
-        let asked = self.at_home(async move { inner.ask_number(number, ask).await });
-        asked.await.unwrap_or_else(|| self.shutting_down())
+        let replies = self.on_runtime(async move { inner.call_by_number(number, rpc).await });
+        replies.await.unwrap_or_else(|| self.shutting_down())
     }
 
-    fn shutting_down<T>(&self) -> Asked<T> {
-        Asked {
-            heard: Vec::new(),
+    fn shutting_down<T>(&self) -> PeerReplies<T> {
+        PeerReplies {
+            per_proxy: Vec::new(),
             stale: Some(format!("proxy {} is shutting down", self.0.me.name)),
         }
     }
 
-    /// Runs on the home runtime; ends there when the caller goes away.
-    async fn at_home<T: Send + 'static>(
+    /// Runs `task` on the channel's runtime, and cancels it if the caller is dropped.
+    async fn on_runtime<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
         let mut set = JoinSet::new();
-        set.spawn_on(task, &self.0.home);
+        set.spawn_on(task, &self.0.runtime);
         set.join_next().await?.ok()
     }
 }
 
 impl Inner {
-    async fn ask_all<A: Ask>(self: &Arc<Self>, ask: &A) -> Asked<A::Answer> {
+    async fn call_all<A: Rpc>(self: &Arc<Self>, rpc: &A) -> PeerReplies<A::Reply> {
         let listed = self.roster.now().await;
         self.outgoing
-            .tidy(|i| listed.proxies.iter().any(|p| p.incarnation == i));
+            .prune(|i| listed.proxies.iter().any(|p| p.incarnation == i));
         let own = self.own_view();
         let is_own = |p: &&ProxyView| p.incarnation == own.incarnation;
         let others = listed.proxies.iter().filter(|p| !is_own(p)).cloned();
         let mut calls = JoinSet::new();
-        for (place, proxy) in std::iter::once(own.clone()).chain(others).enumerate() {
-            let (inner, ask) = (self.clone(), ask.clone());
-            calls.spawn(async move { (place, inner.ask_one(proxy, ask).await) });
+        for (index, proxy) in std::iter::once(own.clone()).chain(others).enumerate() {
+            let (inner, rpc) = (self.clone(), rpc.clone());
+            calls.spawn(async move { (index, inner.call_one(proxy, rpc).await) });
         }
-        let mut heard: Vec<(usize, Heard<A::Answer>)> = Vec::new();
+        let mut per_proxy: Vec<(usize, PeerOutcome<A::Reply>)> = Vec::new();
         while let Some(done) = calls.join_next().await {
-            heard.extend(done.ok());
+            per_proxy.extend(done.ok());
         }
-        heard.sort_unstable_by_key(|(place, _)| *place);
-        Asked {
-            heard: heard.into_iter().map(|(_, h)| h).collect(),
+        per_proxy.sort_unstable_by_key(|(index, _)| *index);
+        PeerReplies {
+            per_proxy: per_proxy.into_iter().map(|(_, h)| h).collect(),
             stale: listed.stale,
         }
     }
 
-    async fn ask_number<A: Ask>(&self, number: u16, ask: A) -> Asked<A::Answer> {
+    async fn call_by_number<A: Rpc>(&self, number: u16, rpc: A) -> PeerReplies<A::Reply> {
         let listed = self.roster.now().await;
         let found = listed.proxies.iter().find(|p| p.number == number).cloned();
-        let heard = match found {
-            Some(proxy) => vec![self.ask_one(proxy, ask).await],
+        let per_proxy = match found {
+            Some(proxy) => vec![self.call_one(proxy, rpc).await],
             None => Vec::new(),
         };
-        Asked {
-            heard,
+        PeerReplies {
+            per_proxy,
             stale: listed.stale,
         }
     }
 
-    /// This proxy as an entry of the list, which it may not be in yet.
+    /// The local proxy as a list entry; the fetched list may not contain it yet.
     fn own_view(&self) -> ProxyView {
         let registered = self.me.registered();
         ProxyView {
@@ -237,61 +237,61 @@ impl Inner {
             draining: false,
             peer: None,
             number: registered.number,
-            mover: false,
+            resharding_worker: false,
         }
     }
 
-    async fn ask_one<A: Ask>(&self, proxy: ProxyView, ask: A) -> Heard<A::Answer> {
-        let answer = match proxy.incarnation == self.me.registered().incarnation {
-            true => self.ask_here(ask).await,
-            false => self.ask_there(&proxy, ask).await,
+    async fn call_one<A: Rpc>(&self, proxy: ProxyView, rpc: A) -> PeerOutcome<A::Reply> {
+        let result = match proxy.incarnation == self.me.registered().incarnation {
+            true => self.call_local(rpc).await,
+            false => self.call_remote(&proxy, rpc).await,
         };
-        Heard { proxy, answer }
+        PeerOutcome { proxy, result }
     }
 
-    async fn ask_here<A: Ask>(&self, ask: A) -> Result<A::Answer, Silent> {
-        let answering = self.answering.get().ok_or(CallRefused::Starting)?;
-        let limit = self.config.call_timeout() + ask.wait();
-        let answer = tokio::time::timeout(limit, answering.answer(ask.into())).await;
-        fitting::<A>(answer.map_err(|_| self.late(limit))?)
+    async fn call_local<A: Rpc>(&self, rpc: A) -> Result<A::Reply, PeerError> {
+        let handler = self.handler.get().ok_or(CallRefused::Starting)?;
+        let limit = self.config.call_timeout() + rpc.wait();
+        let reply = tokio::time::timeout(limit, handler.handle(rpc.into())).await;
+        typed_reply::<A>(reply.map_err(|_| self.late(limit))?)
     }
 
-    async fn ask_there<A: Ask>(&self, proxy: &ProxyView, ask: A) -> Result<A::Answer, Silent> {
-        let no_port = || Silent::NoPort(proxy.version.clone());
+    async fn call_remote<A: Rpc>(&self, proxy: &ProxyView, rpc: A) -> Result<A::Reply, PeerError> {
+        let no_port = || PeerError::NoPort(proxy.version.clone());
         let port = proxy.peer.as_ref().ok_or_else(no_port)?;
-        let limit = self.config.call_timeout() + ask.wait();
-        let garbled = |e: serde_json::Error| Silent::Garbled(e.to_string());
+        let limit = self.config.call_timeout() + rpc.wait();
+        let invalid = |e: serde_json::Error| PeerError::InvalidReply(e.to_string());
         let request = Request {
             from: self.me.registered().incarnation,
             to: proxy.incarnation,
-            answer_bytes_max: self.config.answer_bytes_max,
-            call: to_raw_value::<PeerCall>(&ask.into()).map_err(garbled)?,
+            reply_bytes_max: self.config.reply_bytes_max,
+            call: to_raw_value::<PeerCall>(&rpc.into()).map_err(invalid)?,
         };
-        let request = serde_json::to_vec(&request).map_err(garbled)?;
-        let errand = Errand {
+        let request = serde_json::to_vec(&request).map_err(invalid)?;
+        let outgoing = OutgoingCall {
             to: proxy.incarnation,
             port,
             request: &request,
-            repeatable: A::REPEATABLE,
+            idempotent: A::IDEMPOTENT,
         };
-        // Never closed; the time runs once there is room.
-        let _permit = self.asking_room.acquire().await;
-        let answer = tokio::time::timeout(limit, self.outgoing.run(&errand)).await;
-        let answer = answer.map_err(|_| self.late(limit))??;
-        match serde_json::from_slice::<Reply<PeerAnswer>>(&answer).map_err(garbled)? {
-            Reply::Answer(answer) => fitting::<A>(answer),
+        // The semaphore is never closed. The timeout starts once a permit is acquired.
+        let _permit = self.outgoing_permits.acquire().await;
+        let reply = tokio::time::timeout(limit, self.outgoing.run(&outgoing)).await;
+        let reply = reply.map_err(|_| self.late(limit))??;
+        match serde_json::from_slice::<Reply<PeerReply>>(&reply).map_err(invalid)? {
+            Reply::Success(reply) => typed_reply::<A>(reply),
             Reply::Refused(why) => Err(why.into()),
         }
     }
 
-    fn late(&self, limit: Duration) -> Silent {
-        Silent::Late(limit.as_millis() as u64)
+    fn late(&self, limit: Duration) -> PeerError {
+        PeerError::TimedOut(limit.as_millis() as u64)
     }
 }
 
-fn fitting<A: Ask>(answer: PeerAnswer) -> Result<A::Answer, Silent> {
-    let other = || Silent::Garbled("it is one to another call".to_string());
-    A::answer(answer).ok_or_else(other)
+fn typed_reply<A: Rpc>(reply: PeerReply) -> Result<A::Reply, PeerError> {
+    let other = || PeerError::InvalidReply("it belongs to a different call".to_string());
+    A::extract_reply(reply).ok_or_else(other)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The port on which other proxies reach this one: where it listens, and what it is registered as.
+//! The listener for other proxies, and the address under which it is registered.
 
 use crate::config::PeersConfig;
 use crate::identity::Identity;
@@ -6,17 +6,17 @@ use catalog::PeerPort;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use tokio::net::TcpListener;
 
-/// A proxy's own side of the channel.
+/// The local endpoint of the peer channel.
 pub struct OwnPort {
-    /// Its key.
+    /// The certificate and private key.
     pub identity: Identity,
-    /// Where others connect to.
+    /// The socket that peers connect to; `None` for a proxy that only makes calls.
     pub listener: Option<TcpListener>,
 }
 
 impl OwnPort {
-    /// Listens, with a new key, and says how to register it. `clients` is where clients connect to;
-    /// `service` is a node of the metadata service, host and port.
+    /// Generates a key, starts listening, and returns the [`PeerPort`] to register. `clients` is the client
+    /// listen address; `service` is the host and port of a metadata node.
     pub async fn open(
         config: &PeersConfig,
         clients: SocketAddr,
@@ -39,8 +39,8 @@ impl OwnPort {
     }
 }
 
-/// An address under which others can reach a listener: that of the interface toward the metadata service
-/// in place of 0.0.0.0, which means another machine to everybody.
+/// An address at which peers can reach a listener. Replaces the wildcard 0.0.0.0, which peers cannot use,
+/// with the address of the interface that routes to the metadata service.
 pub fn reachable(listens: SocketAddr, service: &str) -> SocketAddr {
     if !listens.ip().is_unspecified() {
         return listens;
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_that_means_every_interface_becomes_one() {
+    fn a_wildcard_address_is_resolved() {
         let all: SocketAddr = "0.0.0.0:3306".parse().unwrap();
         let one: SocketAddr = "127.0.0.1:3306".parse().unwrap();
         assert_eq!(reachable(all, "127.0.0.1:7001"), one);

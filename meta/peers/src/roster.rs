@@ -1,135 +1,135 @@
-//! Which proxies are registered, as the metadata service last said. With the service down the last list
-//! goes on being used, and whoever uses it learns that it is old.
+//! The cached list of registered proxies. While the metadata service is down, the last list is used and
+//! marked stale.
 
-use crate::peers::Listing;
+use crate::peers::ProxyListFn;
 use meta_client::ProxyView;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A list this old lets callers in: one that was fenced meanwhile is refused this much later at most.
+/// Maximum age of a list used to authenticate callers, and thus the delay until a fenced proxy is refused.
 const AGE_MAX: Duration = Duration::from_secs(1);
-/// After a failure the service is left alone for so long.
-const FAILED_PAUSE: Duration = Duration::from_secs(1);
-/// Pause between two lists that are read because somebody unknown has connected.
-const UNKNOWN_PAUSE: Duration = Duration::from_millis(100);
+/// Delay before the service is queried again after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Minimum interval between refreshes triggered by unknown callers.
+const UNKNOWN_CALLER_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The registered proxies.
+/// A snapshot of the registered proxies.
 #[derive(Debug, Clone)]
-pub(crate) struct Listed {
+pub(crate) struct ProxySnapshot {
     pub(crate) proxies: Arc<Vec<ProxyView>>,
-    /// Why the list may be old; `None` if it is as asked for.
+    /// Why the list may be stale; `None` if it is as fresh as requested.
     pub(crate) stale: Option<String>,
 }
 
 #[derive(Default)]
-struct Known {
+struct Cache {
     proxies: Arc<Vec<ProxyView>>,
-    /// When the request was sent that gave the list.
+    /// When the request that returned this list was sent.
     at: Option<Instant>,
     failed: Option<(Instant, String)>,
 }
 
-/// The list, read when somebody needs a newer one.
+/// Caches the proxy list and refreshes it on demand.
 pub(crate) struct Roster {
-    listing: Listing,
-    /// How long a read may take.
+    listing: ProxyListFn,
+    /// Timeout of a refresh.
     time: Duration,
-    known: Mutex<Known>,
-    /// One read at a time; who waits finds its result.
+    cache: Mutex<Cache>,
+    /// Serializes refreshes; waiters reuse the result.
     reading: tokio::sync::Mutex<()>,
 }
 
 impl Roster {
-    pub(crate) fn new(listing: Listing, time: Duration) -> Self {
+    pub(crate) fn new(listing: ProxyListFn, time: Duration) -> Self {
         Self {
             listing,
             time,
-            known: Mutex::default(),
+            cache: Mutex::default(),
             reading: tokio::sync::Mutex::default(),
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The list as it is now.
-    pub(crate) async fn now(&self) -> Listed {
+    /// Returns a freshly fetched list.
+    pub(crate) async fn now(&self) -> ProxySnapshot {
         self.as_of(Instant::now()).await
     }
 
-    /// A list that is not much older, in which a caller is looked up.
-    pub(crate) async fn recent(&self) -> Listed {
+    /// Returns a list at most `AGE_MAX` old, for authenticating a caller.
+    pub(crate) async fn recent(&self) -> ProxySnapshot {
         let now = Instant::now();
         self.as_of(now.checked_sub(AGE_MAX).unwrap_or(now)).await
     }
 
-    /// The list as it is now, for somebody who is not in the last one. Strangers cannot make the proxy ask
-    /// the service more than a few times a second.
-    pub(crate) async fn for_unknown(&self) -> Listed {
+    /// Returns a fresh list for a caller missing from the cached one. Rate-limited, so that unknown callers
+    /// trigger only a few refreshes per second.
+    pub(crate) async fn for_unknown(&self) -> ProxySnapshot {
         let asked = Instant::now();
-        let last = self.known().at;
+        let last = self.cache().at;
         if let Some(last) = last {
-            tokio::time::sleep_until(last + UNKNOWN_PAUSE).await;
+            tokio::time::sleep_until(last + UNKNOWN_CALLER_INTERVAL).await;
         }
         self.as_of(asked).await
     }
 
-    /// A list that was asked for at `since` or later, or the last one if the service does not answer.
-    async fn as_of(&self, since: Instant) -> Listed {
-        if let Some(listed) = self.at_hand(since) {
+    /// Returns a list requested at or after `since`, or the cached one if the service does not respond.
+    async fn as_of(&self, since: Instant) -> ProxySnapshot {
+        if let Some(listed) = self.cached(since) {
             return listed;
         }
         let _one_at_a_time = self.reading.lock().await;
-        if let Some(listed) = self.at_hand(since) {
+        if let Some(listed) = self.cached(since) {
             return listed;
         }
         let sent = Instant::now();
         let read = tokio::time::timeout(self.time, (self.listing)()).await;
-        let mut known = self.known();
+        let mut cache = self.cache();
         match read {
             Ok(Ok(proxies)) => {
-                *known = Known {
+                *cache = Cache {
                     proxies: Arc::new(proxies),
                     at: Some(sent),
                     failed: None,
                 };
             }
-            Ok(Err(e)) => known.failed = Some((Instant::now(), e.to_string())),
+            Ok(Err(e)) => cache.failed = Some((Instant::now(), e.to_string())),
             Err(_) => {
-                let why = format!("no answer within {} ms", self.time.as_millis());
-                known.failed = Some((Instant::now(), why));
+                let why = format!("no response within {} ms", self.time.as_millis());
+                cache.failed = Some((Instant::now(), why));
             }
         }
-        known.listed(since)
+        cache.listed(since)
     }
 
-    /// What is known, if it is new enough or asking again would be too early.
-    fn at_hand(&self, since: Instant) -> Option<Listed> {
-        let known = self.known();
-        let is_new = known.at.is_some_and(|at| at >= since);
-        let failed = known.failed.as_ref().map(|(at, _)| *at);
-        let too_early = failed.is_some_and(|at| at.elapsed() < FAILED_PAUSE);
-        (is_new || too_early).then(|| known.listed(since))
+    /// The cached list, if it is fresh enough or it is too early to retry.
+    fn cached(&self, since: Instant) -> Option<ProxySnapshot> {
+        let cache = self.cache();
+        let is_new = cache.at.is_some_and(|at| at >= since);
+        let failed = cache.failed.as_ref().map(|(at, _)| *at);
+        let too_early = failed.is_some_and(|at| at.elapsed() < RETRY_DELAY);
+        (is_new || too_early).then(|| cache.listed(since))
     }
 }
 
-impl Known {
-    fn listed(&self, since: Instant) -> Listed {
+impl Cache {
+    fn listed(&self, since: Instant) -> ProxySnapshot {
         let is_new = self.at.is_some_and(|at| at >= since);
         let why = self.failed.as_ref().map(|(_, why)| why.as_str());
         let age = match self.at {
-            Some(at) => format!("the list of proxies is {} s old", at.elapsed().as_secs()),
-            None => "no list of proxies is known".to_string(),
+            Some(at) => format!("the cached list is {} s old", at.elapsed().as_secs()),
+            None => "there is no cached list".to_string(),
         };
         let stale = (!is_new).then(|| {
             format!(
-                "the metadata service cannot be asked which proxies there are ({}); {age}",
-                why.unwrap_or("no reason known")
+                "cannot read the proxy list from the metadata service ({}); {age}",
+                why.unwrap_or("unknown reason")
             )
         });
-        Listed {
+        ProxySnapshot {
             proxies: self.proxies.clone(),
             stale,
         }
@@ -154,7 +154,7 @@ mod tests {
             draining: false,
             peer: None,
             number: 0,
-            mover: false,
+            resharding_worker: false,
         }
     }
 
@@ -164,14 +164,14 @@ mod tests {
         roster: Roster,
     }
 
-    /// The n-th answer lists incarnation n, after a while.
+    /// A fake service whose n-th response lists incarnation n, after a short delay.
     fn service() -> Service {
         let (asked, down) = (
             Arc::new(AtomicU64::new(0)),
             Arc::new(AtomicBool::new(false)),
         );
         let (count, is_down) = (asked.clone(), down.clone());
-        let listing: Listing = Arc::new(move || {
+        let listing: ProxyListFn = Arc::new(move || {
             let n = count.fetch_add(1, Ordering::SeqCst) + 1;
             let is_down = is_down.load(Ordering::SeqCst);
             Box::pin(async move {
@@ -190,12 +190,12 @@ mod tests {
         }
     }
 
-    fn first(l: &Listed) -> u64 {
+    fn first(l: &ProxySnapshot) -> u64 {
         l.proxies.first().map_or(0, |p| p.incarnation)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_recent_list_serves_callers_and_a_new_one_is_read_for_those_who_ask_for_now() {
+    async fn recent_uses_the_cache_and_now_refreshes() {
         let s = service();
         assert_eq!(first(&s.roster.now().await), 1);
         assert_eq!(first(&s.roster.recent().await), 1);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn strangers_share_a_read_and_a_pause() {
+    async fn refreshes_for_unknown_callers_are_shared_and_rate_limited() {
         let s = service();
         s.roster.now().await;
         let start = Instant::now();
@@ -215,11 +215,11 @@ mod tests {
         }
         let reads = s.asked.load(Ordering::SeqCst) as u32;
         assert_eq!(reads, 1 + 5);
-        assert!(start.elapsed() >= UNKNOWN_PAUSE * (reads - 1), "{reads}");
+        assert!(start.elapsed() >= UNKNOWN_CALLER_INTERVAL * (reads - 1), "{reads}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_the_service_the_last_list_is_used_and_said_to_be_old() {
+    async fn without_the_service_the_last_list_is_marked_stale() {
         let s = service();
         assert_eq!(s.roster.now().await.stale, None);
         s.down.store(true, Ordering::SeqCst);
@@ -228,12 +228,12 @@ mod tests {
         let why = old.stale.as_deref().unwrap_or_default();
         assert!(why.contains("down") && why.contains("7 s old"), "{why}");
         assert_eq!(first(&old), 1);
-        // It is left alone for a while, then asked again.
+        // The service is not queried again until the retry delay has passed.
         let asked = s.asked.load(Ordering::SeqCst);
         assert!(s.roster.now().await.stale.is_some());
         assert_eq!(s.asked.load(Ordering::SeqCst), asked);
         s.down.store(false, Ordering::SeqCst);
-        tokio::time::sleep(FAILED_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         assert_eq!(s.roster.now().await.stale, None);
     }
 }

@@ -1,11 +1,11 @@
-//! The port for other proxies. Before a caller is known there is little that it can use up: so many
-//! handshakes at once, so long for each; and nothing that it sends is read.
+//! The server side of the peer channel. Unauthenticated callers can consume few resources: handshakes are
+//! limited in number and duration, and no request is read before authentication.
 
 use crate::call::PeerCall;
 use crate::frame;
 use crate::identity::fingerprint;
 use crate::peers::Inner;
-use crate::roster::Listed;
+use crate::roster::ProxySnapshot;
 use crate::silent::CallRefused;
 use crate::trust;
 use meta_client::ProxyView;
@@ -20,40 +20,40 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// Connections at once whose callers are not known yet; more wait to be accepted.
+/// Maximum concurrent unauthenticated connections; further ones wait to be accepted.
 const HANDSHAKES_MAX: usize = 64;
-/// How long a handshake may take.
+/// Timeout for the handshake and authentication.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(2);
-/// Connections at once of known callers: each proxy keeps two.
+/// Maximum authenticated connections; each peer pools two.
 const CONNECTIONS_MAX: usize = 4_096;
-/// A connection that is not used for so long is closed.
+/// Idle connections are closed after this time.
 const IDLE_TIME: Duration = Duration::from_secs(60);
-/// How long the bytes of an answer may take.
+/// Timeout for writing a reply.
 const WRITE_TIME: Duration = Duration::from_secs(10);
-/// Longest request.
+/// Maximum request size, in bytes.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
-/// Pause after a failed accept, such as one for want of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Delay after a failed accept, e.g. when out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A call as it travels.
+/// The wire format of a call.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Request {
-    /// The incarnation that asks.
+    /// Incarnation of the caller.
     pub(crate) from: u64,
-    /// The incarnation that is to answer.
+    /// Incarnation of the intended callee.
     pub(crate) to: u64,
-    /// Largest answer that is taken.
-    pub(crate) answer_bytes_max: usize,
-    /// The call, which an older version may not know.
+    /// Maximum reply size that the caller accepts, in bytes.
+    pub(crate) reply_bytes_max: usize,
+    /// The call, left unparsed because an older version may not know it.
     pub(crate) call: Box<RawValue>,
 }
 
-/// An answer as it travels.
+/// The wire format of a reply.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Reply<A> {
-    /// It.
-    Answer(A),
-    /// There is none.
+    /// The call succeeded.
+    Success(A),
+    /// The call was refused.
     Refused(CallRefused),
 }
 
@@ -61,13 +61,13 @@ pub(crate) enum Reply<A> {
 pub(crate) async fn serve(inner: Arc<Inner>, listener: Arc<TcpListener>) {
     let config = match trust::server(&inner.identity) {
         Ok(config) => config,
-        Err(error) => return tracing::error!(%error, "the port for other proxies is closed"),
+        Err(error) => return tracing::error!(%error, "cannot start the peer listener"),
     };
     let acceptor = TlsAcceptor::from(config);
     let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     let known = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        // Never closed.
+        // The semaphore is never closed.
         let Ok(permit) = handshakes.clone().acquire_owned().await else {
             return;
         };
@@ -83,7 +83,7 @@ pub(crate) async fn serve(inner: Arc<Inner>, listener: Arc<TcpListener>) {
                 tokio::spawn(served);
                 supervisor::succeeded();
             }
-            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
         }
     }
 }
@@ -103,18 +103,18 @@ async fn connection(
     };
     let admitted = tokio::time::timeout(HANDSHAKE_TIME, admitted).await;
     let Ok(Some((tls, key))) = admitted else {
-        return tracing::debug!("somebody who is not registered has called the port for proxies");
+        return tracing::debug!("rejected an unregistered caller on the peer port");
     };
     drop(handshaking);
     let Ok(_permit) = known.try_acquire_owned() else {
-        return tracing::warn!("too many connections of other proxies");
+        return tracing::warn!("too many peer connections");
     };
-    if let Err(error) = requests(&inner, tls, &key).await {
-        tracing::debug!(%error, "a connection of another proxy ended");
+    if let Err(error) = serve_requests(&inner, tls, &key).await {
+        tracing::debug!(%error, "peer connection closed with an error");
     }
 }
 
-fn has_key(listed: &Listed, key: &str) -> bool {
+fn has_key(listed: &ProxySnapshot, key: &str) -> bool {
     let own = |p: &ProxyView| p.peer.as_ref().is_some_and(|peer| peer.key == key);
     listed.proxies.iter().any(own)
 }
@@ -126,14 +126,14 @@ async fn is_known(inner: &Inner, key: &str) -> bool {
 
 /// True if the incarnation is registered with this certificate.
 async fn is_registered(inner: &Inner, from: u64, key: &str) -> bool {
-    let is = |l: &Listed| {
+    let is = |l: &ProxySnapshot| {
         let same = |p: &ProxyView| p.peer.as_ref().is_some_and(|peer| peer.key == key);
         l.proxies.iter().any(|p| p.incarnation == from && same(p))
     };
     is(&inner.roster.recent().await) || is(&inner.roster.for_unknown().await)
 }
 
-async fn requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str) -> io::Result<()> {
+async fn serve_requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str) -> io::Result<()> {
     loop {
         let read = frame::read(&mut tls, REQUEST_BYTES_MAX);
         let Ok(read) = tokio::time::timeout(IDLE_TIME, read).await else {
@@ -141,17 +141,17 @@ async fn requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str) -> io
         };
         let Some(bytes) = read? else { return Ok(()) };
         let request: Request = serde_json::from_slice(&bytes)?;
-        // Who goes away, or sends more before it has its answer, ends the call with it.
+        // Disconnecting, or sending more data before the reply, cancels the call.
         let mut more = [0; 1];
         let reply = tokio::select! {
-            reply = answered(inner, &request, key) => reply,
+            reply = dispatch(inner, &request, key) => reply,
             _ = tls.read(&mut more) => return Ok(()),
         };
-        let is_over = matches!(reply, Reply::Refused(CallRefused::NotRegistered));
-        let bytes = encode(inner, &reply, request.answer_bytes_max)?;
+        let must_close = matches!(reply, Reply::Refused(CallRefused::NotRegistered));
+        let bytes = encode(inner, &reply, request.reply_bytes_max)?;
         let written = tokio::time::timeout(WRITE_TIME, frame::write(&mut tls, &bytes)).await;
         written.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-        if is_over {
+        if must_close {
             return Ok(());
         }
     }
@@ -159,11 +159,11 @@ async fn requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str) -> io
 
 fn encode(
     inner: &Inner,
-    reply: &Reply<crate::PeerAnswer>,
-    taken: usize,
+    reply: &Reply<crate::PeerReply>,
+    caller_limit: usize,
 ) -> serde_json::Result<Vec<u8>> {
     let bytes = serde_json::to_vec(reply)?;
-    let limit = taken.min(inner.config.answer_bytes_max);
+    let limit = caller_limit.min(inner.config.reply_bytes_max);
     if bytes.len() <= limit {
         return Ok(bytes);
     }
@@ -174,7 +174,7 @@ fn encode(
     }))
 }
 
-async fn answered(inner: &Inner, request: &Request, key: &str) -> Reply<crate::PeerAnswer> {
+async fn dispatch(inner: &Inner, request: &Request, key: &str) -> Reply<crate::PeerReply> {
     if !is_registered(inner, request.from, key).await {
         return Reply::Refused(CallRefused::NotRegistered);
     }
@@ -186,12 +186,12 @@ async fn answered(inner: &Inner, request: &Request, key: &str) -> Reply<crate::P
         let version = inner.me.version.clone();
         return Reply::Refused(CallRefused::UnknownCall { version });
     };
-    let Ok(_permit) = inner.answering_room.try_acquire() else {
+    let Ok(_permit) = inner.incoming_permits.try_acquire() else {
         let limit = inner.config.calls_max;
         return Reply::Refused(CallRefused::Busy { limit });
     };
-    match inner.answering.get() {
-        Some(answering) => Reply::Answer(answering.answer(call).await),
+    match inner.handler.get() {
+        Some(handler) => Reply::Success(handler.handle(call).await),
         None => Reply::Refused(CallRefused::Starting),
     }
 }

@@ -1,60 +1,60 @@
-//! Why a proxy gave no answer, in words that follow its name.
+//! Errors of calls to other proxies. Each message is worded to follow the proxy's name.
 
 use serde::{Deserialize, Serialize};
 
-/// There is no answer of a proxy.
+/// Why a call to a proxy returned no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Silent {
-    /// It takes no part in the channel.
-    #[error("has no port for other proxies (version {0}); upgrade it")]
+pub enum PeerError {
+    /// The proxy's version has no peer channel.
+    #[error("has no peer port (version {0}); upgrade it")]
     NoPort(String),
-    /// No connection.
+    /// The connection attempt failed.
     #[error("cannot be reached at {at}: {why}")]
     Unreachable {
         /// Host and port.
         at: String,
-        /// What the system said.
+        /// The underlying error.
         why: String,
     },
-    /// Its machine answers that nothing listens there.
+    /// The connection was refused: nothing listens at the address.
     #[error("cannot be reached at {0}: connection refused")]
     Closed(String),
-    /// Somebody else answers at its address.
-    #[error("is not who answers at {0}: the certificate there is another than the registered one")]
-    NotItself(String),
-    /// No answer in time.
-    #[error("does not answer within {0} ms (peers.call_timeout_ms)")]
-    Late(u64),
-    /// The connection broke before the answer was complete.
+    /// A different process listens at the proxy's address.
+    #[error("is not the process listening at {0}: the certificate does not match the registered one")]
+    WrongCertificate(String),
+    /// The call timed out after this many milliseconds.
+    #[error("did not reply within {0} ms (peers.call_timeout_ms)")]
+    TimedOut(u64),
+    /// The connection broke before the reply was complete.
     #[error("closed the connection at {at}: {why}")]
     Lost {
         /// Host and port.
         at: String,
-        /// What the system said.
+        /// The underlying error.
         why: String,
     },
-    /// It answered that it does not answer.
+    /// The proxy refused the call.
     #[error(transparent)]
     Refused(#[from] CallRefused),
-    /// The answer makes no sense here.
-    #[error("sent an answer that this version does not know: {0}")]
-    Garbled(String),
+    /// The reply cannot be decoded or belongs to a different call.
+    #[error("sent a reply that this version cannot decode: {0}")]
+    InvalidReply(String),
 }
 
-impl Silent {
-    /// True if the process has ended, as against one that is frozen or cut off.
+impl PeerError {
+    /// True if the process has exited, as opposed to being frozen or partitioned.
     pub fn is_dead(&self) -> bool {
-        matches!(self, Silent::Closed(_) | Silent::NotItself(_))
+        matches!(self, PeerError::Closed(_) | PeerError::WrongCertificate(_))
     }
 
-    /// True if it neither announces commits that move rows nor relies on hearing of them: it has ended, has
-    /// not begun, or is of a version without them.
+    /// True if the proxy neither announces key moves nor depends on their announcements: it has exited, is
+    /// still starting, or its version predates them.
     pub fn has_no_key_moves(&self) -> bool {
         use CallRefused::{Starting, UnknownCall};
         self.is_dead()
             || matches!(
                 self,
-                Silent::NoPort(_) | Silent::Refused(Starting | UnknownCall { .. })
+                PeerError::NoPort(_) | PeerError::Refused(Starting | UnknownCall { .. })
             )
     }
 }
@@ -62,35 +62,35 @@ impl Silent {
 /// A proxy's refusal of a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum CallRefused {
-    /// Who asks is not registered, or no more.
-    #[error("takes no calls from this proxy, which is not registered there any more")]
+    /// The caller is not, or no longer, registered.
+    #[error("refused the call because this proxy is no longer registered")]
     NotRegistered,
-    /// The call was for an earlier start of the proxy, or for before a fence.
-    #[error("is incarnation {now} by now")]
+    /// The call was addressed to an incarnation from before a restart or fence.
+    #[error("is now incarnation {now}")]
     AnotherIncarnation {
-        /// What it is.
+        /// The current incarnation.
         now: u64,
     },
-    /// A call of a newer version.
-    #[error("does not know this call (version {version}); upgrade it")]
+    /// The call was introduced by a newer version.
+    #[error("does not support this call (version {version}); upgrade it")]
     UnknownCall {
-        /// Its version.
+        /// The callee's version.
         version: String,
     },
-    /// Too many at once.
-    #[error("answers {limit} calls already (peers.calls_max); try again")]
+    /// Too many concurrent calls.
+    #[error("is already handling {limit} calls (peers.calls_max); retry")]
     Busy {
-        /// How many.
+        /// The concurrency limit.
         limit: usize,
     },
-    /// The answer would be larger than asked for.
+    /// The reply would exceed the size limit.
     #[error(
-        "has an answer of {bytes} bytes, where at most {limit} are taken (peers.answer_bytes_max)"
+        "has a reply of {bytes} bytes, which exceeds the limit of {limit} (peers.reply_bytes_max)"
     )]
     TooLarge {
-        /// Bytes of the answer.
+        /// Size of the reply, in bytes.
         bytes: usize,
-        /// Bytes that are taken.
+        /// The limit, in bytes.
         limit: usize,
     },
     /// The proxy has not started yet.

@@ -1,6 +1,6 @@
-//! TLS toward other proxies. No authority signs their certificates: each is known by its fingerprint,
-//! which the metadata service has registered. The handshake proves that the other side has the private
-//! key; names and dates in the certificate mean nothing.
+//! Mutual TLS between proxies. There is no certificate authority: each certificate is pinned by the
+//! fingerprint registered with the metadata service. The handshake proves possession of the private key;
+//! names and dates in the certificate are ignored.
 
 use crate::identity::{Identity, fingerprint};
 use rustls::client::Resumption;
@@ -16,35 +16,35 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// Lets any certificate through whose key the other side has: whose it is, is looked up before the first
+/// Accepts any client certificate whose key the client holds. The fingerprint is checked before the first
 /// request is read.
 #[derive(Debug)]
-struct ProvesItsKey(Arc<CryptoProvider>);
+struct AnyClientCert(Arc<CryptoProvider>);
 
-/// Takes one certificate alone.
+/// Accepts only the server certificate with this fingerprint.
 #[derive(Debug)]
-struct IsRegistered {
+struct PinnedServerCert {
     fingerprint: String,
     provider: Arc<CryptoProvider>,
 }
 
-/// For connections that others open.
+/// TLS configuration for incoming connections.
 pub(crate) fn server(me: &Identity) -> Result<Arc<ServerConfig>, Error> {
     let provider = me.provider();
     let config = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(Arc::new(ProvesItsKey(provider)));
+        .with_client_cert_verifier(Arc::new(AnyClientCert(provider)));
     let mut config = config.with_cert_resolver(me.resolver());
-    // Every connection proves its key anew.
+    // No session resumption: every connection must prove its key.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }
 
-/// For a connection to the proxy with this fingerprint.
+/// TLS configuration for connecting to the proxy with this fingerprint.
 pub(crate) fn client(me: &Identity, to: &str) -> Result<Arc<ClientConfig>, Error> {
     let provider = me.provider();
-    let verifier = IsRegistered {
+    let verifier = PinnedServerCert {
         fingerprint: to.to_string(),
         provider: provider.clone(),
     };
@@ -58,7 +58,7 @@ pub(crate) fn client(me: &Identity, to: &str) -> Result<Arc<ClientConfig>, Error
     Ok(Arc::new(config))
 }
 
-fn proves_its_key(
+fn verify_signature(
     provider: &CryptoProvider,
     message: &[u8],
     cert: &CertificateDer<'_>,
@@ -68,12 +68,12 @@ fn proves_its_key(
     verify_tls13_signature(message, cert, dss, known)
 }
 
-/// Versions before 1.3 are not spoken, so that this is never asked.
+/// Never called, because only TLS 1.3 is enabled.
 fn no_tls12() -> Result<HandshakeSignatureValid, Error> {
-    Err(Error::General("proxies speak TLS 1.3".to_string()))
+    Err(Error::General("peer connections require TLS 1.3".to_string()))
 }
 
-impl ClientCertVerifier for ProvesItsKey {
+impl ClientCertVerifier for AnyClientCert {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -102,7 +102,7 @@ impl ClientCertVerifier for ProvesItsKey {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        proves_its_key(&self.0, message, cert, dss)
+        verify_signature(&self.0, message, cert, dss)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -110,7 +110,7 @@ impl ClientCertVerifier for ProvesItsKey {
     }
 }
 
-impl ServerCertVerifier for IsRegistered {
+impl ServerCertVerifier for PinnedServerCert {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -140,7 +140,7 @@ impl ServerCertVerifier for IsRegistered {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        proves_its_key(&self.provider, message, cert, dss)
+        verify_signature(&self.provider, message, cert, dss)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

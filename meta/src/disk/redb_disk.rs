@@ -1,4 +1,4 @@
-//! The default engine: redb, one file, copy-on-write, fsync on commit.
+//! The default storage engine, redb: a single copy-on-write file with fsync on commit.
 
 use super::{Disk, DiskError, DiskResult, Durable};
 use redb::{
@@ -17,7 +17,7 @@ pub struct RedbDisk {
 }
 
 impl RedbDisk {
-    /// Opens the file, which is made if it is not there. One process at a time.
+    /// Opens or creates the file. Fails if another process has it open.
     pub fn open(path: &Path) -> DiskResult<Self> {
         let db = Database::create(path).map_err(|e| match e {
             DatabaseError::DatabaseAlreadyOpen => {
@@ -25,16 +25,16 @@ impl RedbDisk {
             }
             other => DiskError::new(path, other),
         })?;
-        Self::over(db, path)
+        Self::from_database(db, path)
     }
 
-    /// Over a database of any backend; `path` is for messages.
-    pub fn over(db: Database, path: &Path) -> DiskResult<Self> {
+    /// Wraps a database with any backend. `path` is used only in error messages.
+    pub fn from_database(db: Database, path: &Path) -> DiskResult<Self> {
         let disk = Self {
             path: path.to_path_buf(),
             db,
         };
-        // Both tables exist from here on, so that readers need not ask.
+        // Create both tables now, so that readers can rely on them.
         disk.write(Durable::Now, |_, _| Ok(()))?;
         Ok(disk)
     }

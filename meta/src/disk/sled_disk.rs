@@ -1,10 +1,11 @@
-//! The engine of the cargo feature `sled`. Its flush does not fsync, so the files are synced behind it.
+//! The storage engine of the cargo feature `sled`. sled's flush does not fsync, so the files are synced
+//! afterwards.
 
 use super::{Disk, DiskError, DiskResult, Durable};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// A log and blobs in a sled folder.
+/// A log and blobs in a sled directory.
 pub struct SledDisk {
     path: PathBuf,
     db: sled::Db,
@@ -13,10 +14,10 @@ pub struct SledDisk {
 }
 
 impl SledDisk {
-    /// Opens the folder, which is made if it is not there. One process at a time.
+    /// Opens or creates the directory. Only one process can have it open.
     pub fn open(path: &Path) -> DiskResult<Self> {
         let error = |e: sled::Error| DiskError::new(path, e);
-        // No flushing in the background: every call below flushes and syncs itself.
+        // Disable background flushing: every write below flushes and syncs explicitly.
         let db = sled::Config::new()
             .path(path)
             .flush_every_ms(None)
@@ -104,7 +105,8 @@ impl Disk for SledDisk {
     }
 
     fn purge(&self, through: u64, name: &str, blob: &[u8]) -> DiskResult<()> {
-        // The mark first: entries that stay below it are only space, missing ones above it a hole.
+        // Write the purge marker first. Leftover entries below it only waste space, but missing entries above
+        // it would be a gap in the log.
         self.blobs.insert(name, blob).map_err(|e| self.error(e))?;
         self.sync()?;
         let mut batch = sled::Batch::default();

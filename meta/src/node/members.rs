@@ -1,12 +1,12 @@
-//! Who the nodes of the service are: a view of them, and nodes that join, get a vote, and leave.
+//! Raft membership: listing, adding, promoting and removing nodes.
 
-use super::{MEMBER_TIME, MetaNode, TRY_TIME};
+use super::{MEMBERSHIP_TIMEOUT, MetaNode, ATTEMPT_TIMEOUT};
 use meta_client::{ClusterView, MemberChange, MemberRole, MetaError};
 use openraft::{BasicNode, ChangeMembers};
 use std::collections::BTreeSet;
 
 impl MetaNode {
-    /// The nodes as the leader sees them, or this one if the leader does not answer.
+    /// Returns the leader's view of the cluster, or this node's if the leader does not respond.
     pub(crate) async fn cluster_view(&self, forward: bool) -> ClusterView {
         let own = self.view();
         let leader = own.leader.filter(|l| *l != self.0.id && forward);
@@ -14,18 +14,18 @@ impl MetaNode {
         let (Some(at), Some(http)) = (at, &self.0.http) else {
             return own;
         };
-        let asked = http.get(&at.address, "/v1/cluster?forwarded=1", TRY_TIME);
+        let asked = http.get(&at.address, "/v1/cluster?forwarded=1", ATTEMPT_TIMEOUT);
         asked.await.unwrap_or(own)
     }
 
-    async fn change_here(&self, change: &MemberChange) -> Result<(), MetaError> {
+    async fn apply_member_change(&self, change: &MemberChange) -> Result<(), MetaError> {
         let raft = &self.0.raft;
         let members = self.view().members;
         let find = |id: u64| members.iter().find(|m| m.id == id);
-        // A leader that was removed goes on for a moment; openraft lets it change nothing more.
+        // A removed leader keeps its role for a moment, but openraft allows it no further changes.
         let votes = find(self.0.id).is_some_and(|m| m.role != MemberRole::Learner);
         if !votes {
-            let why = "this node has left the service; another one leads soon";
+            let why = "this node was removed from the service; retry once a new leader is elected";
             return Err(MetaError::Unavailable(why.to_string()));
         }
         let missing =
@@ -35,7 +35,7 @@ impl MetaNode {
             match change {
                 MemberChange::Add { id, address } => {
                     if let Some(m) = find(*id).filter(|m| m.address != *address) {
-                        let why = format!("node {id} is {} already; remove it first", m.address);
+                        let why = format!("node {id} already has the address {}; remove it first", m.address);
                         return Err(invalid(why));
                     }
                     let node = BasicNode::new(address);
@@ -59,7 +59,7 @@ impl MetaNode {
                         .count();
                     if member.role != MemberRole::Learner && voters == 1 {
                         return Err(invalid(
-                            "the last node with a vote cannot leave".to_string(),
+                            "the last voting node cannot be removed".to_string(),
                         ));
                     }
                     let ids = BTreeSet::from([*id]);
@@ -73,24 +73,24 @@ impl MetaNode {
                 }
             }
         };
-        let late = |_| MetaError::Unknown("the nodes did not agree in time".to_string());
-        tokio::time::timeout(MEMBER_TIME, call)
+        let late = |_| MetaError::Unknown("the membership change timed out".to_string());
+        tokio::time::timeout(MEMBERSHIP_TIMEOUT, call)
             .await
             .map_err(late)?
     }
 
-    /// Changes the nodes of the service, here or by the leader.
+    /// Changes the membership, forwarding the request to the leader if `forward` is true.
     pub async fn members(&self, c: MemberChange, forward: bool) -> Result<ClusterView, MetaError> {
         match self.leader().await? {
             None => {
-                self.change_here(&c).await?;
+                self.apply_member_change(&c).await?;
                 Ok(self.view())
             }
             Some(address) if forward => {
                 let path = "/v1/members?forwarded=1";
-                Ok(self.http()?.post(&address, path, &c, MEMBER_TIME).await?)
+                Ok(self.http()?.post(&address, path, &c, MEMBERSHIP_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable("another node leads".to_string())),
+            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The Raft log, the vote and the committed place, on a [`Disk`].
+//! Stores the Raft log, the vote and the commit index on a [`Disk`].
 
 use super::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
@@ -17,7 +17,7 @@ const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
 
-/// The log of one node.
+/// The Raft log of one node.
 #[derive(Clone)]
 pub struct LogStore(pub Arc<dyn Disk>);
 
@@ -25,7 +25,7 @@ fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, e: DiskError) -> StorageE
     StorageIOError::new(subject, verb, AnyError::new(&e)).into()
 }
 
-/// Runs what blocks on a thread that may.
+/// Runs a blocking storage call on the blocking thread pool.
 pub(super) async fn blocking<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     call: impl FnOnce(&dyn Disk) -> DiskResult<T> + Send + 'static,
@@ -63,10 +63,10 @@ impl LogStore {
         blocking(&self.0, move |d| d.put(name, &bytes, durable)).await
     }
 
-    /// A node that led when it ended stands for election again. Raft would let it go on leading in the
-    /// same term, and it would answer reads by what it knows to be committed from its disk, which may be
-    /// less than what it acknowledged: a new leader commits an entry of its own first.
-    pub(crate) async fn lead_no_more(&self, id: u64) -> DiskResult<()> {
+    /// Forces a node that was the leader when it stopped to stand for election again. Otherwise openraft
+    /// would resume its leadership in the same term, and it would serve reads from its persisted commit
+    /// index, which may be behind what it acknowledged. A new leader commits an entry of its own first.
+    pub(crate) async fn step_down(&self, id: u64) -> DiskResult<()> {
         let vote: Option<Vote> = self.get(VOTE).await?;
         match vote {
             Some(mut v) if v.committed && v.leader_id().voted_for() == Some(id) => {
@@ -121,7 +121,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             };
             Ok(LogState {
                 last_purged_log_id: purged,
-                // After a purge that took everything, or one that a crash cut in two.
+                // The purge marker is ahead if a purge emptied the log or was interrupted by a crash.
                 last_log_id: last.max(purged),
             })
         };
@@ -144,7 +144,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        // Only to be quick after a restart: a leader finds out again what is committed.
+        // This only speeds up a restart: a leader determines the commit index again.
         let put = self.put(COMMITTED, &committed, Durable::Later).await;
         put.map_err(|e| failed(ErrorSubject::Store, ErrorVerb::Write, e))
     }
@@ -169,7 +169,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .map(|e| Ok((e.log_id.index, encode("log entry", &e)?)))
             .collect();
         let rows = rows.map_err(|e| failed(ErrorSubject::Logs, ErrorVerb::Write, e))?;
-        // The callback tells others that the entries are safe, so it comes after the sync.
+        // The callback reports the entries as durable, so it must come after the sync.
         match blocking(&self.0, move |d| d.append(&rows)).await {
             Ok(()) => {
                 callback.log_io_completed(Ok(()));

@@ -1,9 +1,9 @@
-//! The state machine on a node: it applies what is committed, tells watchers, and writes snapshots.
+//! The Raft state machine: applies committed entries, notifies catalog watchers, and writes snapshots.
 
 use super::log_store::{blocking, decode, encode};
 use super::{LogEntry, LogId, StorageError, TypeConfig};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
-use catalog::{Answer, Catalog, Change, Command, State};
+use catalog::{ChangeResult, Catalog, Change, Command, State};
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{
     AnyError, BasicNode, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
@@ -16,18 +16,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 const SNAPSHOT: &str = "snapshot";
-/// Catalog changes kept for watchers; one that is further behind gets the whole catalog.
-const CHANGES_KEPT: usize = 4_096;
+/// Number of catalog changes retained for watchers. A watcher that is further behind gets the whole catalog.
+const RETAINED_CHANGES: usize = 4_096;
 
 type Membership = StoredMembership<u64, BasicNode>;
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredSnapshot {
     meta: SnapshotMeta<u64, BasicNode>,
     state: State,
 }
 
-/// What is applied, and where that is in the log.
+/// The applied state and its position in the log.
 #[derive(Debug, Clone, Default)]
 struct Applied {
     last: Option<LogId>,
@@ -35,31 +35,31 @@ struct Applied {
     state: State,
 }
 
-/// What a watcher gets.
+/// An update for a catalog watcher.
 #[derive(Debug, Clone)]
-pub enum News {
-    /// The changes behind the epoch it has, in order.
+pub enum CatalogUpdate {
+    /// The commands after the watcher's epoch, in order.
     Changes(Vec<Command>),
-    /// The whole catalog: its epoch is too old for changes, or unknown here.
-    Whole(Arc<Catalog>),
+    /// The whole catalog, if the watcher's epoch is too old or unknown to this node.
+    Full(Arc<Catalog>),
 }
 
 struct Inner {
     applied: Mutex<Applied>,
-    /// Changes with the epoch that each led to.
+    /// Recent commands, each with the epoch that it produced.
     changes: Mutex<VecDeque<(u64, Command)>>,
     catalog: watch::Sender<Arc<Catalog>>,
 }
 
-/// A handle on the state machine.
+/// A handle to the state machine.
 #[derive(Clone)]
-pub struct Machine {
+pub struct StateMachine {
     disk: Arc<dyn Disk>,
     inner: Arc<Inner>,
 }
 
 fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
-    // States are replaced whole or changed by code without panics.
+    // Poisoning can be ignored: the state is replaced as a whole or changed by code that does not panic.
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -67,12 +67,12 @@ fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, e: DiskError) -> StorageE
     StorageIOError::new(subject, verb, AnyError::new(&e)).into()
 }
 
-impl Machine {
-    /// From the last snapshot on disk; Raft applies the log behind it again.
+impl StateMachine {
+    /// Loads the last snapshot from disk. Raft then replays the log after it.
     pub fn open(disk: Arc<dyn Disk>) -> DiskResult<Self> {
         let applied = match disk.get(SNAPSHOT)? {
             Some(bytes) => {
-                let stored: Stored = decode(SNAPSHOT, &bytes)?;
+                let stored: StoredSnapshot = decode(SNAPSHOT, &bytes)?;
                 Applied {
                     last: stored.meta.last_log_id,
                     membership: stored.meta.last_membership,
@@ -93,23 +93,23 @@ impl Machine {
         })
     }
 
-    /// The applied state.
+    /// Returns a copy of the applied state.
     pub fn state(&self) -> State {
         lock(&self.inner.applied).state.clone()
     }
 
-    /// Looks at the applied state.
-    pub fn with_state<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        look(&lock(&self.inner.applied).state)
+    /// Calls a function with the applied state, under its lock.
+    pub fn with_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&lock(&self.inner.applied).state)
     }
 
-    /// The applied catalog, and news of later ones.
+    /// Returns a receiver for the applied catalog and its updates.
     pub fn watch(&self) -> watch::Receiver<Arc<Catalog>> {
         self.inner.catalog.subscribe()
     }
 
-    /// What somebody lacks who has the catalog of `epoch`; `None` if nothing.
-    pub(crate) fn news_since(&self, epoch: u64) -> Option<News> {
+    /// Returns the updates after `epoch`, or `None` if that is the current epoch.
+    pub(crate) fn updates_since(&self, epoch: u64) -> Option<CatalogUpdate> {
         let now = self.inner.catalog.borrow().clone();
         if now.epoch == epoch {
             return None;
@@ -118,41 +118,41 @@ impl Machine {
         let first = changes.front().map(|(e, _)| *e);
         let last = changes.back().map(|(e, _)| *e);
         if epoch < now.epoch && first.is_some_and(|f| f <= epoch + 1) && last == Some(now.epoch) {
-            let news = changes.iter().filter(|(e, _)| *e > epoch);
-            return Some(News::Changes(news.map(|(_, c)| c.clone()).collect()));
+            let newer = changes.iter().filter(|(e, _)| *e > epoch);
+            return Some(CatalogUpdate::Changes(newer.map(|(_, c)| c.clone()).collect()));
         }
-        Some(News::Whole(now))
+        Some(CatalogUpdate::Full(now))
     }
 
-    fn apply_one(&self, entry: LogEntry) -> Answer {
+    fn apply_one(&self, entry: LogEntry) -> ChangeResult {
         let mut applied = lock(&self.inner.applied);
         applied.last = Some(entry.log_id);
         let before = applied.state.catalog.epoch;
         match entry.payload {
-            EntryPayload::Blank => Answer::Done { epoch: before },
+            EntryPayload::Blank => ChangeResult::Done { epoch: before },
             EntryPayload::Membership(m) => {
                 applied.membership = StoredMembership::new(Some(entry.log_id), m);
-                Answer::Done { epoch: before }
+                ChangeResult::Done { epoch: before }
             }
             EntryPayload::Normal(proposal) => {
-                let answer = applied.state.apply(&proposal);
+                let result = applied.state.apply(&proposal);
                 let now = applied.state.catalog.epoch;
                 if now != before {
                     let mut changes = lock(&self.inner.changes);
                     match proposal.change {
                         Change::Catalog(command) => {
                             changes.push_back((now, command));
-                            if changes.len() > CHANGES_KEPT {
+                            if changes.len() > RETAINED_CHANGES {
                                 changes.pop_front();
                             }
                         }
-                        // The catalog was replaced whole.
+                        // The catalog was not changed by a single command, so watchers need a full copy.
                         _ => changes.clear(),
                     }
                     drop(changes);
                     self.publish(&applied.state.catalog);
                 }
-                answer
+                result
             }
         }
     }
@@ -161,7 +161,7 @@ impl Machine {
         self.inner.catalog.send_replace(Arc::new(catalog.clone()));
     }
 
-    fn stored(&self) -> Stored {
+    fn stored(&self) -> StoredSnapshot {
         let applied = lock(&self.inner.applied).clone();
         let id = match &applied.last {
             Some(l) => format!("{}-{}-{}", l.leader_id.term, l.leader_id.node_id, l.index),
@@ -172,7 +172,7 @@ impl Machine {
             last_membership: applied.membership,
             snapshot_id: id,
         };
-        Stored {
+        StoredSnapshot {
             meta,
             state: applied.state,
         }
@@ -183,7 +183,7 @@ impl Machine {
     }
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Machine {
+impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let build = async {
             let stored = self.stored();
@@ -201,15 +201,15 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
-    type SnapshotBuilder = Machine;
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotBuilder = StateMachine;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), StorageError> {
         let applied = lock(&self.inner.applied);
         Ok((applied.last, applied.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Answer>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ChangeResult>, StorageError>
     where
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -217,7 +217,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok(entries.into_iter().map(|e| self.apply_one(e)).collect())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Machine {
+    async fn get_snapshot_builder(&mut self) -> StateMachine {
         self.clone()
     }
 
@@ -232,8 +232,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> Result<(), StorageError> {
         let install = async {
             let bytes = snapshot.into_inner();
-            // Read and saved whole before anything of it is used.
-            let mut stored: Stored = decode("a snapshot from the leader", &bytes)?;
+            // Decode and persist the whole snapshot before using any of it.
+            let mut stored: StoredSnapshot = decode("a snapshot from the leader", &bytes)?;
             stored.meta = meta.clone();
             self.save(encode(SNAPSHOT, &stored)?).await?;
             let mut applied = lock(&self.inner.applied);
@@ -256,7 +256,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let Some(bytes) = blocking(&self.disk, |d| d.get(SNAPSHOT)).await? else {
                 return Ok(None);
             };
-            let stored: Stored = decode(SNAPSHOT, &bytes)?;
+            let stored: StoredSnapshot = decode(SNAPSHOT, &bytes)?;
             Ok(Some(Snapshot {
                 meta: stored.meta,
                 snapshot: Box::new(Cursor::new(bytes)),

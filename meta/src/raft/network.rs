@@ -1,4 +1,4 @@
-//! Messages between nodes: JSON over HTTP, snapshots as bytes behind their header.
+//! Raft messages between nodes: JSON over HTTP, and snapshot chunks as raw bytes after a JSON header.
 
 use super::{Raft, TypeConfig};
 use meta_client::BoxFuture;
@@ -18,16 +18,17 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Paths of the messages.
+/// The HTTP path of AppendEntries messages.
 pub const APPEND: &str = "/raft/append";
-/// See [`APPEND`].
+/// The HTTP path of Vote messages.
 pub(crate) const VOTE: &str = "/raft/vote";
-/// See [`APPEND`].
+/// The HTTP path of InstallSnapshot messages.
 pub const SNAPSHOT: &str = "/raft/snapshot";
 
-/// What carries a message to another node and its answer back. Over HTTP, or simulated by a test.
+/// Sends a Raft message to another node and returns its response. Implemented over HTTP, and simulated in
+/// tests.
 pub trait Transport: Send + Sync {
-    /// Sends a body to a path of a node, for at most this long.
+    /// Sends `body` to `path` on the node `to`, with the timeout `time`.
     fn send(
         &self,
         to: &str,
@@ -47,23 +48,23 @@ impl Transport for Http {
     ) -> BoxFuture<Result<Vec<u8>, HttpError>> {
         let (http, to) = (self.clone(), to.to_string());
         Box::pin(async move {
-            let answer: Box<serde_json::value::RawValue> =
+            let response: Box<serde_json::value::RawValue> =
                 http.post_bytes(&to, path, body, time).await?;
-            Ok(answer.get().as_bytes().to_vec())
+            Ok(response.get().as_bytes().to_vec())
         })
     }
 }
 
-type Failed<E> = RPCError<u64, BasicNode, E>;
+type RpcFailure<E> = RPCError<u64, BasicNode, E>;
 
-/// Makes a connection to each node.
+/// Creates the Raft client for each node.
 #[derive(Clone)]
 pub struct Network {
-    /// `None` for an embedded node, which is alone.
+    /// `None` for an embedded node, which has no peers.
     pub transport: Option<Arc<dyn Transport>>,
 }
 
-/// The way to one node.
+/// The Raft client for one other node.
 pub struct Peer {
     transport: Option<Arc<dyn Transport>>,
     id: u64,
@@ -84,7 +85,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 #[derive(Debug, thiserror::Error)]
 #[error("an embedded node has no peers")]
-struct Alone;
+struct NoPeers;
 
 impl Peer {
     async fn call<R, E>(
@@ -92,13 +93,13 @@ impl Peer {
         path: &'static str,
         body: Vec<u8>,
         option: RPCOption,
-    ) -> Result<R, Failed<RaftError<u64, E>>>
+    ) -> Result<R, RpcFailure<RaftError<u64, E>>>
     where
         R: DeserializeOwned,
         E: Error + DeserializeOwned,
     {
         let Some(transport) = &self.transport else {
-            return Err(Unreachable::new(&Alone).into());
+            return Err(Unreachable::new(&NoPeers).into());
         };
         let sent = transport.send(&self.node.addr, path, body, option.hard_ttl());
         match sent.await {
@@ -107,7 +108,7 @@ impl Peer {
                 Ok(Err(e)) => Err(RemoteError::new(self.id, e).into()),
                 Err(e) => Err(NetworkError::new(&e).into()),
             },
-            // Unreachable makes Raft wait a moment before it tries this node again.
+            // `Unreachable` makes Raft back off before it retries this node.
             Err(e @ HttpError::NotSent { .. }) => Err(Unreachable::new(&e).into()),
             Err(e) => Err(NetworkError::new(&e).into()),
         }
@@ -115,7 +116,7 @@ impl Peer {
 }
 
 #[allow(clippy::result_large_err)] // openraft's type
-fn json<T: Serialize, E: Error>(value: &T) -> Result<Vec<u8>, Failed<E>> {
+fn json<T: Serialize, E: Error>(value: &T) -> Result<Vec<u8>, RpcFailure<E>> {
     serde_json::to_vec(value).map_err(|e| NetworkError::new(&e).into())
 }
 
@@ -124,7 +125,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, Failed<RaftError<u64>>> {
+    ) -> Result<AppendEntriesResponse<u64>, RpcFailure<RaftError<u64>>> {
         self.call(APPEND, json(&rpc)?, option).await
     }
 
@@ -132,7 +133,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         &mut self,
         rpc: VoteRequest<u64>,
         option: RPCOption,
-    ) -> Result<VoteResponse<u64>, Failed<RaftError<u64>>> {
+    ) -> Result<VoteResponse<u64>, RpcFailure<RaftError<u64>>> {
         self.call(VOTE, json(&rpc)?, option).await
     }
 
@@ -140,16 +141,16 @@ impl RaftNetwork<TypeConfig> for Peer {
         &mut self,
         rpc: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, Failed<RaftError<u64, InstallSnapshotError>>> {
+    ) -> Result<InstallSnapshotResponse<u64>, RpcFailure<RaftError<u64, InstallSnapshotError>>> {
         self.call(SNAPSHOT, encode_chunk(rpc)?, option).await
     }
 }
 
-/// Length of the JSON header, the header, and the chunk itself as it is.
+/// Encodes a snapshot chunk: the length of the JSON header, the header, and the raw data.
 #[allow(clippy::result_large_err)] // openraft's type
 fn encode_chunk<E: Error>(
     mut rpc: InstallSnapshotRequest<TypeConfig>,
-) -> Result<Vec<u8>, Failed<E>> {
+) -> Result<Vec<u8>, RpcFailure<E>> {
     let data = std::mem::take(&mut rpc.data);
     let head = json(&rpc)?;
     let mut out = Vec::with_capacity(4 + head.len() + data.len());
@@ -167,7 +168,8 @@ fn decode_chunk(body: &[u8]) -> Option<InstallSnapshotRequest<TypeConfig>> {
     Some(rpc)
 }
 
-/// Carries out a message from another node; `None` if it cannot be read. The answer is JSON.
+/// Handles a Raft message from another node and returns the JSON response, or `None` if the message is
+/// malformed.
 pub async fn receive(raft: &Raft, path: &str, body: &[u8]) -> Option<serde_json::Result<Vec<u8>>> {
     Some(match path {
         APPEND => {

@@ -1,5 +1,5 @@
-//! A process that writes to a disk and says what it was acknowledged, until somebody kills it.
-//! `storage.rs` does. Arguments: the engine, and the folder.
+//! A child process for `storage.rs` that appends to a log and prints each acknowledged index until it is
+//! killed. Arguments: the storage engine and the directory.
 
 use meta::disk::{Disk, Durable, RedbDisk};
 use std::path::Path;
@@ -12,14 +12,14 @@ fn open(engine: &str, dir: &Path) -> Result<Arc<dyn Disk>, Failed> {
         "redb" => Ok(Arc::new(RedbDisk::open(&dir.join("meta.redb"))?)),
         #[cfg(feature = "sled")]
         "sled" => Ok(Arc::new(meta::disk::SledDisk::open(&dir.join("sled"))?)),
-        other => Err(format!("there is no engine {other}").into()),
+        other => Err(format!("unknown engine {other}").into()),
     }
 }
 
 fn main() -> Result<(), Failed> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [engine, dir] = &args[..] else {
-        return Err("give an engine and a folder".into());
+        return Err("expected an engine and a directory".into());
     };
     let disk = open(engine, Path::new(dir))?;
     let first = disk.last()?.map_or(0, |(n, _)| n + 1);

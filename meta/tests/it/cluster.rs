@@ -1,12 +1,12 @@
-//! Three nodes on loopback: changes, fail-over, members, snapshots, and a client that follows.
+//! Tests of up to three nodes on loopback: changes, failover, membership, snapshots and catalog watchers.
 
-use crate::storage::Folder;
+use crate::storage::TempDir;
 use crate::wait::{DEADLINE, eventually};
-use catalog::{Answer, Catalog, Change, Command, Rejected, TableId};
+use catalog::{ChangeResult, Catalog, Change, Command, Rejected, TableId};
 use meta::MetaNode;
 use meta_client::http::Http;
 use meta_client::{
-    MemberChange, MemberRole, MetaError, MetaService, Premise, RemoteConfig, RemoteMeta,
+    MemberChange, MemberRole, MetaError, MetaService, Precondition, RemoteConfig, RemoteMeta,
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,9 +28,9 @@ struct Running {
     server: JoinHandle<()>,
 }
 
-/// Nodes with folders and addresses that outlive their restarts.
+/// Nodes whose directories and addresses survive restarts.
 struct Cluster {
-    folders: Vec<Folder>,
+    folders: Vec<TempDir>,
     addresses: Vec<String>,
     running: Vec<Option<Running>>,
 }
@@ -49,12 +49,12 @@ impl Cluster {
         for n in 0..nodes {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             c.addresses.push(listener.local_addr().unwrap().to_string());
-            c.folders.push(Folder::new("node"));
+            c.folders.push(TempDir::new("node"));
             c.running.push(None);
             c.run(n, listener).await;
         }
         let first = c.node(0).clone();
-        first.found(&c.addresses[0]).await.unwrap();
+        first.bootstrap(&c.addresses[0]).await.unwrap();
         for n in 1..nodes {
             let (id, address) = (n as u64 + 1, c.addresses[n].clone());
             first
@@ -72,7 +72,7 @@ impl Cluster {
     async fn run(&mut self, n: usize, listener: TcpListener) {
         let until = Instant::now() + DEADLINE;
         let node = loop {
-            // The tasks of the node that was stopped let go of its disk one after the other.
+            // The stopped node's tasks may still have its database file open.
             match MetaNode::start(n as u64 + 1, &self.folders[n].0, Some(http())).await {
                 Ok(node) => break node,
                 Err(e) => assert!(Instant::now() < until, "{e}"),
@@ -129,7 +129,7 @@ impl Cluster {
             address: "127.0.0.1:3307".into(),
             version: "test".into(),
             peer: None,
-            mover: false,
+            resharding_worker: false,
         })
         .await
     }
@@ -144,21 +144,21 @@ fn put(name: &str) -> Change {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_is_made_behind_others_as_long_as_its_premise_holds() {
+async fn a_change_is_retried_after_conflicts_while_its_precondition_holds() {
     let c = Cluster::start(1).await;
     for name in ["s1", "s2"] {
         c.node(0).submit("dba", put(name), None).await.unwrap();
     }
     let with_less_than = async |shards: usize| {
-        let premise = Premise {
+        let precondition = Precondition {
             epoch: 1,
             holds: |now: &Catalog| now.shards.len() < shards,
-            patience: Duration::from_secs(30),
+            timeout: Duration::from_secs(30),
         };
         let Change::Catalog(command) = put("late") else {
             panic!("no command");
         };
-        let done = premise.propose(c.node(0), "dba", command).await;
+        let done = precondition.propose(c.node(0), "dba", command).await;
         done.map(|catalog| catalog.shards.len())
     };
     let (expected, now) = (1, 2);
@@ -168,7 +168,7 @@ async fn a_change_is_made_behind_others_as_long_as_its_premise_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_node_takes_changes_and_all_apply_them() {
+async fn any_node_accepts_changes_and_all_apply_them() {
     let c = Cluster::start(3).await;
     for n in 0..9 {
         let done = c
@@ -178,7 +178,7 @@ async fn any_node_takes_changes_and_all_apply_them() {
             .unwrap();
         assert_eq!(
             done,
-            Answer::Done {
+            ChangeResult::Done {
                 epoch: n as u64 + 1
             }
         );
@@ -208,7 +208,7 @@ async fn any_node_takes_changes_and_all_apply_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_loss_of_any_node_is_not_noticed_and_nothing_acknowledged_is_lost() {
+async fn losing_any_node_is_transparent_and_loses_no_acknowledged_change() {
     let mut c = Cluster::start(3).await;
     let remote = c.remote(None).await.unwrap();
     let mut acknowledged = 0;
@@ -246,7 +246,7 @@ async fn the_loss_of_any_node_is_not_noticed_and_nothing_acknowledged_is_lost() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_majority_changes_are_refused_and_the_snapshot_stays() {
     let mut c = Cluster::start(3).await;
-    let cache = Folder::new("cache");
+    let cache = TempDir::new("cache");
     let file = cache.0.join("catalog");
     let remote = c.remote(Some(file.clone())).await.unwrap();
     remote.submit("dba", put("s1"), None).await.unwrap();
@@ -258,7 +258,7 @@ async fn without_a_majority_changes_are_refused_and_the_snapshot_stays() {
     let failed = tokio::time::timeout(DEADLINE, remote.submit("dba", put("s2"), None));
     let failed = failed.await.unwrap().unwrap_err();
     assert!(matches!(failed, MetaError::Unavailable(_)), "{failed}");
-    // A proxy that starts now has the catalog of the last run; without one it says why it does not.
+    // A proxy that starts now uses the cached catalog. Without a cache, it fails to start.
     let second = c.remote(Some(file.clone())).await.unwrap();
     assert_eq!(second.watch().borrow().epoch, 1);
     assert!(c.remote(None).await.is_err());
@@ -286,7 +286,7 @@ async fn without_a_majority_changes_are_refused_and_the_snapshot_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_join_by_snapshot_and_leave_while_changes_go_on() {
+async fn members_join_by_snapshot_and_leave_without_blocking_changes() {
     let mut c = Cluster::start(1).await;
     for n in 0..50 {
         c.node(0)
@@ -308,7 +308,7 @@ async fn members_join_by_snapshot_and_leave_while_changes_go_on() {
     c.node(0).raft().trigger().purge_log(logged).await.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     c.addresses.push(listener.local_addr().unwrap().to_string());
-    c.folders.push(Folder::new("node"));
+    c.folders.push(TempDir::new("node"));
     c.running.push(None);
     c.run(1, listener).await;
     let (id, address) = (2, c.addresses[1].clone());
@@ -330,7 +330,7 @@ async fn members_join_by_snapshot_and_leave_while_changes_go_on() {
         .await
         .unwrap();
     assert_eq!(view.members[1].role, MemberRole::Follower);
-    // The first node, which leads, leaves; the other one goes on alone.
+    // Remove the first node, which is the leader. The other one continues alone.
     let view = c
         .node(1)
         .change_members(MemberChange::Remove { id: 1 })
@@ -345,7 +345,7 @@ async fn members_join_by_snapshot_and_leave_while_changes_go_on() {
         .change_members(MemberChange::Remove { id: 2 })
         .await;
     assert!(matches!(last, Err(MetaError::Rejected(_))), "{last:?}");
-    // And the node starts again from what is on its disk.
+    // The remaining node restarts from its disk.
     c.stop(1).await;
     c.restart(1).await;
     c.leader().await;
@@ -353,7 +353,7 @@ async fn members_join_by_snapshot_and_leave_while_changes_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn proxies_get_incarnations_and_lose_them_for_ever() {
+async fn a_fenced_proxy_registers_under_a_new_incarnation() {
     let c = Cluster::start(1).await;
     let remote = c.remote(None).await.unwrap();
     eventually("registered", || remote.holds_lease()).await;
@@ -367,14 +367,14 @@ async fn proxies_get_incarnations_and_lose_them_for_ever() {
     }
     let fence = Change::Fence(catalog::Fence::new(first, "test"));
     node.submit("dba", fence, None).await.unwrap();
-    eventually("registered anew", || remote.incarnation() > first).await;
+    eventually("registered again", || remote.incarnation() > first).await;
     let proxies = node.proxies().await.unwrap();
     assert_eq!(proxies.len(), 1);
     assert_eq!(proxies[0].incarnation, remote.incarnation());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_tls_alone_where_it_is_configured() {
+async fn tls_is_required_when_configured() {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_string()]).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
@@ -382,7 +382,7 @@ async fn over_tls_alone_where_it_is_configured() {
         .with_no_client_auth()
         .with_single_cert(vec![made.cert.der().clone()], key)
         .unwrap();
-    let trusting = |roots| {
+    let client_config = |roots| {
         let config = rustls::ClientConfig::builder().with_root_certificates(roots);
         Http::new(TOKEN, Some(Arc::new(config.with_no_client_auth()))).unwrap()
     };
@@ -390,15 +390,15 @@ async fn over_tls_alone_where_it_is_configured() {
     roots.add(made.cert.der().clone()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let folder = Folder::new("tls");
-    let node = MetaNode::start(1, &folder.0, Some(trusting(roots.clone())))
+    let folder = TempDir::new("tls");
+    let node = MetaNode::start(1, &folder.0, Some(client_config(roots.clone())))
         .await
         .unwrap();
-    node.found(&address).await.unwrap();
+    node.bootstrap(&address).await.unwrap();
     let tls = Some(Arc::new(server));
     let port = port(&address, tls);
     tokio::spawn(meta::serve::serve(node.clone(), listener, port));
-    let ask = |http: Http| {
+    let request = |http: Http| {
         let address = address.clone();
         async move {
             let time = Duration::from_secs(5);
@@ -406,36 +406,36 @@ async fn over_tls_alone_where_it_is_configured() {
                 .await
         }
     };
-    assert_eq!(ask(trusting(roots)).await.unwrap()["node"], 1);
+    assert_eq!(request(client_config(roots)).await.unwrap()["node"], 1);
     assert!(
-        ask(trusting(rustls::RootCertStore::empty())).await.is_err(),
+        request(client_config(rustls::RootCertStore::empty())).await.is_err(),
         "an unknown authority"
     );
-    assert!(ask(http()).await.is_err(), "plain text");
+    assert!(request(http()).await.is_err(), "plain text");
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wrong_token_gets_nothing() {
+async fn a_wrong_token_is_refused() {
     let c = Cluster::start(1).await;
     let wrong = Http::new("guess", None).unwrap();
-    for path in ["/v1/state", "/v1/cluster", "/v1/news?epoch=0&wait_ms=0"] {
-        let answer: Result<serde_json::Value, _> = wrong
+    for path in ["/v1/state", "/v1/cluster", "/v1/catalog?epoch=0&wait_ms=0"] {
+        let response: Result<serde_json::Value, _> = wrong
             .get(&c.addresses[0], path, Duration::from_secs(5))
             .await;
-        let refused = answer.unwrap_err();
+        let refused = response.unwrap_err();
         assert_eq!(MetaError::from(refused), MetaError::Unauthorized);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_removed_and_runs_on_misleads_nobody() {
+async fn a_removed_node_that_keeps_running_does_not_stall_clients() {
     let c = Cluster::start(3).await;
     let leader = c.leader().await;
-    let gone = (leader + 1) % 3;
-    // A client that asks the removed node first.
+    let removed = (leader + 1) % 3;
+    // This client tries the removed node first.
     let mut endpoints = c.addresses.clone();
-    endpoints.swap(0, gone);
+    endpoints.swap(0, removed);
     let remote = RemoteMeta::start(RemoteConfig {
         endpoints,
         token: TOKEN.into(),
@@ -445,15 +445,15 @@ async fn a_node_that_was_removed_and_runs_on_misleads_nobody() {
         address: "127.0.0.1:3307".into(),
         version: "test".into(),
         peer: None,
-        mover: false,
+        resharding_worker: false,
     });
     let remote = remote.await.unwrap();
-    let id = gone as u64 + 1;
+    let id = removed as u64 + 1;
     let remove = MemberChange::Remove { id };
     c.node(leader).change_members(remove).await.unwrap();
     let node = c.node(leader).clone();
     node.submit("dba", put("later"), None).await.unwrap();
-    eventually("the client hears of it", || {
+    eventually("the client receives the change", || {
         remote.watch().borrow().shard_named("later").is_some()
     })
     .await;

@@ -1,19 +1,29 @@
-//! What format 2 wrote (the files of `fixtures/v2`, made by the version that wrote it) opens, and means the
-//! same: the same tables, and every key of a sample on the shard where it was.
+//! Pins the on-disk format of the metadata service against the files in `tests/fixtures`.
+//!
+//! - `log.jsonl`: a Raft log, one entry per line. Edited by hand.
+//! - `state.json`: the state that the log produces. Regenerate it with
+//!   `UPDATE_GOLDEN=1 cargo test -p shardwright-meta --test it formats`.
+//! - `routing.txt`: the shard of each sample key. A change to this file would misplace existing rows.
+//!
+//! A change that makes existing files unreadable needs a new format version, in the crate and in this file.
 
-use crate::storage::Folder;
+use crate::storage::TempDir;
 use crate::wait::until_closed;
-use catalog::earlier::Shape1;
-use catalog::{Catalog, KeyValue, Placement, Right, State, Table, Use};
+use catalog::{Catalog, KeyUsage, KeyValue, Placement, Privilege, State, Table};
 use meta::MetaNode;
 use meta::disk::{Disk, Durable, RedbDisk};
 use meta_client::MetaService;
+use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
+/// The format version of the fixtures.
+const FIXTURE_FORMAT: u32 = 4;
+
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/fixtures/v2")
+        .join("tests/fixtures")
         .join(name)
 }
 
@@ -21,31 +31,39 @@ fn text(name: &str) -> String {
     std::fs::read_to_string(fixture(name)).unwrap()
 }
 
-/// A value as format 2 sealed it.
-fn sealed(json: &str) -> Vec<u8> {
+fn log_entries() -> Vec<Value> {
+    let log = text("log.jsonl");
+    log.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Prepends the on-disk header to a value, without using the crate's own encoder.
+fn with_header(value: &Value, format: u32) -> Vec<u8> {
+    let json = value.to_string();
     let mut tail = (json.len() as u32).to_le_bytes().to_vec();
-    tail.extend_from_slice(&2u32.to_le_bytes());
+    tail.extend_from_slice(&format.to_le_bytes());
     tail.extend_from_slice(json.as_bytes());
     let mut out = crc32fast::hash(&tail).to_le_bytes().to_vec();
     out.extend_from_slice(&tail);
     out
 }
 
-/// A node's folder; without a snapshot everything comes from the log.
-fn restore(dir: &Path, with_snapshot: bool) {
+/// Creates a node's data directory from the fixture log and, if given, a snapshot at its last entry.
+fn restore(dir: &Path, format: u32, snapshot: Option<&Value>) {
     let disk = RedbDisk::open(&dir.join("meta.redb")).unwrap();
-    for line in text("blobs.txt").lines() {
-        let (name, json) = line.split_once(' ').unwrap();
-        if with_snapshot || name != "snapshot" {
-            disk.put(name, &sealed(json), Durable::Now).unwrap();
-        }
-    }
-    let log = text("log.txt");
-    let entry = |line: &str| {
-        let (number, json) = line.split_once(' ').unwrap();
-        (number.parse().unwrap(), sealed(json))
+    let put = |name: &str, value: &Value| {
+        disk.put(name, &with_header(value, format), Durable::Now).unwrap();
     };
-    let entries: Vec<_> = log.lines().map(entry).collect();
+    let log = log_entries();
+    let (first, last_id) = (&log[0], &log[log.len() - 1]["log_id"]);
+    put("vote", &json!({"leader_id": last_id["leader_id"], "committed": true}));
+    put("committed", last_id);
+    if let Some(state) = snapshot {
+        let members = json!({"log_id": first["log_id"], "membership": first["payload"]["Membership"]});
+        let meta = json!({"last_log_id": last_id, "last_membership": members, "snapshot_id": "fixture"});
+        put("snapshot", &json!({"meta": meta, "state": state}));
+    }
+    let encoded = log.iter().map(|entry| with_header(entry, format));
+    let entries: Vec<_> = (0u64..).zip(encoded).collect();
     disk.append(&entries).unwrap();
 }
 
@@ -96,7 +114,7 @@ const SAMPLES: [&str; 44] = [
     "9,NULL",
 ];
 
-/// A sample as a key of the table, if it can be one.
+/// Converts a sample to a sharding key of the table, if its types allow that.
 fn key(sample: &str, table: &Table) -> Option<Vec<KeyValue>> {
     let columns = &table.sharding()?.key;
     let values: Vec<_> = sample.split(',').collect();
@@ -105,18 +123,18 @@ fn key(sample: &str, table: &Table) -> Option<Vec<KeyValue>> {
     }
     let value = |(text, column): (&str, &catalog::KeyColumn)| match (text, text.parse::<i128>()) {
         ("NULL", _) => Some(KeyValue::Null),
-        (_, Ok(n)) => column.kind.from_int(n, Use::Store).ok(),
+        (_, Ok(n)) => column.kind.from_int(n, KeyUsage::Store).ok(),
         _ => {
-            let as_text = column.kind.from_text(text.as_bytes(), true, Use::Store);
+            let as_text = column.kind.from_text(text.as_bytes(), true, KeyUsage::Store);
             as_text
-                .or_else(|_| column.kind.from_decimal(text, Use::Store))
+                .or_else(|_| column.kind.from_decimal(text, KeyUsage::Store))
                 .ok()
         }
     };
     values.into_iter().zip(columns).map(value).collect()
 }
 
-/// Every table with its place, and where the samples are: as `routing.txt` has it.
+/// Prints each table's placement and the shard of each sample, in the format of `routing.txt`.
 fn routing(c: &Catalog) -> String {
     let mut out = String::new();
     for t in c.tables.values() {
@@ -169,12 +187,12 @@ fn check(state: &State) {
             "3 s3 3 s3.example:3313 true"
         ]
     );
-    let homes: Vec<_> = c
+    let default_shards: Vec<_> = c
         .databases
         .iter()
         .map(|(n, d)| (n.as_str(), d.default_shard.0))
         .collect();
-    assert_eq!(homes, [("crm", 2), ("shop", 1)]);
+    assert_eq!(default_shards, [("crm", 2), ("shop", 1)]);
     let rules: Vec<_> = c
         .rules
         .iter()
@@ -185,12 +203,12 @@ fn check(state: &State) {
         .jobs
         .values()
         .map(|j| {
-            let far: Vec<_> = j.progress().into_iter().map(|(_, far)| far).collect();
+            let progress: Vec<_> = j.progress().into_iter().map(|(_, progress)| progress).collect();
             format!(
                 "{} {}: {}",
                 j.objects[0],
                 j.statement_text(),
-                far.join(", ")
+                progress.join(", ")
             )
         })
         .collect();
@@ -198,24 +216,24 @@ fn check(state: &State) {
         jobs,
         [
             "shop.users ALTER TABLE shop.users ADD COLUMN age INT: done, done, pending",
-            "crm.later import of crm.later as REFERENCE: checked, to be checked, to be checked",
-            "shop.settings CREATE INDEX i ON shop.settings (v): pending"
+            "crm.later import of crm.later as REFERENCE: checked, pending, pending",
+            "shop.settings CREATE INDEX i ON shop.settings (v): sent: connection lost"
         ]
     );
     let users: Vec<_> = c.users.keys().map(String::as_str).collect();
     assert_eq!(users, ["ada", "bob"]);
     assert!(c.users["ada"].is_admin());
-    assert!(c.users["bob"].may(Right::Read, "shop") && !c.users["bob"].may(Right::Write, "shop"));
+    assert!(c.users["bob"].has_privilege(Privilege::Read, "shop") && !c.users["bob"].has_privilege(Privilege::Write, "shop"));
     assert!(
-        !c.users["bob"].may_enter("old"),
-        "it went with its database"
+        !c.users["bob"].has_any_privilege("old"),
+        "the grant was dropped with its database"
     );
     let running: Vec<_> = state
         .incarnations
         .iter()
         .map(|(n, i)| (*n, i.name.as_str(), i.draining))
         .collect();
-    assert_eq!(running, [(2, "p2", true), (3, "p3", false)]);
+    assert_eq!(running, [(2, "p2", true), (3, "p3", false), (4, "p4", true)]);
     assert_eq!(state.setting("lease_ms"), Some("4000"));
     let next = |database: &str, table: &str| {
         let id = c.table(database, table).unwrap().id.0;
@@ -226,127 +244,64 @@ fn check(state: &State) {
     assert_eq!(next("crm", "legacy"), Some(778));
 }
 
-async fn opened(with_snapshot: bool) -> State {
-    let folder = Folder::new("v2");
-    restore(&folder.0, with_snapshot);
+/// Starts a node on the fixture, restarts it, and returns the state, which must be the same both times.
+async fn load_state(snapshot: Option<&Value>) -> State {
+    let folder = TempDir::new("format");
+    restore(&folder.0, FIXTURE_FORMAT, snapshot);
     let node = MetaNode::embedded(&folder.0).await.unwrap();
     let state = node.state().await.unwrap();
     check(&state);
     node.stop().await;
     drop(node);
     until_closed(&folder.0).await;
-    let again = MetaNode::embedded(&folder.0).await.unwrap();
-    assert_eq!(
-        again.state().await.unwrap(),
-        state,
-        "as this version writes it"
-    );
-    again.stop().await;
+    let restarted = MetaNode::embedded(&folder.0).await.unwrap();
+    assert_eq!(restarted.state().await.unwrap(), state, "after a restart");
+    restarted.stop().await;
     state
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_and_a_log_of_format_2_mean_the_same() {
-    let from_snapshot = opened(true).await;
-    let from_log = opened(false).await;
-    assert_eq!(
-        from_snapshot, from_log,
-        "every node comes to the same, whatever it starts from"
-    );
-}
-
-/// A leader of this version sends followers of format 2 what they know.
-#[test]
-fn proposals_of_format_2_are_written_as_they_were() {
-    let mut proposals = 0;
-    for line in text("log.txt").lines() {
-        let (_, json) = line.split_once(' ').unwrap();
-        let entry: serde_json::Value = serde_json::from_str(json).unwrap();
-        let old = &entry["payload"]["Normal"];
-        if !old.is_null() {
-            let proposal: catalog::Proposal = serde_json::from_value(old.clone()).unwrap();
-            assert_eq!(serde_json::to_value(&proposal).unwrap(), *old);
-            proposals += 1;
-        }
+async fn log_snapshot_and_cache_match_the_fixture() {
+    let mut state = load_state(None).await;
+    // The first two entries are Raft's own.
+    let proposals = log_entries().len() as u64 - 2;
+    assert_eq!(state.changes, proposals, "no proposal is rejected");
+    // One record of each shape is enough to pin the format.
+    state.audit.truncate(1);
+    let mut kinds = HashSet::new();
+    state.requests.retain(|(_, result)| kinds.insert(std::mem::discriminant(result)));
+    let written = serde_json::to_string_pretty(&state).unwrap() + "\n";
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(fixture("state.json"), &written).unwrap();
     }
-    assert_eq!(proposals, 177);
+    assert_eq!(written, text("state.json"));
+
+    let pinned: Value = serde_json::from_str(&written).unwrap();
+    assert_eq!(load_state(Some(&pinned)).await, state);
+
+    let folder = TempDir::new("format-cache");
+    let (file, json) = (folder.0.join("catalog.cache"), pinned["catalog"].to_string());
+    let crc = crc32fast::hash(json.as_bytes()).to_le_bytes();
+    std::fs::write(&file, [&b"SWCACHE2"[..], &crc[..], json.as_bytes()].concat()).unwrap();
+    assert_eq!(meta_client::cache::read(&file).unwrap(), state.catalog);
 }
 
 #[test]
-fn a_backup_and_a_cached_catalog_of_format_2_mean_the_same() {
-    let state: State = serde_json::from_str(&text("state.json")).unwrap();
-    check(&state);
-    // And is told to proxies of that version as it was.
-    let told = serde_json::to_value(Shape1(&state.catalog)).unwrap();
-    let json: serde_json::Value = serde_json::from_str(&text("state.json")).unwrap();
-    assert_eq!(told, json["catalog"]);
-    let cached = meta_client::cache::read(&fixture("catalog.cache")).unwrap();
-    assert_eq!(cached, state.catalog);
+fn proposals_serialize_as_in_the_fixture() {
+    for entry in &log_entries()[2..] {
+        let pinned = &entry["payload"]["Normal"];
+        let proposal: catalog::Proposal = serde_json::from_value(pinned.clone()).unwrap();
+        assert_eq!(serde_json::to_value(&proposal).unwrap(), *pinned);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_of_format_2_is_answered_in_its_words() {
-    let folder = Folder::new("v2-proxy");
-    restore(&folder.0, true);
-    let node = MetaNode::embedded(&folder.0).await.unwrap();
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let port = meta::serve::Port {
-        token: "a token for the test".to_string(),
-        address: address.clone(),
-        tls: None,
-    };
-    let http = meta_client::http::Http::new(&port.token, None).unwrap();
-    tokio::spawn(meta::serve::serve(node.clone(), listener, port));
-    let get = async |path: &str| -> serde_json::Value {
-        let time = std::time::Duration::from_secs(10);
-        http.get(&address, path, time).await.unwrap()
-    };
-    let old: serde_json::Value = serde_json::from_str(&text("state.json")).unwrap();
-    let news = format!("/v1/news?epoch={}&wait_ms=0", u64::MAX);
-    assert_eq!(get(&news).await["catalog"], old["catalog"]);
-    assert_eq!(get("/v1/state").await["catalog"], old["catalog"]);
-    let now = serde_json::to_value(node.state().await.unwrap()).unwrap();
-    assert_eq!(
-        get(&format!("{news}&shape=2")).await["catalog"],
-        now["catalog"]
-    );
-    assert_eq!(get("/v1/state?shape=2").await["catalog"], now["catalog"]);
-    // A change that it does not know becomes the whole catalog, a known one stays a change.
-    let epoch = node.watch().borrow().epoch;
-    let mut definition = catalog::TableDefinition::of_names(["code", "name"]);
-    for column in &mut definition.columns {
-        column.data_type = "int".to_string();
+async fn a_node_refuses_files_of_another_format_version() {
+    for format in [FIXTURE_FORMAT - 1, FIXTURE_FORMAT + 1] {
+        let folder = TempDir::new("other-format");
+        restore(&folder.0, format, None);
+        let started = MetaNode::embedded(&folder.0).await;
+        let error = started.map(drop).unwrap_err().to_string();
+        assert!(error.contains(&format!("has format version {format}")), "{error}");
     }
-    let tables = vec![catalog::Redefined {
-        table: catalog::TableName::new("shop", "countries"),
-        definition: definition.into(),
-        auto_increment: None,
-    }];
-    let set = catalog::Command::SetDefinitions { tables };
-    node.propose(set, None).await.unwrap();
-    let news = format!("/v1/news?epoch={epoch}&wait_ms=0");
-    let told = get(&news).await;
-    assert_eq!(
-        (told["catalog"]["epoch"].as_u64(), told.get("changes")),
-        (Some(epoch + 1), None)
-    );
-    let columns = |c: &serde_json::Value| {
-        let tables = c["tables"].as_array().unwrap().clone();
-        let mut tables = tables.into_iter();
-        let found = tables.find(|t| t["name"]["table"] == "countries").unwrap();
-        found["columns"].clone()
-    };
-    assert_eq!(
-        columns(&told["catalog"]),
-        serde_json::json!(["code", "name"])
-    );
-    assert!(get(&format!("{news}&shape=2")).await["changes"][0]["SetDefinitions"].is_object());
-    let drop = catalog::Command::DropRule {
-        table: catalog::TableName::new("shop", "later"),
-    };
-    node.propose(drop, None).await.unwrap();
-    let news = format!("/v1/news?epoch={}&wait_ms=0", epoch + 1);
-    assert!(get(&news).await["changes"][0]["DropRule"].is_object());
-    node.stop().await;
 }

@@ -1,6 +1,6 @@
-//! A disk that takes no more: what is not stored is not acknowledged, and the others go on.
+//! Tests that a node with a full disk acknowledges no change that it could not store.
 
-use crate::storage::Folder;
+use crate::storage::TempDir;
 use crate::wait::until_closed;
 use catalog::{Change, Command};
 use meta::MetaNode;
@@ -10,13 +10,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A disk that can be full.
-struct Full {
+/// A disk whose writes fail while `full` is set.
+struct FullDisk {
     disk: RedbDisk,
     full: Arc<AtomicBool>,
 }
 
-impl Full {
+impl FullDisk {
     fn write(&self) -> DiskResult<()> {
         match self.full.load(Ordering::SeqCst) {
             true => Err(DiskError::new(Path::new("disk"), "No space left on device")),
@@ -25,7 +25,7 @@ impl Full {
     }
 }
 
-impl Disk for Full {
+impl Disk for FullDisk {
     fn append(&self, entries: &[(u64, Vec<u8>)]) -> DiskResult<()> {
         self.write()?;
         self.disk.append(entries)
@@ -69,14 +69,14 @@ fn put(name: &str) -> Change {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_acknowledged_that_is_not_stored() {
-    let folder = Folder::new("full");
+    let folder = TempDir::new("full");
     let full = Arc::new(AtomicBool::new(false));
-    let disk = Full {
+    let disk = FullDisk {
         disk: RedbDisk::open(&folder.0.join("meta.redb")).unwrap(),
         full: full.clone(),
     };
     let node = MetaNode::start_on(1, Arc::new(disk), None).await.unwrap();
-    node.found("alone").await.unwrap();
+    node.bootstrap("alone").await.unwrap();
     node.submit("dba", put("s1"), None).await.unwrap();
     full.store(true, Ordering::SeqCst);
     let refused = node
@@ -86,7 +86,7 @@ async fn nothing_is_acknowledged_that_is_not_stored() {
         .to_string();
     assert!(refused.contains("No space left"), "{refused}");
     assert_eq!(node.watch().borrow().shards.len(), 1);
-    // The node has stopped rather than go on with half a log; space and a restart bring it back.
+    // The node has stopped rather than continue with an incomplete log. Free space and a restart recover it.
     assert!(node.submit("dba", put("s3"), None).await.is_err());
     assert!(node.failed().await.contains("No space left"));
     node.stop().await;

@@ -1,6 +1,6 @@
-//! The metadata service from outside: its disks, and whole clusters in one process.
+//! Integration tests of the metadata service: its storage engines, and whole clusters in one process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
-// Nothing of a test is public: here `pub` says that other files of it use something.
+// A test crate exports nothing. Here `pub` marks items that its other files use.
 #![allow(unreachable_pub)]
 
 mod cluster;

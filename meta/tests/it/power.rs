@@ -1,4 +1,4 @@
-//! A power cut: whatever was written and not synced may be there, in part or not at all.
+//! Simulates power loss, after which unsynced writes may be present fully, partly or not at all.
 
 use meta::disk::{Disk, Durable, RedbDisk};
 use redb::StorageBackend;
@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-/// Bytes that survive, and writes since the last sync.
+/// The durable bytes, the current bytes, and the writes since the last sync.
 #[derive(Debug, Default)]
 struct Medium {
-    safe: Vec<u8>,
+    durable: Vec<u8>,
     now: Vec<u8>,
     unsynced: Vec<(u64, Vec<u8>)>,
 }
 
-/// A file on a medium that several opens share.
+/// A simulated file. Clones share the same medium.
 #[derive(Debug, Clone, Default)]
 struct File(Arc<Mutex<Medium>>);
 
@@ -32,16 +32,16 @@ impl StorageBackend for File {
     }
 
     fn set_len(&self, len: u64) -> std::io::Result<()> {
-        // A file system journals lengths: they survive, as zeros.
+        // A file system journals file lengths, so they survive, with the new space zeroed.
         let mut m = self.0.lock().unwrap();
         m.now.resize(len as usize, 0);
-        m.safe.resize(len as usize, 0);
+        m.durable.resize(len as usize, 0);
         Ok(())
     }
 
     fn sync_data(&self) -> std::io::Result<()> {
         let mut m = self.0.lock().unwrap();
-        m.safe = m.now.clone();
+        m.durable = m.now.clone();
         m.unsynced.clear();
         Ok(())
     }
@@ -72,10 +72,10 @@ impl StorageBackend for File {
 }
 
 impl File {
-    /// The medium after a cut: of each unsynced 512-byte sector, chance says whether it arrived.
+    /// Returns the file after a power loss: each unsynced 512-byte sector survives at random.
     fn cut(&self, seed: &mut u64) -> File {
         let m = self.0.lock().unwrap();
-        let mut bytes = m.safe.clone();
+        let mut bytes = m.durable.clone();
         for (offset, data) in &m.unsynced {
             for (i, sector) in data.chunks(512).enumerate() {
                 *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -87,7 +87,7 @@ impl File {
         }
         let medium = Medium {
             now: bytes.clone(),
-            safe: bytes,
+            durable: bytes,
             unsynced: Vec::new(),
         };
         File(Arc::new(Mutex::new(medium)))
@@ -97,11 +97,11 @@ impl File {
         let db = redb::Builder::new()
             .create_with_backend(self.clone())
             .unwrap();
-        RedbDisk::over(db, Path::new("the medium")).unwrap()
+        RedbDisk::from_database(db, Path::new("the medium")).unwrap()
     }
 }
 
-/// What must be there, by the calls that returned.
+/// The expected contents, according to the calls that returned.
 #[derive(Debug, Clone, Default)]
 struct Model {
     log: BTreeMap<u64, Vec<u8>>,
@@ -141,7 +141,7 @@ fn a_power_cut_at_any_call_loses_nothing_that_was_acknowledged() {
                     model.vote = Some(b"purged".to_vec());
                 }
                 2 => {
-                    // Without a promise: it may be there or not, and nothing else may suffer.
+                    // This write need not survive, but it must not affect any other data.
                     disk.put("committed", &seed.to_le_bytes(), Durable::Later)
                         .unwrap();
                 }

@@ -1,9 +1,9 @@
-//! Whole services in one process, under faults that a seed chooses: lost, late, doubled and reordered
-//! messages, partitions, slow nodes, power cuts and restarts, on a clock that jumps ahead when nobody
-//! works. What must hold stands in `invariants`, one thing in a file.
+//! Simulates whole services in one process under seeded faults: lost, delayed, duplicated and reordered
+//! messages, partitions, slow nodes, power loss and restarts. The clock skips ahead when all tasks are idle.
+//! Each file in `invariants` checks one invariant.
 //!
-//! More seeds than usual: SHARDWRIGHT_SIM_SEEDS=500 cargo test -p shardwright-meta --test it sim. Raft
-//! throws its own dice for elections, so a seed repeats the faults and not every turn of a run.
+//! To run more seeds: `SHARDWRIGHT_SIM_SEEDS=500 cargo test -p shardwright-meta --test it sim`. openraft
+//! randomizes elections itself, so a seed reproduces the faults but not the exact run.
 
 mod disk;
 mod history;
@@ -13,7 +13,7 @@ mod world;
 
 use world::World;
 
-/// Seeds of an ordinary run.
+/// Number of seeds in a soak run.
 const SEEDS: u64 = 12;
 
 fn run(seed: u64) {
@@ -29,15 +29,15 @@ fn run(seed: u64) {
             world.step().await;
             invariants::check(&world.history(), seed);
         }
-        world.calm().await;
+        world.heal().await;
         invariants::check(&world.history(), seed);
-        world.everybody_agrees(seed).await;
+        world.assert_converged(seed).await;
         world.stop().await;
     });
 }
 
 #[test]
-fn what_was_promised_holds_under_every_fault() {
+fn invariants_hold_under_random_faults() {
     let seeds = std::env::var("SHARDWRIGHT_SIM_SEEDS");
     let is_soak = std::env::var_os("SHARDWRIGHT_SOAK").is_some();
     let seeds = seeds.map_or(if is_soak { SEEDS } else { 4 }, |n| n.parse().unwrap());

@@ -1,8 +1,8 @@
-//! Every engine passes openraft's own suite and keeps what it acknowledged through kill -9.
+//! Every storage engine passes openraft's test suite and retains acknowledged writes across kill -9.
 
 use meta::disk::{Disk, RedbDisk};
 use meta::raft::log_store::LogStore;
-use meta::raft::machine::Machine;
+use meta::raft::machine::StateMachine;
 use meta::raft::{StorageError, TypeConfig};
 use openraft::testing::{StoreBuilder, Suite};
 use std::io::{BufRead, BufReader};
@@ -12,27 +12,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// A folder that goes with the value.
-pub struct Folder(pub PathBuf);
+/// A temporary directory that is deleted on drop.
+pub struct TempDir(pub PathBuf);
 
-impl Folder {
-    pub fn new(name: &str) -> Folder {
+impl TempDir {
+    pub fn new(name: &str) -> TempDir {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR"))
             .join(format!("{name}-{}-{n}", std::process::id()));
         std::fs::create_dir_all(&path).unwrap();
-        Folder(path)
+        TempDir(path)
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// The engines of this build.
+/// Returns the storage engines that are compiled in.
 fn engines() -> Vec<&'static str> {
     if cfg!(feature = "sled") {
         vec!["redb", "sled"]
@@ -52,11 +52,11 @@ fn open(engine: &str, dir: &Path) -> Arc<dyn Disk> {
 
 struct Builder(&'static str);
 
-impl StoreBuilder<TypeConfig, LogStore, Machine, Folder> for Builder {
-    async fn build(&self) -> Result<(Folder, LogStore, Machine), StorageError> {
-        let folder = Folder::new("suite");
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
+    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
+        let folder = TempDir::new("suite");
         let disk = open(self.0, &folder.0);
-        let machine = Machine::open(disk.clone()).unwrap();
+        let machine = StateMachine::open(disk.clone()).unwrap();
         Ok((folder, LogStore(disk), machine))
     }
 }
@@ -71,7 +71,7 @@ fn openrafts_suite_passes() {
 #[test]
 fn kill_9_loses_nothing_that_was_acknowledged() {
     for engine in engines() {
-        let folder = Folder::new("kill9");
+        let folder = TempDir::new("kill9");
         let mut acknowledged = None;
         for round in 0..12u64 {
             let mut child = Command::new(env!("CARGO_BIN_EXE_append-until-killed"))

@@ -1,10 +1,10 @@
-//! Waiting for a state instead of for a time.
+//! Helpers that wait for a condition instead of sleeping.
 
 use meta::disk::RedbDisk;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Turns a hang into a failure. It is far above what an overloaded machine needs, and no measure of speed.
+/// Turns a hang into a failure. It is far above what an overloaded machine needs, and does not measure speed.
 pub const DEADLINE: Duration = Duration::from_secs(120);
 
 /// Polls `holds` until it is true. Panics, naming `what`, after [`DEADLINE`].

@@ -1,57 +1,61 @@
-//! What is the administration of one server, and statements of kinds that the proxy does not take.
+//! Errors for server administration statements and for statement types that the proxy does not support.
 
 area! {
-    "Administration of servers": AdminError
+    "Server administration": AdminError
 
-    /// FLUSH, RESET, CHANGE MASTER, INSTALL PLUGIN, SHUTDOWN and the like.
-    OneServer { what: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{what} is administration of one server; connect to the shard itself (SHOW SHARDS shows its \
-         address)";
+    /// FLUSH, RESET, CHANGE MASTER, INSTALL PLUGIN, SHUTDOWN and similar statements act on a single server,
+    /// so the proxy does not forward them.
+    ServerAdministration { what: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{what} administers a single server and is not supported through the proxy; connect to the shard \
+         directly (SHOW SHARDS lists the addresses)";
 
-    /// SHOW MASTER STATUS, SHOW ENGINE ... STATUS and the like. The most used of them take a shard:
-    /// `SHOW ENGINE INNODB STATUS FROM SHARD s1`.
-    StateOfOne { what: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SHOW {what} shows the state of one server; say which (SHOW ENGINE INNODB STATUS FROM SHARD s1), or \
-         connect to the shard itself (SHOW SHARDS shows its address)";
+    /// SHOW MASTER STATUS, SHOW ENGINE ... STATUS and similar statements describe a single server. The most
+    /// common ones accept a shard name: `SHOW ENGINE INNODB STATUS FROM SHARD s1`.
+    ServerState { what: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "SHOW {what} reports the state of a single server; name a shard (SHOW ENGINE INNODB STATUS FROM \
+         SHARD s1), or connect to the shard directly (SHOW SHARDS lists the addresses)";
 
-    /// CREATE USER, GRANT and the like, with what the catalog's users do not have. See docs/reference/shardctl.md.
-    Accounts { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "users here do not have {what}; they have a password, and the rights read, write, ddl and admin on \
-         databases (docs/reference/shardctl.md)";
+    /// CREATE USER, GRANT or a similar statement uses an account feature that Shardwright does not implement.
+    /// `docs/reference/shardctl.md` describes users and privileges.
+    AccountOption { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Account management statements do not support {what}; users have a password and the database-level \
+         privileges read, write, ddl and admin (see docs/reference/shardctl.md)";
 
-    /// SET GLOBAL runs on the servers of all shards, outside of the session.
+    /// SET GLOBAL runs on every shard, outside the client's session, so its values cannot depend on session
+    /// state.
     SetGlobal = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SET GLOBAL takes constants, @@global variables and DEFAULT here, and nothing else in the same \
-         statement; SET PERSIST is not needed: the cluster keeps what SET GLOBAL says";
+        "SET GLOBAL accepts only constants, @@global variables and DEFAULT, and cannot be combined with \
+         other assignments; SET PERSIST is not needed, because the cluster persists SET GLOBAL values";
 
-    /// A session begins with the global value, and its statements may run on connections that are older.
-    GlobalOfSessions { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SET GLOBAL {variable} would change what sessions begin with; SET it in each session, or in the \
-         configuration file of every shard's server";
+    /// A session takes its initial value from the global variable, but its statements may run on pooled
+    /// connections that were opened before the change.
+    GlobalSessionDefault { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "SET GLOBAL {variable} is not supported because it changes the default for new sessions; set it in \
+         each session, or in the configuration file of every shard's server";
 
-    /// The proxies rely on it.
-    GlobalOfCluster { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SET GLOBAL {variable} would change how shards work together; set it in the configuration file of \
-         every shard's server, and look at shardctl inspect";
+    /// The proxies rely on this server setting, so it cannot be changed through them.
+    GlobalClusterSetting { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "SET GLOBAL {variable} is not supported because the cluster depends on this setting; set it in the \
+         configuration file of every shard's server, then run shardctl inspect";
 
-    /// KILL USER, KILL QUERY ID, and KILL of other expressions. On a shard they would hit connections that
-    /// other clients use.
-    KillForm = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this form of KILL is not supported; give a connection id from SHOW PROCESSLIST as an integer, a \
+    /// KILL USER, KILL QUERY ID and KILL with an arbitrary expression are not supported. On a shard they
+    /// would kill pooled connections that other clients use.
+    UnsupportedKill = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This form of KILL is not supported; specify a connection ID from SHOW PROCESSLIST as an integer, a \
          user variable, a parameter or CONNECTION_ID()";
 
-    /// XA START and the other XA statements.
+    /// Clients cannot use XA START or the other XA statements. An ordinary transaction can span shards.
     Xa = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "XA statements are not supported: Shardwright coordinates transactions over shards itself; use \
+        "XA statements are not supported: Shardwright coordinates distributed transactions itself; use \
          BEGIN and COMMIT";
 
-    /// A kind of statement that is recognised, and that nothing in the proxy runs.
-    UnknownStatement = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this kind of statement is not supported; connect to the shard itself (SHOW SHARDS shows its \
-         address)";
+    /// The proxy recognizes the statement but does not implement it.
+    UnsupportedStatement = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This statement type is not supported through the proxy; connect to the shard directly (SHOW SHARDS \
+         lists the addresses)";
 
-    /// COM_SHUTDOWN, COM_BINLOG_DUMP and other commands to one server.
-    OneServerCommand { command: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{command} is not supported through the proxy; connect to the shard itself (SHOW SHARDS shows \
-         its address)";
+    /// COM_SHUTDOWN, COM_BINLOG_DUMP and similar protocol commands address a single server.
+    ServerCommand { command: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{command} is not supported through the proxy; connect to the shard directly (SHOW SHARDS lists the \
+         addresses)";
 }

@@ -1,30 +1,30 @@
-//! How an area of the catalogue is written: one line of facts a variant, and what follows from it.
+//! Macros that define the error catalogue. An area is a group of related errors with its own enum.
 
 use crate::{Code, ErrorClass, Retry};
 
-/// What the catalogue says of an error, whatever its fields are.
+/// The static description of an error, independent of its field values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
-    /// The variant's name, unique in the catalogue.
+    /// The variant name, unique across the catalogue.
     pub name: &'static str,
-    /// MySQL's number and SQLSTATE.
+    /// The MySQL error number and SQLSTATE.
     pub code: Code,
-    /// Whose matter it is.
+    /// The error class, used as a metric label.
     pub class: ErrorClass,
-    /// Whether a retry can help.
+    /// Whether and how the client can retry.
     pub retry: Retry,
-    /// The text, with the fields' names in braces.
+    /// The message template, with field names in braces.
     pub text: &'static str,
-    /// What it means and what to do, for the documentation.
+    /// The cause and remedy, shown in the error reference and by SHOW UNSUPPORTED.
     pub explanation: &'static str,
 }
 
-/// An area as the documentation shows it.
+/// A group of related errors; one section of the error reference.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Area {
-    /// Its heading.
+    /// The section heading.
     pub title: &'static str,
-    /// Its errors, in the order of the source.
+    /// The area's errors, in source order.
     pub entries: &'static [Entry],
 }
 
@@ -48,7 +48,7 @@ macro_rules! area {
     ) => {
         #[doc = concat!($title, ".")]
         #[derive(Debug, Clone, PartialEq, Eq)]
-        #[allow(missing_docs, reason = "the explanation says what the fields are")]
+        #[allow(missing_docs, reason = "the variant's explanation covers its fields")]
         pub enum $area {
             $(
                 $(#[doc = $explanation])+
@@ -70,7 +70,7 @@ macro_rules! area {
                 }
             }
 
-            /// One of each, with sample fields.
+            /// Returns one value of each variant, with sample field values.
             #[cfg(test)]
             pub(crate) fn samples() -> Vec<Self> {
                 vec![$(
@@ -106,14 +106,14 @@ macro_rules! entry {
     };
 }
 
-/// Puts the areas together.
+/// Combines the areas into `Cause` and implements `From` for each area's enum.
 macro_rules! areas {
     ($($area:ident($error:ident)),+ $(,)?) => {
-        /// Everything that the proxy itself can answer a client with an ERR packet.
+        /// Any error that the proxy itself can return to a client in an ERR packet.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum Cause {
             $(
-                #[allow(missing_docs, reason = "the area's own type says it")]
+                #[allow(missing_docs, reason = "documented on the area's enum")]
                 $area($error),
             )+
         }

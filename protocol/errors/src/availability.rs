@@ -1,80 +1,87 @@
-//! Shards that cannot be used at the moment.
+//! Errors for shards that are unreachable, down or out of connections.
+//!
+//! These messages are also embedded in other errors as their cause, so most start in lowercase.
 
 area! {
-    "Shards that cannot be used": AvailabilityError
+    "Shard availability": AvailabilityError
 
-    /// No connection to the shard's server can be made. The statement did nothing.
+    /// The proxy cannot open a connection to the shard's server. The statement had no effect.
     Unreachable { shard: String, why: String } = ER_CONNECT_TO_FOREIGN_DATA_SOURCE, Unavailable, Later:
         "shard {shard} cannot be reached: {why}";
 
-    /// The account of the proxy in the configuration, or the one that it was given, is not let in.
+    /// The shard does not accept the account that the proxy logs in with. Check the account in the
+    /// configuration, or the one supplied for the shard. The proxy's log has the server's error.
     AccountRefused { shard: String, why: String } = ER_CONNECT_TO_FOREIGN_DATA_SOURCE, Unavailable, Later:
-        "shard {shard} refuses the proxy's account: {why}";
+        "shard {shard} rejected the proxy's login: {why}";
 
-    /// The server ended, or the network between. What the statement did outside of a transaction may have
-    /// been done.
+    /// The server stopped or the network failed. A statement outside a transaction may have taken effect.
     ConnectionLost { shard: String } = CR_SERVER_LOST, Unavailable, AfterCheck:
         "lost the connection to shard {shard} during the statement";
 
-    /// The same, where the shard's part of the statement was sent before.
+    /// A shard connection was lost after part of the statement had been sent over it. A statement outside a
+    /// transaction may have taken effect.
     Disconnected = CR_SERVER_LOST, Unavailable, AfterCheck:
-        "the connection to a shard was lost in the middle of the statement; check whether it was done \
-         before repeating it";
+        "lost the connection to a shard during the statement; check whether the statement took effect \
+         before retrying it";
 
-    /// A change of structure is done there and not on the others yet, or the other way round. `SHOW DDL JOBS`
-    /// says how far it is.
-    OtherStructure { shard: String } = ER_TABLE_DEF_CHANGED, Aborted, Later:
-        "the structure of a table is being changed, and shard {shard} has other columns than the shards \
-         before it; repeat the statement when the change is done (SHOW DDL JOBS)";
+    /// A schema change has been applied to some shards but not yet to others. `SHOW DDL JOBS` shows its
+    /// progress.
+    SchemaMismatch { shard: String } = ER_TABLE_DEF_CHANGED, Aborted, Later:
+        "a schema change is in progress, and shard {shard} returned different columns than the other \
+         shards; retry the statement when the change has finished (SHOW DDL JOBS)";
 
-    /// Its checks have failed for longer than `pool.down_after_ms`. They go on, and with the first that
-    /// gets an answer the shard is used again. The statement did nothing.
+    /// The shard's health checks have been failing for longer than `pool.down_after_ms`. The proxy keeps
+    /// checking and uses the shard again after the first successful check. The statement had no effect.
     Down { shard: String, why: String } = ER_CONNECT_TO_FOREIGN_DATA_SOURCE, Unavailable, Later:
         "shard {shard} is down: {why}";
 
-    /// It happened while the statement waited for the shard. What the statement did outside of a
-    /// transaction may have been done, or be done when the shard goes on.
+    /// The shard was marked down while the statement was waiting for it. A statement outside a transaction
+    /// may have taken effect, or may take effect when the shard recovers.
     WentDown { shard: String, why: String } = CR_SERVER_LOST, Unavailable, AfterCheck:
         "shard {shard} went down during the statement: {why}";
 
-    /// The proxy asked for something that takes no time where a server is well. The connection is closed.
-    AnswerOverdue { shard: String, waited_ms: u64, setting: &'static str }
+    /// An internal request that a healthy server completes immediately timed out. The proxy closed the
+    /// connection. The message names the timeout setting.
+    ResponseTimeout { shard: String, waited_ms: u64, setting: &'static str }
         = CR_SERVER_LOST, Unavailable, AfterCheck:
-        "shard {shard} did not answer within {waited_ms} ms ({setting})";
+        "shard {shard} did not respond within {waited_ms} ms ({setting})";
 
-    /// A KILL did not reach the shard: the client is let go, and the connection is closed. What the
-    /// statement did outside of a transaction may have been done, or be done when the shard goes on.
-    KillUnanswered { shard: String } = ER_QUERY_INTERRUPTED, Unavailable, AfterCheck:
-        "Query execution was interrupted, but shard {shard} does not answer or has no free connection: the \
-         statement may go on there";
+    /// The proxy could not deliver a KILL to the shard, so it stopped waiting and closed the shard
+    /// connection. A statement outside a transaction may have taken effect, or may take effect when the shard
+    /// recovers.
+    KillNotDelivered { shard: String } = ER_QUERY_INTERRUPTED, Unavailable, AfterCheck:
+        "Query execution was interrupted, but shard {shard} is not responding or has no free connection; \
+         the statement may still be running there";
 
-    /// More sessions hold connections (by transactions, or by long statements) than there are. Only the
-    /// statement fails: an open transaction stays open.
+    /// The connection pool is exhausted: open transactions or long-running statements hold all its
+    /// connections. Only the statement fails; an open transaction stays open.
     PoolExhausted { shard: String, max: usize, waited_ms: u64, waiting: usize }
         = ER_CON_COUNT_ERROR, Unavailable, Later:
         "all {max} connections of this worker to shard {shard} are in use, and none became free within \
          {waited_ms} ms (pool.wait_ms); {waiting} statements are waiting. Shorten transactions, or raise \
          max_connections on the shard (and pool.connections_per_shard, if it is set)";
 
-    /// Other clients of the server, or proxies with a fixed `pool.connections_per_shard`, use all its
-    /// connections. Only the statement fails: an open transaction stays open.
+    /// The shard's server has reached `max_connections`, because of other clients or of proxies with a fixed
+    /// `pool.connections_per_shard`. Only the statement fails; an open transaction stays open.
     ServerFull { shard: String } = ER_CON_COUNT_ERROR, Unavailable, Later:
         "Too many connections on shard {shard}. Raise max_connections there, or lower \
          pool.connections_per_shard";
 
-    /// Other sessions of the same user hold them, by transactions or by long statements.
+    /// Open transactions or long-running statements in other sessions of the same user hold that user's
+    /// entire share of the connection pool.
     UserShareExhausted { user: String, shard: String, max: usize }
         = ER_USER_LIMIT_REACHED, Unavailable, Later:
-        "User {user} holds {max} connections of this worker to shard {shard}, as many as one user may \
+        "User {user} has reached the per-user limit of {max} connections from this worker to shard {shard} \
          (pool.connections_per_user_percent), and none became free within pool.wait_ms";
 
-    /// A guest is a server of the other kind than the shards (MySQL beside MariaDB, or the reverse). A
-    /// statement would not mean the same there, so none is sent. The statement did nothing.
-    OnGuest { guest: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the statement names a table that is on the guest {guest}; it is served once it has moved to the \
-         shards (shardctl reshard start)";
+    /// An external server runs a different product than the shards (MySQL in a MariaDB cluster, or the
+    /// reverse). Statements could behave differently there, so the proxy does not route any to it. The
+    /// statement had no effect.
+    OnExternalServer { server: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The statement uses a table on external server {server}; move the table to the shards first \
+         (shardctl reshard start)";
 
-    /// Its server sent what no MySQL server sends. The connection is closed.
-    ProtocolBroken { shard: String, what: String } = ER_UNKNOWN_ERROR, Internal, AfterCheck:
-        "shard {shard} broke the protocol: {what}";
+    /// The shard sent data that is not valid in the MySQL protocol. The proxy closed the connection.
+    ProtocolViolation { shard: String, what: String } = ER_UNKNOWN_ERROR, Internal, AfterCheck:
+        "protocol error from shard {shard}: {what}";
 }

@@ -1,24 +1,24 @@
-//! Two questions about an error: whose matter is it, and can a retry help?
+//! Classification of errors by cause (`ErrorClass`) and by whether they can be retried (`Retry`).
 
-/// Whose matter an error is. Metrics count by it, so there are few.
+/// The broad cause of an error. Used as a metric label, so the set is kept small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ErrorClass {
-    /// The statement or its values are wrong.
+    /// The statement or its values are invalid.
     Mistake,
-    /// The user has no right to it.
+    /// The user is not allowed to run the statement.
     Denied,
-    /// One server would do it, Shardwright does not (yet).
+    /// A single server would run the statement, but Shardwright does not support it.
     Unsupported,
-    /// A shard, the metadata service or room for one more is missing now.
+    /// A shard, the metadata service or a limited resource is temporarily unavailable.
     Unavailable,
-    /// It was begun and given up: a deadlock, a lost connection, KILL.
+    /// Execution started and was aborted, for example by a deadlock, a lost connection or KILL.
     Aborted,
-    /// Shardwright, a shard or their installation is at fault.
+    /// A fault in Shardwright, a shard or their installation.
     Internal,
 }
 
 impl ErrorClass {
-    /// All of them.
+    /// All error classes.
     pub const ALL: [ErrorClass; 6] = [
         ErrorClass::Mistake,
         ErrorClass::Denied,
@@ -28,7 +28,7 @@ impl ErrorClass {
         ErrorClass::Internal,
     ];
 
-    /// The name in metrics and documentation.
+    /// Returns the name used in metrics and in the error reference.
     pub fn name(self) -> &'static str {
         match self {
             ErrorClass::Mistake => "mistake",
@@ -40,35 +40,37 @@ impl ErrorClass {
         }
     }
 
-    /// What it means, for the documentation.
+    /// Returns the description shown in the error reference.
     pub(crate) fn meaning(self) -> &'static str {
         match self {
-            ErrorClass::Mistake => "the statement or its values are wrong",
-            ErrorClass::Denied => "the user has no right to it",
+            ErrorClass::Mistake => "The statement or its values are invalid.",
+            ErrorClass::Denied => "The user is not allowed to connect or to run the statement.",
             ErrorClass::Unsupported => {
-                "one server would do it, Shardwright does not; the text names a way out"
+                "A single server would run the statement, but Shardwright does not. The message suggests an \
+                 alternative."
             }
             ErrorClass::Unavailable => {
-                "a shard, the metadata service or room for one more is missing at the moment"
+                "A shard, the metadata service or a limited resource is temporarily unavailable."
             }
-            ErrorClass::Aborted => "it was begun and given up: a deadlock, a lost connection, KILL",
-            ErrorClass::Internal => "Shardwright, a shard or their installation is at fault",
+            ErrorClass::Aborted => "Execution was aborted by a deadlock, a lost connection, KILL or a \
+                similar event.",
+            ErrorClass::Internal => "There is a fault in Shardwright, a shard or their installation.",
         }
     }
 }
 
-/// Whether a retry can help, and of what.
+/// Whether and how a client can retry after an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Retry {
-    /// The same will fail again until somebody changes the statement, the rights or the cluster.
+    /// A retry fails again until the statement, the user's privileges or the cluster changes.
     No,
-    /// Nothing was done: the same statement may be repeated at once.
+    /// The statement had no effect and can be retried immediately.
     Statement,
-    /// The transaction was rolled back on every shard: all of it may be repeated.
+    /// The transaction was rolled back on every shard and can be retried from the start.
     Transaction,
-    /// Nothing was done, and nothing will be for the moment: repeat it after a pause.
+    /// The statement had no effect and can be retried after a delay.
     Later,
-    /// It may have been done: look at the data first.
+    /// The statement may have taken effect; check the data before retrying.
     AfterCheck,
 }
 
@@ -81,29 +83,29 @@ impl Retry {
         Retry::AfterCheck,
     ];
 
-    /// The name in documentation.
+    /// Returns the name used in the error reference.
     pub fn name(self) -> &'static str {
         match self {
             Retry::No => "no",
-            Retry::Statement => "the statement",
-            Retry::Transaction => "the transaction",
+            Retry::Statement => "statement",
+            Retry::Transaction => "transaction",
             Retry::Later => "later",
-            Retry::AfterCheck => "after a check",
+            Retry::AfterCheck => "check first",
         }
     }
 
-    /// What it means, for the documentation.
+    /// Returns the description shown in the error reference.
     pub(crate) fn meaning(self) -> &'static str {
         match self {
             Retry::No => {
-                "the same fails again until the statement, the rights or the cluster is changed"
+                "A retry fails again until the statement, the user's privileges or the cluster changes."
             }
-            Retry::Statement => "nothing was done; the same statement may be repeated at once",
+            Retry::Statement => "The statement had no effect. Retry it immediately.",
             Retry::Transaction => {
-                "the transaction was rolled back on every shard; all of it may be repeated"
+                "The transaction was rolled back on every shard. Retry it from the start."
             }
-            Retry::Later => "nothing was done; repeat it after a pause",
-            Retry::AfterCheck => "it may have been done; check the data before repeating it",
+            Retry::Later => "The statement had no effect. Retry it after a delay.",
+            Retry::AfterCheck => "The statement may have taken effect. Check the data before you retry it.",
         }
     }
 }

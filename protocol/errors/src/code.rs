@@ -1,13 +1,13 @@
-//! MySQL's error numbers, each with the SQLSTATE and the symbol that MySQL and MariaDB have for it.
+//! MySQL error numbers, each with the SQLSTATE and symbol that MySQL and MariaDB use for it.
 
-/// A number with its SQLSTATE; drivers decide by both.
+/// An error number with its SQLSTATE. Drivers use both to classify an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Code {
-    /// The number.
+    /// The MySQL error number.
     pub number: u16,
-    /// Five characters.
+    /// The five-character SQLSTATE.
     pub sqlstate: &'static str,
-    /// The name in the servers' manuals.
+    /// The symbol used in the server manuals, such as `ER_PARSE_ERROR`.
     pub symbol: &'static str,
 }
 
@@ -26,8 +26,8 @@ macro_rules! codes {
     };
 }
 
-// From MariaDB's sql/share/errmsg-utf8.txt; the middle block from MySQL's manual, MariaDB has no such errors
-// or, as of the client library's CR_ numbers, no text for them.
+// Taken from MariaDB's sql/share/errmsg-utf8.txt. Codes that are missing there, such as the client library's
+// CR_ codes, come from the MySQL manual.
 codes! {
     ER_DB_CREATE_EXISTS 1007 "HY000"
     ER_DB_DROP_EXISTS 1008 "HY000"
@@ -110,7 +110,7 @@ mod tests {
     use super::ALL;
 
     #[test]
-    fn numbers_ascend_and_states_are_states() {
+    fn numbers_ascend_and_sqlstates_are_well_formed() {
         assert!(ALL.windows(2).all(|w| w[0].number < w[1].number));
         for code in ALL {
             let plain = |b: u8| b.is_ascii_digit() || b.is_ascii_uppercase();

@@ -1,270 +1,296 @@
-//! Changes of structure.
+//! Errors for schema changes (DDL).
 
 use crate::{NameList, RuleObstacle};
 
 area! {
-    "Changes of structure": DdlError
+    "Schema changes (DDL)": DdlError
 
-    /// A transaction over several shards has changed the table, and may have to be undone still; or others
-    /// use the table without an end, or one that a foreign key connects with it.
-    ImagesNeeded { table: String, shard: String, why: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
-        "{table} cannot change now: shard {shard} keeps images of its rows, and {why}; try again";
+    /// The table's undo log must be removed before a schema change. That is not possible while a distributed
+    /// transaction that modified the table may still need to be undone, or while the table, or one related to
+    /// it by a foreign key, is in continuous use.
+    UndoLogInUse { table: String, shard: String, why: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
+        "Cannot change {table} now: shard {shard} maintains an undo log for it, and {why}; retry later";
 
-    /// The table's keys, columns or types do not allow the rule, or the rule is not one.
-    RuleRefused { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Mistake, No:
-        "the sharding rule of {table} is refused: {why}";
+    /// The rule is malformed, or the table's keys, columns or data types do not allow it. The section
+    /// "Reasons a sharding rule is rejected" of the error reference lists the causes.
+    InvalidShardingRule { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Mistake, No:
+        "Invalid sharding rule for {table}: {why}";
 
-    /// Definitions travel as UTF-8: letters of another character set would be stored as others.
-    TextNotUtf8 = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a statement that changes structure must be UTF-8, and this one has other bytes; SET NAMES utf8mb4 \
-         first, or write them in hexadecimal";
+    /// The proxy sends table definitions to the shards as UTF-8, so characters in another encoding would be
+    /// stored incorrectly.
+    DdlNotUtf8 = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "DDL statements must be valid UTF-8; run SET NAMES utf8mb4 first, or write other bytes as \
+         hexadecimal literals";
 
-    /// The new table's rows would not be where the old one's were.
+    /// The new table's rows could be placed differently from those of the table it replaces.
     ReplaceSharded { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE OR REPLACE of {table}, which is on several shards, is not supported; DROP it first";
+        "CREATE OR REPLACE is not supported for {table}, which is stored on multiple shards; drop the table \
+         first";
 
-    /// The old table would stay behind on its shard.
-    ReplaceElsewhere { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE OR REPLACE of {table} on another shard than it is on is not supported; DROP it first";
+    /// The old table would be left behind on its current shard.
+    ReplaceOnOtherShard { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE OR REPLACE cannot move {table} to a different shard; drop the table first";
 
-    /// Rows of the SELECT would have to be split by the sharding key.
+    /// The selected rows must be distributed to the shards. CREATE TABLE ... SELECT cannot do that if the
+    /// table has foreign keys or the statement has parameters.
     SelectIntoSharded { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE TABLE ... SELECT cannot fill {table} on several shards with foreign keys or with parameters; \
-         create it, then INSERT the rows";
+        "CREATE TABLE ... SELECT with foreign keys or parameters is not supported for {table}, which would \
+         be stored on multiple shards; create the table, then use INSERT ... SELECT";
 
-    /// The statement would run with an account that has rows wherever its user has `ddl`.
-    SelectBeyondRights = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE TABLE ... SELECT cannot use views or stored functions for a user who has `ddl` without \
-         `read` and `write` in some database; create the table, then INSERT the rows";
+    /// The statement runs under a shard account that can access rows in every database where the user has the
+    /// `ddl` privilege. A view or stored function could use that account to bypass the user's own privileges.
+    SelectNeedsPrivileges = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE TABLE ... SELECT cannot use views or stored functions if the user has the ddl privilege \
+         without read and write on any database; create the table, then use INSERT ... SELECT";
 
-    /// The columns of such a table are found by way of a temporary one, which cannot have partitions.
+    /// The proxy derives the new table's columns from a temporary table, and temporary tables cannot be
+    /// partitioned.
     SelectIntoPartitioned { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE TABLE ... SELECT over several shards cannot give {table} a PARTITION BY; create it, then \
-         INSERT the rows";
+        "Cross-shard CREATE TABLE ... SELECT cannot create {table} with PARTITION BY; create the table, \
+         then use INSERT ... SELECT";
 
-    /// The columns of such a table are found by way of a temporary one, which a server has refused for this.
+    /// The proxy derives the new table's columns from a temporary table, and the server does not allow this
+    /// option on temporary tables.
     SelectWithOption { table: String, option: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE TABLE ... SELECT over several shards or from temporary tables cannot make {table} with \
-         {option}; create it, then INSERT the rows, or add that by ALTER TABLE afterwards";
+        "CREATE TABLE ... SELECT across shards or from temporary tables cannot create {table} with \
+         {option}; create the table and use INSERT ... SELECT, or add the option with ALTER TABLE afterwards";
 
-    /// Servers of other versions or settings would compare the texts of one table differently.
+    /// The shards' versions or settings give this character set different default collations, so they would
+    /// compare the table's strings differently.
     CollationDiffers { charset: String, one: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the character set {charset} means {one} on one shard and {other} on another; write COLLATE and \
-         a collation right behind it";
+        "Character set {charset} defaults to {one} on one shard and to {other} on another; add a COLLATE \
+         clause directly after the character set";
 
-    /// The table's shard would have to read the rows of others.
-    SelectFromOthers = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE TABLE ... SELECT from tables on other shards is not supported with foreign keys or with \
-         parameters; create the table, then INSERT the rows";
+    /// The new table's shard needs rows from other shards. CREATE TABLE ... SELECT cannot copy them if the
+    /// table has foreign keys or the statement has parameters.
+    SelectFromOtherShards = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE TABLE ... SELECT from tables on other shards is not supported with foreign keys or \
+         parameters; create the table, then use INSERT ... SELECT";
 
-    /// InnoDB looks for the referred row on its own server.
-    ForeignKey { table: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the foreign key of {table} to {other} would cross shards: both tables must be sharded alike \
-         and the foreign key must contain the sharding key, or {other} must be a reference table";
+    /// InnoDB checks a foreign key on the local server only, so parent and child rows must be on the same
+    /// shard.
+    CrossShardForeignKey { table: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The foreign key of {table} to {other} would cross shards: both tables must have the same sharding \
+         rule and the foreign key must include the sharding key, or {other} must be a reference table";
 
-    /// What a foreign key cascades into the sharding key happens inside one server: the row would stay where
-    /// its old key placed it, and a read by the new one would miss it.
-    ServerChangesKey { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the foreign key of {table} is refused: {why}; use RESTRICT";
+    /// A cascading action runs inside one server. If it changed the sharding key, the row would stay on its
+    /// old shard, and queries by the new key would not find it.
+    CascadeChangesKey { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Unsupported foreign key on {table}: {why}; use RESTRICT";
 
-    /// Rows are where the key says, in its old type.
-    KeyColumn { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: {column} belongs to the sharding key, and where rows are depends on it. \
-         MODIFY may keep its type or, without triggers, make an integer, VARBINARY or padded text \
-         wider, with the same collation, default and AUTO_INCREMENT; else make another table and copy \
-         the rows";
+    /// Existing rows were placed by the sharding key in its current type. Only changes that leave every row
+    /// on its shard are allowed.
+    AlterShardingKey { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ALTER TABLE {table}: column {column} is part of the sharding key, which determines row placement. \
+         MODIFY can keep its type or, if the table has no triggers, widen an integer, VARBINARY or PAD \
+         SPACE string type, with the same collation, default and AUTO_INCREMENT; for other changes, create \
+         a new table and copy the rows";
 
-    /// What equals what decides where rows are.
+    /// The collation defines which key values are equal, and therefore which shard stores a row.
     KeyCollation { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: the collation of the sharding key would change, and with it where rows \
-         belong; make another table and copy the rows";
+        "ALTER TABLE {table}: changing the collation of the sharding key would change row placement; create \
+         a new table and copy the rows";
 
-    /// The table has a unique key of it that does not contain the sharding key.
-    IdColumn { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{column} of {table} is unique over the shards because the proxies give its AUTO_INCREMENT values; \
-         it can be changed to another AUTO_INCREMENT column of its name only";
+    /// The column has a unique key that does not include the sharding key, so no shard can enforce its
+    /// uniqueness.
+    AlterIdColumn { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Column {column} of {table} is unique across shards only because the proxies generate its \
+         AUTO_INCREMENT values; it must keep its name and remain AUTO_INCREMENT";
 
-    /// Ids that do not fit would be cut, on different shards to the same value.
-    IdsMayBeCut { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{column} of {table} is unique over the shards, and no shard sees the values of the others; change \
-         it to a type with less room only without IGNORE, and with STRICT_TRANS_TABLES in sql_mode";
+    /// Without strict mode, IDs that do not fit the new type would be truncated, possibly to the same value
+    /// on different shards.
+    IdsMayBeTruncated { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Column {column} of {table} must be unique across shards, and no shard can check the values on the \
+         others; change it to a smaller type only without IGNORE and with STRICT_TRANS_TABLES in sql_mode";
 
-    /// Grants have a meaning for it.
-    DatabaseName { why: String } = ER_WRONG_DB_NAME, Mistake, No:
-        "Incorrect database name: {why}";
+    /// The name cannot be used for a database, because it has a special meaning in grants.
+    DatabaseName { why: String } = ER_WRONG_DB_NAME, Mistake, No: "Incorrect database name: {why}";
 
-    /// Each shard would number its rows by itself: two rows would have the same number, or the copies of one
-    /// row different ones.
-    NewIds { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: every shard would number its rows from 1; make another table with the column, \
-         INSERT the rows INTO it with SELECT, and RENAME both";
+    /// Each shard would number its existing rows independently. A sharded table would get duplicate IDs, and
+    /// the copies of a reference table could get different IDs for the same row.
+    AddAutoIncrement { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ALTER TABLE {table}: every shard would number its rows from 1; create a new table with the \
+         AUTO_INCREMENT column, fill it with INSERT ... SELECT, and swap the tables with RENAME TABLE";
 
-    /// A shard knows its own rows only.
+    /// Each shard enforces a unique key on its own rows only.
     UniqueWithoutKey { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: the unique key would not contain the sharding key column {column}, so no \
-         shard could know whether a value is unique; add the column to it";
+        "ALTER TABLE {table}: the unique key does not contain the sharding key column {column}, so \
+         uniqueness cannot be enforced across shards; add the column to the key";
 
-    /// A comment makes a rule when the table is made.
+    /// A sharding rule in a table comment takes effect only in CREATE TABLE.
     RuleComment { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: a sharding rule is not changed by a comment; make another table and copy \
+        "ALTER TABLE {table}: a table comment cannot change the sharding rule; create a new table and copy \
          the rows";
 
-    /// Rows would change their table on one shard only.
+    /// These clauses move rows between tables inside one server, so they would affect one shard only.
     ExchangePartition { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: EXCHANGE and CONVERT PARTITION move rows between tables, which works \
-         only for EXCHANGE with two single tables of one shard; copy the rows";
+        "ALTER TABLE {table}: CONVERT PARTITION is not supported, and EXCHANGE PARTITION requires two \
+         unsharded tables on the same shard; copy the rows instead";
 
-    /// A transaction has the table on one of its shards.
-    StillLocked = ER_LOCK_WAIT_TIMEOUT, Aborted, Statement:
+    /// The schema change timed out waiting for a metadata lock: a transaction is using the table on one of
+    /// its shards.
+    MetadataLockTimeout = ER_LOCK_WAIT_TIMEOUT, Aborted, Statement:
         "Lock wait timeout exceeded; try restarting transaction";
 
-    /// Both are one step in the catalog.
+    /// The catalog records a rename and a change of definition as separate steps.
     RenameWithChanges = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "RENAME together with other changes is not supported; use two ALTER TABLE";
+        "RENAME cannot be combined with other changes in ALTER TABLE; use two statements";
 
-    /// Each shard renames by itself.
-    RenameApart = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "RENAME of tables that are on different shards would not be atomic; use one statement each";
+    /// Each shard renames its own tables independently of the others.
+    RenameAcrossShards = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "RENAME of tables on different shards would not be atomic; rename each table in a separate statement";
 
-    /// The name changes hands while statements on it are on their way to where the rows were.
-    RenameOtherwisePlaced { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "RENAME cannot give the name {table} to a table with another sharding rule in one statement; RENAME \
-         the old table away first, then the new one";
+    /// Statements that are waiting for the table during the rename have already been routed by the old
+    /// sharding rule.
+    RenameChangesRule { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "RENAME cannot reassign the name {table} to a table with a different sharding rule in one \
+         statement; rename the old table first, then the new one in a second statement";
 
-    /// Each shard evaluates the definition with the proxy's account.
+    /// Shards evaluate defaults and other expressions in a table definition under the proxy's account.
     SessionDefault { function: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{function} in the definition of a table would be the proxy's own account on the shard, not the \
-         client's; give the value in the INSERT";
+        "{function} is not supported in a table definition, because it would return the proxy's account on \
+         the shard instead of the client's; supply the value in the INSERT";
 
-    /// Its value is the session's, and the connection that runs an INSERT has another's.
+    /// The variable belongs to the client's session, but the pooled connection that runs an INSERT may hold
+    /// another session's value.
     VariableDefault { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{variable} in the definition of a table is not supported; give the value in the INSERT";
+        "{variable} is not supported in a table definition; supply the value in the INSERT";
 
-    /// Rows of a reference table are the same on every shard.
+    /// A reference table must have identical rows on every shard.
     ReferenceDefault { function: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{function} in the definition of a reference table would give every shard another value; give \
-         the value in the INSERT";
+        "{function} is not supported in the definition of a reference table, because each shard would \
+         compute a different value; supply the value in the INSERT";
 
-    /// A sequence lives on the default shard of its database.
+    /// A sequence exists only on the default shard of its database.
     SequenceDefault = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a sequence in the definition of a table with rows on several shards is not supported; use \
-         AUTO_INCREMENT, or read the next value first and give it in the INSERT";
+        "A sequence cannot be used in the definition of a sharded or reference table; use AUTO_INCREMENT, \
+         or fetch the next value first and supply it in the INSERT";
 
-    /// Views, routines, triggers and events run inside one server, and were made when the name meant
-    /// something else there, or nothing. A column of that name in them counts too.
-    UsedInside { table: String, objects: NameList } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} cannot have rows on several shards while these use it inside one server, where they would \
-         see or change a part: {objects}; drop them first";
+    /// Views, routines, triggers and events run inside one server. The listed objects were created before
+    /// this table and mention its name. A column with the same name also counts as a use.
+    DependentObjects { table: String, objects: NameList } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{table} cannot be stored on multiple shards while these objects use it, because they would access \
+         only one shard's rows: {objects}; drop them first";
 
-    /// A change of structure inside a routine would pass the catalog by, and change one shard only.
+    /// DDL inside a stored program would bypass the proxy and be applied to one shard only.
     DdlInRoutine { word: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{word} in a routine, trigger, event or compound statement is not supported: it would change the \
-         structure of one shard, unknown to the catalog; send it from the client (temporary tables may \
-         be made there)";
+        "{word} is not supported in a routine, trigger, event or compound statement, because it would \
+         change the schema on one shard without updating the catalog; run it from the client (temporary \
+         tables are allowed in stored programs)";
 
-    /// It lives on one connection to one shard.
-    TemporaryApart = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a temporary table lives on its database's default shard and can neither take the name nor the \
-         rows of a table that has rows elsewhere; give it another name, and INSERT the rows with VALUES";
+    /// A temporary table exists on a single connection to a single shard.
+    TemporaryTableShard = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A temporary table is created on its database's default shard and cannot take the name or the rows \
+         of a table stored on other shards; use a different name, and fill it with INSERT ... VALUES";
 
-    /// A permanent object is made on a connection that does not know the session's temporary tables.
+    /// Permanent objects are created on a separate connection, which cannot see the session's temporary
+    /// tables.
     FromTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} is a temporary table, from which only a new single table on its shard can be made; \
-         CREATE TABLE ... LIKE it, and INSERT ... SELECT the rows";
+        "Temporary table {table} can be the source only of a new unsharded table on the same shard; use \
+         CREATE TABLE ... LIKE, then INSERT ... SELECT";
 
-    /// It runs inside of its shard's server.
-    RoutineApart { routine: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{routine} uses a table that has rows on other shards; a routine, trigger or event runs inside \
-         one server and would see or change only a part; send its statements from the client";
+    /// A stored program runs inside one shard's server and would read or modify only part of the table.
+    CrossShardRoutine { routine: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{routine} uses a table that has rows on other shards, but a routine, trigger or event can access \
+         only the shard it runs on; run its statements from the client";
 
-    /// A trigger runs inside one server. On tables with rows on several shards it may compute columns of its
-    /// row, refuse it with SIGNAL, read reference tables, and use rows with its key in its table group.
-    TriggerApart { table: String, why: crate::RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} has rows on several shards, and cannot have this trigger: {why}";
+    /// A trigger runs inside one server. A trigger on a sharded table can compute columns of its own row,
+    /// reject the row with SIGNAL, read reference tables, and access rows with the same sharding key in the
+    /// same table group.
+    UnsupportedTrigger { table: String, why: crate::RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Unsupported trigger on {table}, which is stored on multiple shards: {why}";
 
-    /// The trigger was allowed because the rows that it uses are on the shard of its own.
+    /// The trigger was accepted because the rows it uses are on the same shard as the row that fires it. This
+    /// change would invalidate that check.
     UsedByTrigger { table: String, trigger: String, of: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} cannot be dropped, renamed or get AUTO_INCREMENT while the trigger {trigger} of {of} uses \
-         it on several shards; drop the trigger first";
+        "{table} cannot be dropped, renamed or given an AUTO_INCREMENT column while trigger {trigger} on \
+         {of} uses it; drop the trigger first";
 
-    /// Names of triggers are unique in a database, also where tables are on different shards.
+    /// Trigger names are unique within a database, even if the tables are on different shards.
     TriggerExists { trigger: String } = ER_TRG_ALREADY_EXISTS, Mistake, No:
         "Trigger '{trigger}' already exists";
 
-    /// A view runs on whatever connection reads it.
-    ViewOfConnection = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a view that calls USER(), CONNECTION_ID(), GET_LOCK(), LAST_INSERT_ID() or the like is not \
-         supported: it would be about a connection between proxy and shard, and its account";
+    /// A view is evaluated on whichever pooled connection reads it, not in the client's session. Call the
+    /// function in the query instead.
+    SessionFunctionInView = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A view cannot call USER(), CONNECTION_ID(), GET_LOCK(), LAST_INSERT_ID() or similar functions: \
+         they would refer to the proxy's connection and account on the shard";
 
-    /// The statement's text is not known before it runs.
-    DynamicRoutine = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "PREPARE and EXECUTE in a routine, trigger or event are not supported: which tables \
-         they use is not known, and of a sharded table they would see a part; send the statements from \
-         the client";
+    /// The text of a dynamic statement is unknown until it runs. If it used a sharded table, it would see
+    /// only one shard's rows.
+    DynamicSqlInRoutine = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "PREPARE and EXECUTE are not supported in a routine, trigger or event, because the proxy cannot \
+         check which tables they use; run the statements from the client";
 
-    /// Its connection and its account are the proxy's, and other sessions'.
+    /// A stored program runs on a pooled connection and under an account that belong to the proxy and that
+    /// other sessions also use.
     ConnectionInRoutine { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{what} in a routine, trigger, event or compound statement is not supported: it would concern the \
-         connection and the account on a shard, which sessions share; send it from the client";
+        "{what} is not supported in a routine, trigger, event or compound statement, because it would apply \
+         to a shard connection and account that sessions share; run it from the client";
 
-    /// Sessions exclude each other only if all of them ask the same server.
+    /// Named locks provide mutual exclusion only if all sessions acquire them on the same server.
     LockInRoutine = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "GET_LOCK and the like in a routine, trigger or event are not supported: the lock would be one \
-         of that shard alone, and stay with a connection that others use; ask for it by SELECT";
+        "GET_LOCK() and related functions are not supported in a routine, trigger or event, because the \
+         lock would be local to one shard and stay on a shared connection; acquire it with SELECT from the \
+         client";
 
-    /// Every shard has the rows of a reference table, and shared locks are taken on any one of them.
+    /// Every shard has a copy of a reference table, and other sessions take shared locks on any one of the
+    /// copies. An exclusive lock must therefore be taken on all shards, which a stored program or view cannot
+    /// do.
     StoredReferenceLock { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "FOR UPDATE in a routine, trigger, event or view would lock reference rows of {table} on one shard \
-         alone, while other sessions lock them on others; use LOCK IN SHARE MODE there, or lock the rows \
-         with a SELECT ... FOR UPDATE from the client";
+        "FOR UPDATE in a routine, trigger, event or view would lock rows of reference table {table} on one \
+         shard only; use LOCK IN SHARE MODE there, or lock the rows with SELECT ... FOR UPDATE from the \
+         client";
 
-    /// information_schema of a shard knows that shard's objects.
-    OwnSchema { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{what} from information_schema would know the tables of one shard only; read from \
+    /// Each shard's information_schema describes only the objects on that shard.
+    InformationSchemaInDdl { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot use information_schema in {what}, because it would list the tables of one shard only; query \
          information_schema directly";
 
-    /// No server has all its tables, or it asks for something of the session that reads it.
-    ViewOfSeveral { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this view over {table} is not supported: its tables are single ones of different shards, or it \
-         calls functions of a session over several shards; write its query in the statement";
+    /// No single shard has all the tables of the view, or its result depends on the session that reads it.
+    UnsupportedView { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This view over {table} is not supported: it combines unsharded tables on different shards, or \
+         calls session functions in a cross-shard query; use its query directly in the statement";
 
-    /// Each shard is sent the names of its own tables, and such a clause belongs to one of them.
-    MaintainApart = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ANALYZE TABLE with a clause behind its tables is not supported where they are on different shards; \
-         name one at a time";
+    /// The proxy splits the table list by shard, and cannot do so when a clause applies to one of the tables.
+    AnalyzeAcrossShards = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ANALYZE TABLE with a clause after the table list is not supported for tables on different shards; \
+         analyze one table at a time";
 
-    /// The shards that are done have the new structure, the others the old one. `SHOW DDL JOBS` shows it
-    /// too.
-    JobHalfDone { job: u64, progress: String } = ER_UNKNOWN_ERROR, Unavailable, Statement:
-        "DDL job {job} is done on some shards only ({progress}). Repeat the same statement to go on with \
-         it, or CANCEL DDL JOB {job} to give it up";
+    /// The shards that have finished have the new schema, and the others still have the old one. `SHOW DDL
+    /// JOBS` shows the state of each shard.
+    JobPartiallyApplied { job: u64, progress: String } = ER_UNKNOWN_ERROR, Unavailable, Statement:
+        "DDL job {job} was applied to some shards only ({progress}). Run the same statement again to resume \
+         it, or CANCEL DDL JOB {job} to abandon it";
 
-    /// A RENAME TABLE that exchanges names, or an EXCHANGE PARTITION, was sent to a shard whose answer was
-    /// lost. Done twice, it would be undone there. `SHOW DDL JOBS` shows which shards have done it.
+    /// The response to a RENAME TABLE that swaps names, or to an EXCHANGE PARTITION, was lost. The proxy
+    /// cannot retry, because running the statement twice would reverse it. `SHOW DDL JOBS` shows which shards
+    /// have applied it.
     ExchangeInDoubt { job: u64, shard: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
-        "it is not known whether shard {shard} has exchanged these tables. Change them back on each server \
-         that has, CANCEL DDL JOB {job}, and repeat the statement";
+        "It is unknown whether shard {shard} has exchanged these tables. Swap them back on every shard that \
+         has, run CANCEL DDL JOB {job}, and retry the statement";
 
-    /// Whoever does not know of a change may plan against the old structure while it is made.
-    /// `why` names the proxy.
+    /// A schema change starts only after every proxy has acknowledged it, because a proxy that has not could
+    /// plan statements against the old schema. The message names the proxy.
     ProxyBehind { why: String } = ER_UNKNOWN_ERROR, Unavailable, Later:
-        "{why}; nothing was changed. Repeat the statement once it follows the catalog, or once it is \
-         fenced (fence_after_ms; shardctl proxy fence)";
+        "{why}; nothing was changed. Retry the statement when that proxy has caught up with the catalog or \
+         has been fenced (fence_after_ms; shardctl proxy fence)";
 
-    /// A statement or an open cursor was planned by the structure that is to be changed, and did not end
-    /// within lock_wait_timeout. KILL ends it, at whichever proxy.
-    StillUsed { objects: NameList, proxy: String, session: u32, seconds: u64 }
+    /// A running statement or open cursor was planned against the old schema and did not finish within
+    /// `lock_wait_timeout`. KILL works from any proxy.
+    ObjectInUse { objects: NameList, proxy: String, session: u32, seconds: u64 }
         = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
-        "Lock wait timeout exceeded: session {session} of proxy {proxy} has used {objects} for {seconds} \
-         s; nothing was changed. Repeat the statement once it ends, or KILL {session}";
+        "Lock wait timeout exceeded: session {session} on proxy {proxy} has been using {objects} for \
+         {seconds} s; nothing was changed. Retry the statement when that session has finished, or run KILL \
+         {session}";
 
-    /// CANCEL DDL JOB came in between.
+    /// Another session ran CANCEL DDL JOB while this statement was in progress.
     JobCancelled = ER_UNKNOWN_ERROR, Aborted, Statement:
-        "the DDL job was cancelled by somebody else; repeat the statement if it is still wanted";
+        "The DDL job was cancelled by another session; run the statement again if it is still needed";
 
-    /// Under LOCK TABLES ... WRITE, locked tables can be altered, emptied and dropped. Not on several
-    /// shards where rows may forbid the change, nor over a connection that the session had before the locks
-    /// (for a temporary table, GET_LOCK).
-    UnderLocks = ER_LOCK_OR_ACTIVE_TRANSACTION, Unsupported, No:
+    /// Under LOCK TABLES ... WRITE, the locked tables can be altered, truncated and dropped. The exceptions
+    /// are changes on multiple shards that existing rows could cause to fail, and changes on a shard
+    /// connection that the session already held before LOCK TABLES (for a temporary table or GET_LOCK).
+    DdlUnderLockTables = ER_LOCK_OR_ACTIVE_TRANSACTION, Unsupported, No:
         "Can't execute the given command because you have active locked tables; UNLOCK TABLES first";
 }

@@ -1,110 +1,115 @@
-//! INSERT and REPLACE: rows, their keys and their ids.
+//! Errors for INSERT and REPLACE: sharding key values, AUTO_INCREMENT IDs and ON DUPLICATE KEY UPDATE.
 
 use crate::NameList;
 
 area! {
     "INSERT and REPLACE": InsertError
 
-    /// As on one server.
+    /// A row has more or fewer values than the statement has columns.
     ColumnCount { row: usize } = ER_WRONG_VALUE_COUNT_ON_ROW, Mistake, No:
         "Column count doesn't match value count at row {row}";
 
-    /// Without a value for it nobody knows where the row belongs.
+    /// The proxy needs the value of every sharding key column to choose the row's shard.
     KeyMissing { column: String, table: String } = ER_NO_DEFAULT_FOR_FIELD, Mistake, No:
-        "Field '{column}' doesn't have a default value; it says where a row of {table} belongs, so that the \
-         INSERT has to name it";
+        "Field '{column}' doesn't have a default value; it is part of the sharding key of {table}, so the \
+         INSERT must specify it";
 
-    /// The default is the server's affair, the place of the row is decided before.
+    /// The server evaluates defaults, but the proxy must choose the shard before the server sees the row.
     KeyDefault { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the sharding key column {column} of {table} must be given a value, not its default";
+        "Sharding key column {column} of {table} requires an explicit value, not its default";
 
-    /// Ids are made before a shard sees the row, and on one server after its values.
-    IdRead { column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a value of this INSERT reads the AUTO_INCREMENT column {column}; write the number instead";
+    /// The proxy generates IDs before the row reaches a shard, whereas a single server generates them after
+    /// evaluating the row's values. The expression would give a different result.
+    AutoIncrementRead { column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A value in this INSERT refers to AUTO_INCREMENT column {column}; use a literal number instead";
 
-    /// The value must be known before a shard is asked.
+    /// The proxy must know the value of the sharding key before it can choose a shard.
     KeyExpression { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the sharding key column {column} of {table} must be a literal or a parameter in an INSERT, not \
-         an expression";
+        "In an INSERT, sharding key column {column} of {table} must be a literal or a parameter, not an \
+         expression";
 
-    /// The server would store another value than the statement says (a date from a number, a text that is
-    /// cut, NULL in a NOT NULL column under IGNORE), so that the row would be looked for elsewhere. Give
-    /// the value in the column's own type.
-    KeyNotPlaced { value: String, column: String, table: String, why: &'static str }
+    /// The server would store a different value than the statement specifies (a number converted to a date, a
+    /// truncated string, NULL in a NOT NULL column with IGNORE), so later queries would search the wrong
+    /// shard. Supply the value in the column's own type.
+    InvalidKeyValue { value: String, column: String, table: String, why: &'static str }
         = ER_NOT_SUPPORTED_YET, Mistake, No:
-        "the value {value} of the sharding key column {column} of {table} cannot be placed: {why}";
+        "Cannot route value {value} of sharding key column {column} of {table}: {why}";
 
-    /// A sharding function by range or list has no partition for the value.
+    /// No partition of the table's RANGE or LIST sharding rule covers the value.
     NoPartition { table: String, values: NameList } = ER_NO_PARTITION_FOR_GIVEN_VALUE, Mistake, No:
-        "Table {table} has no partition for value {values}; add one to its sharding rule or give the \
-         list a DEFAULT partition";
+        "Table {table} has no partition for value {values}; add a partition to its sharding rule, or a \
+         DEFAULT partition to a LIST rule";
 
-    /// The row would have to move to another shard, which is done on copies of it. These give no ids (nor
-    /// LAST_INSERT_ID(x)), and have neither triggers nor foreign keys.
+    /// The row may have to move to another shard, so the statement runs as a staged write on temporary
+    /// tables. These do not generate IDs or set LAST_INSERT_ID(x), and have no triggers or foreign keys.
     DuplicateKeyUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ON DUPLICATE KEY UPDATE of the sharding key column {column} of {table} is not supported with \
-         IGNORE, RETURNING, AUTO_INCREMENT or triggers, or without a primary key; use UPDATE for it";
+        "ON DUPLICATE KEY UPDATE cannot change sharding key column {column} of {table} with IGNORE, \
+         RETURNING, AUTO_INCREMENT or triggers, or without a primary key; use UPDATE instead";
 
-    /// Ids of tables on several shards are drawn by the proxy, which must know which rows need one.
-    OddId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the AUTO_INCREMENT column {column} of {table} has a value that is not read before it runs; \
-         give a whole number, NULL, DEFAULT or nothing";
+    /// The proxy generates the IDs of sharded and reference tables, so it must know in advance which rows
+    /// need one.
+    UnsupportedIdValue { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The value for AUTO_INCREMENT column {column} of {table} cannot be determined before execution; \
+         specify an integer, NULL or DEFAULT, or omit the column";
 
-    /// A statement with subqueries or computed keys runs on a copy of its table first, where DEFAULT is NULL.
+    /// An INSERT with subqueries or computed sharding keys is first staged in a temporary table, where
+    /// DEFAULT becomes NULL.
     DefaultId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "DEFAULT for {column} of {table} among computed values is not supported under \
-         NO_AUTO_VALUE_ON_ZERO; give NULL for a new id, or 0";
+        "DEFAULT for column {column} of {table} cannot be combined with computed values under \
+         NO_AUTO_VALUE_ON_ZERO; specify NULL to generate an ID, or 0";
 
-    /// No shard knows which ids the others have: they are unique because all come from one sequence. Rows
-    /// that are restored had ids from it before. ON DUPLICATE KEY UPDATE, IGNORE and REPLACE with plain
-    /// values may give the id of a row that is there with the same sharding key.
-    GivenId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{column} of {table} is unique over the shards because the proxies give its values, so a \
-         statement cannot give a new one: leave the column out, or give NULL. To restore rows with their \
-         ids, use a proxy with explicit_ids = true in [proxy]";
+    /// No shard can check the IDs on other shards. They are unique because they all come from one sequence,
+    /// as did the IDs of rows that you restore. ON DUPLICATE KEY UPDATE, IGNORE and REPLACE with plain values
+    /// can specify the ID of an existing row that has the same sharding key.
+    ExplicitId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot insert an explicit value into column {column} of {table}, which is unique across shards \
+         only because the proxies generate its values; omit the column or specify NULL. To restore rows \
+         with their IDs, use a proxy with proxy.explicit_ids = true";
 
-    /// The same, where a row is there already.
-    GivenIdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ON DUPLICATE KEY UPDATE of {column} of {table} is not supported other than {column} = \
-         LAST_INSERT_ID({column}): its values are unique over the shards because the proxies give them";
+    /// No shard can check the IDs on other shards, so changing the ID of an existing row could create a
+    /// duplicate.
+    DuplicateIdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ON DUPLICATE KEY UPDATE cannot change column {column} of {table}, which is unique across shards \
+         only because the proxies generate its values; only {column} = LAST_INSERT_ID({column}) is allowed";
 
-    /// The column's type has no larger number.
+    /// The next AUTO_INCREMENT value does not fit the column's data type.
     IdsExhausted { max: u64 } = ER_AUTOINC_READ_FAILED, Mistake, No:
-        "Failed to read auto-increment value from storage engine: the column is full at {max}; give it \
-         a larger type";
+        "Failed to read auto-increment value from storage engine: the column has reached its maximum value \
+         {max}; change it to a larger type";
 
-    /// Ids come in blocks from the metadata service, and none came.
-    NoIds { why: String } = ER_AUTOINC_READ_FAILED, Unavailable, Later:
-        "no AUTO_INCREMENT value was given: {why}";
+    /// Proxies reserve blocks of IDs from the metadata service, and this proxy could not get a new block.
+    IdsUnavailable { why: String } = ER_AUTOINC_READ_FAILED, Unavailable, Later:
+        "Cannot generate an AUTO_INCREMENT value: {why}";
 
-    /// ON DUPLICATE KEY UPDATE runs where the row is, and the query's own columns are not there, but for
-    /// those that it inserts as they are into a column of the same type.
+    /// ON DUPLICATE KEY UPDATE runs on the shard of the target row, where the columns of the SELECT are not
+    /// available. The exception is a column that is inserted unchanged into a column of the same type.
     DuplicateFromSource { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ON DUPLICATE KEY UPDATE uses {column}, which is no column of {table}; insert the value and use \
-         VALUES(column)";
+        "ON DUPLICATE KEY UPDATE refers to {column}, which is not a column of {table}; insert the value and \
+         refer to it with VALUES(column)";
 
-    /// A subquery there may read reference tables where the rows are values for a sharded table. Any other
-    /// runs on copies, which give no ids and have no triggers or foreign keys: so not with AUTO_INCREMENT,
-    /// triggers, IGNORE, RETURNING, LAST_INSERT_ID(x) or views, nor without a primary key, nor where a
-    /// foreign key could see the difference. On MySQL it may not read the table that is filled.
+    /// In INSERT ... VALUES on a sharded table, the subquery can read reference tables. Any other subquery
+    /// makes the statement a staged write on temporary tables, which do not generate IDs and have no triggers
+    /// or foreign keys. That rules out AUTO_INCREMENT, triggers, IGNORE, RETURNING, LAST_INSERT_ID(x), views,
+    /// tables without a primary key, and cases where a foreign key would behave differently. On MySQL the
+    /// subquery cannot read the target table.
     DuplicateSubquery { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this subquery in ON DUPLICATE KEY UPDATE is not supported for {table}; read its value first, or \
-         insert the value and use VALUES(column)";
+        "This subquery in ON DUPLICATE KEY UPDATE is not supported for {table}; select its value first, or \
+         insert the value and refer to it with VALUES(column)";
 
-    /// Rows would come back from several shards. A DELETE can return them if it has subqueries, RAND and the
-    /// like in its WHERE alone, an INSERT if its rows are values or it has neither IGNORE nor ON DUPLICATE
-    /// KEY UPDATE.
+    /// Cross-shard DELETE supports RETURNING if subqueries and functions such as RAND() appear only in its
+    /// WHERE clause. Cross-shard INSERT supports it with VALUES, or without IGNORE and ON DUPLICATE KEY
+    /// UPDATE.
     Returning { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this RETURNING is not supported for {table}, which has rows on several shards; SELECT the rows \
-         in the same transaction";
+        "This RETURNING clause is not supported for {table}, which is stored on multiple shards; SELECT the \
+         rows in the same transaction";
 
-    /// Every shard would store another value.
-    ReferenceInsertDiffers = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "an INSERT into a reference table runs on every shard and must do the same everywhere: no RAND \
-         or UUID";
+    /// Each shard would store a different value. Compute the value first and insert it as a constant.
+    NondeterministicReferenceInsert = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "An INSERT into a reference table runs on every shard and must be deterministic; remove RAND(), \
+         UUID() and similar functions";
 
-    /// Its value is not one that the proxy knows.
+    /// The proxy cannot substitute the function's value in this statement.
     InsertSessionFunction = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this session function is not supported in an INSERT into a table with rows on several shards; \
-         read its value first";
+        "This session function is not supported in an INSERT into a sharded or reference table; select its \
+         value first";
 }

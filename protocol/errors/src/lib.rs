@@ -1,11 +1,11 @@
-//! The error catalogue: everything that the proxy itself can answer a client with an ERR packet.
+//! The error catalogue: every error that the proxy itself can return to a client in an ERR packet.
 //!
-//! Layer 0, pure. What a shard's server answers is passed on as it is and is not listed here. Each error is
-//! a variant with its fields, in the file of its area; beside it stand code, SQLSTATE, class, whether a
-//! retry can help, text, and the explanation that `docs/reference/errors.md` is generated from.
+//! Layer 0, no I/O. Errors from a shard's server are forwarded unchanged and are not listed here. Each error
+//! is an enum variant in the file of its area, declared with its code, SQLSTATE, class, retry advice, message
+//! and explanation. `docs/reference/errors.md` is generated from these declarations.
 //!
-//! A new error is a new variant in its area, and `UPDATE_DOCS=1 cargo test -p shardwright-errors`. The ERR
-//! packet is made in one place, `proxy/src/session/stop.rs`.
+//! To add an error, add a variant to its area and run `UPDATE_DOCS=1 cargo test -p shardwright-errors`. ERR
+//! packets are built in one place, `proxy/src/session/stop.rs`.
 
 #[macro_use]
 mod area;
@@ -49,7 +49,7 @@ pub use obstacle::{Obstacle, RuleObstacle};
 pub use prepare::PrepareError;
 pub use protocol::ProtocolError;
 pub use read::ReadError;
-pub use rights::RightsError;
+pub use rights::PrivilegeError;
 pub use session::SessionError;
 pub use settings::SettingError;
 pub use sql::SqlError;
@@ -72,7 +72,7 @@ areas! {
     Setting(SettingError),
     Admin(AdminError),
     Login(LoginError),
-    Rights(RightsError),
+    Privilege(PrivilegeError),
     Session(SessionError),
     Traffic(TrafficError),
     Protocol(ProtocolError),
@@ -80,32 +80,32 @@ areas! {
     Metadata(MetadataError),
 }
 
-/// An error of the proxy's own, for the client. One pointer wide, so that results stay small.
+/// An error that the proxy returns to a client. Boxed to one pointer, which keeps `Result`s small.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientError(Box<Cause>);
 
 impl ClientError {
-    /// Which error it is, with its fields.
+    /// Returns the specific error and its fields.
     pub fn cause(&self) -> &Cause {
         &self.0
     }
 
-    /// What the catalogue says of it.
+    /// Returns the error's catalogue entry.
     pub fn entry(&self) -> &'static Entry {
         self.0.entry()
     }
 
-    /// MySQL's number and SQLSTATE.
+    /// Returns the MySQL error number and SQLSTATE.
     pub fn code(&self) -> Code {
         self.entry().code
     }
 
-    /// Whose matter it is.
+    /// Returns the error class.
     pub fn class(&self) -> ErrorClass {
         self.entry().class
     }
 
-    /// Whether a retry can help.
+    /// Returns whether and how the client can retry.
     pub fn retry(&self) -> Retry {
         self.entry().retry
     }
@@ -125,26 +125,26 @@ impl fmt::Debug for ClientError {
 
 impl std::error::Error for ClientError {}
 
-/// Errors that many places report.
+/// Constructors for errors that are raised in many places.
 impl ClientError {
-    /// A table that is not in the catalog.
+    /// Error 1146: the table is not in the catalog.
     pub fn no_such_table(database: &str, table: &str) -> Self {
         let (database, table) = (database.to_string(), table.to_string());
         NameError::NoSuchTable { database, table }.into()
     }
 
-    /// A database that is not in the catalog.
+    /// Error 1049: the database is not in the catalog.
     pub fn unknown_database(database: &str) -> Self {
         let database = database.to_string();
         NameError::UnknownDatabase { database }.into()
     }
 
-    /// A name without a database, and none is current.
+    /// Error 1046: a name is unqualified and the session has no current database.
     pub fn no_database() -> Self {
         NameError::NoDatabase.into()
     }
 
-    /// A text that is no statement; `detail` says where and why.
+    /// Error 1064: a syntax error. `detail` gives its position and cause.
     pub fn syntax(detail: impl fmt::Display) -> Self {
         let detail = detail.to_string();
         SqlError::Syntax { detail }.into()

@@ -1,44 +1,47 @@
-//! Clients that are not let in.
+//! Errors for rejected client connections and failed authentication.
 
 area! {
-    "Login": LoginError
+    "Connection and authentication": LoginError
 
-    /// The user is unknown or the password is wrong.
+    /// The user does not exist or the password is wrong.
     AccessDenied { user: String, using_password: &'static str } = ER_ACCESS_DENIED_ERROR, Denied, No:
         "Access denied for user '{user}'@'%' (using password: {using_password})";
 
-    /// A DBA dropped the user while it was connected.
+    /// An administrator dropped the user while this session was connected.
     UserDropped { user: String } = ER_ACCESS_DENIED_ERROR, Denied, No:
-        "Access denied for user '{user}'@'%': it was dropped";
+        "Access denied for user '{user}'@'%': the user has been dropped";
 
-    /// The password that came encrypted with the proxy's public key cannot be decrypted.
-    UnreadablePassword = ER_ACCESS_DENIED_ERROR, Denied, No: "Access denied: the password is unreadable";
+    /// The client sent an RSA-encrypted password that the proxy cannot decrypt. Check that the client uses
+    /// this proxy's public key.
+    UnreadablePassword = ER_ACCESS_DENIED_ERROR, Denied, No: "Access denied: cannot decrypt the password";
 
-    /// The configuration wants TLS.
+    /// `proxy.require_tls` is enabled, and the client connected without TLS.
     InsecureTransport = ER_SECURE_TRANSPORT_REQUIRED, Denied, No:
         "Connections using insecure transport are prohibited (proxy.require_tls)";
 
-    /// A client sends a caching_sha2 password in clear over TLS, or encrypted with the server's key.
+    /// With caching_sha2_password, the client must send the password either over TLS or encrypted with the
+    /// server's RSA public key.
     NeedsTlsOrKey = CR_AUTH_PLUGIN_ERR, Denied, No:
-        "caching_sha2_password needs TLS or the server's public key: connect with TLS, or let the \
-         client ask for the key";
+        "caching_sha2_password requires TLS or the server's public key; connect with TLS, or allow public \
+         key retrieval in the client";
 
-    /// The client's first packets are not MySQL's.
+    /// The client's first packets are not a valid MySQL handshake.
     BadHandshake { detail: String } = ER_HANDSHAKE_ERROR, Mistake, No: "Bad handshake: {detail}";
 
-    /// The limit of client connections of this proxy is reached.
+    /// This proxy has reached its limit of client connections.
     TooManyConnections { max: usize } = ER_CON_COUNT_ERROR, Unavailable, Later:
         "Too many connections: proxy.max_connections = {max}";
 
-    /// `shardctl proxy drain` was called, or the proxy is about to end.
+    /// An administrator ran `shardctl proxy drain`, or the proxy is shutting down.
     Drained = ER_SERVER_SHUTDOWN, Unavailable, Later:
-        "Server shutdown in progress: this proxy is drained; connect to another one";
+        "Server shutdown in progress: this proxy is draining; connect to another proxy";
 
-    /// The operating system gave no random bytes for the greeting.
-    NoRandomNumbers = ER_UNKNOWN_ERROR, Internal, Later: "the proxy's system has no random numbers";
+    /// The handshake needs random bytes, and the operating system's random number generator failed.
+    NoRandomNumbers = ER_UNKNOWN_ERROR, Internal, Later:
+        "The proxy cannot get random bytes from the operating system";
 
-    /// Others of the same user have to leave first.
-    TooManyOfUser { user: String, max: usize } = ER_TOO_MANY_USER_CONNECTIONS, Unavailable, Later:
-        "User {user} already has {max} connections, as many as it may have here \
+    /// Close other connections of the same user, or raise the limit.
+    TooManyUserConnections { user: String, max: usize } = ER_TOO_MANY_USER_CONNECTIONS, Unavailable, Later:
+        "User {user} has reached the limit of {max} connections on this proxy \
          (proxy.connections_per_user_max)";
 }

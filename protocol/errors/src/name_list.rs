@@ -1,8 +1,8 @@
-//! Names in a text.
+//! Formatting of name lists in error messages.
 
 use std::fmt;
 
-/// Names of shards, tables or columns, shown with commas between them.
+/// A list of shard, table or column names, displayed comma-separated, or as `none` if empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NameList(Vec<String>);
 

@@ -1,80 +1,82 @@
-//! What is named is not there, or there already. The texts are the servers' own.
+//! Errors for unknown, duplicate or invalid names. Messages match the server's where it has the same error.
 
 use crate::NameList;
 
 area! {
-    "Names of databases, tables and shards": NameError
+    "Database, table and shard names": NameError
 
-    /// The catalog has no such table. A table that a server has without the catalog's knowledge is not
-    /// known through the proxy: `shardctl table import` takes it over. While a table is being made or
-    /// dropped, it is not there for anybody.
+    /// The table is not in the catalog. A table that was created directly on a shard is not visible through
+    /// the proxy until you run `shardctl table import`. A table is also invisible while it is being created
+    /// or dropped.
     NoSuchTable { database: String, table: String } = ER_NO_SUCH_TABLE, Mistake, No:
         "Table '{database}.{table}' doesn't exist";
 
-    /// The catalog has no such database. Databases are made by CREATE DATABASE through the proxy; one
-    /// that only a shard has is not known.
+    /// The database is not in the catalog. Create databases through the proxy; a database that exists only on
+    /// a shard is not visible.
     UnknownDatabase { database: String } = ER_BAD_DB_ERROR, Mistake, No: "Unknown database '{database}'";
 
-    /// The name of a database in COM_INIT_DB is not UTF-8; names are, whatever the session's character
-    /// set is.
+    /// The database name in COM_INIT_DB is not valid UTF-8. Names must be UTF-8 regardless of the session's
+    /// character set.
     DatabaseNotUtf8 = ER_BAD_DB_ERROR, Mistake, No: "Unknown database: the name is not UTF-8";
 
-    /// A name with letters beyond ASCII, in a statement on tables with rows on several shards, in one that
-    /// changes structure, where the catalog has such names too, or where the servers have
-    /// lower_case_table_names=1. Names are UTF-8 in the catalog: SET NAMES utf8mb4 first. Strings may be in
-    /// any character set.
-    NotUtf8 = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "names with letters beyond ASCII are read in UTF-8 only, and this connection's character set is \
-         another; SET NAMES utf8mb4";
+    /// The catalog stores names in UTF-8. A connection with another character set cannot use non-ASCII
+    /// identifiers in DDL, in statements on sharded or reference tables, when the catalog contains non-ASCII
+    /// names, or when the servers have `lower_case_table_names=1`. String literals can be in any character
+    /// set.
+    IdentifierNotUtf8 = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Non-ASCII identifiers require a UTF-8 connection character set; run SET NAMES utf8mb4";
 
-    /// The servers have lower_case_table_names=1, and a name has a capital that versions of them fold
-    /// differently, or to a letter of ASCII (`İ`, the Kelvin sign). Which table it means is not sure.
-    UnsureCapital { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the name {name} has a capital that servers with lower_case_table_names=1 do not all fold alike; \
-         write it in small letters";
+    /// Server versions convert a few uppercase characters to lowercase differently, or to an ASCII character
+    /// (`İ`, the Kelvin sign). With `lower_case_table_names=1` the proxy cannot determine which table such a
+    /// name refers to.
+    AmbiguousNameCase { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The name {name} contains an uppercase character that servers with lower_case_table_names=1 convert \
+         inconsistently; write the name in lowercase";
 
-    /// A table is named without its database, and the session has no current one: USE a database, or
-    /// write `database.table`.
+    /// A table name is not qualified and the session has no current database. Run USE, or write
+    /// `database.table`.
     NoDatabase = ER_NO_DB_ERROR, Mistake, No: "No database selected";
 
-    /// The session has left its database (it was dropped) while it has a transaction, temporary tables, locks
-    /// or the like on a shard: its connection there is still in an earlier one.
-    LeftDatabase = ER_NO_DB_ERROR, Mistake, No:
-        "No database selected; while the session has temporary tables, locks or the like, this statement \
-         needs one: USE a database";
+    /// The session's current database was dropped while the session held a transaction, temporary tables,
+    /// locks or other state on a shard. Its connection to that shard still has an earlier database selected.
+    CurrentDatabaseDropped = ER_NO_DB_ERROR, Mistake, No:
+        "No database selected; this statement requires one while the session holds temporary tables, locks \
+         or other state on a shard. Select a database with USE";
 
-    /// The proxies' own database is current, or is to be, in a transaction, or while the session has
-    /// temporary tables, locks or the like on a shard: its connection there cannot leave its database.
-    OwnDatabaseLater { database: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{database} cannot be the current database now: the session has a transaction, temporary tables, \
-         locks or the like on a shard; end these first, or USE another one and write {database}.sessions";
+    /// The `shardwright` database exists only in the proxy. A session that is pinned to a shard connection
+    /// cannot use it as the current database, because that connection cannot deselect its own database.
+    VirtualDatabasePinned { database: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{database} cannot be the current database while the session holds a transaction, temporary tables, \
+         locks or other state on a shard; release them first, or USE another database and qualify the table \
+         name, as in {database}.sessions";
 
-    /// CREATE DATABASE of a name that the catalog has.
+    /// CREATE DATABASE names a database that is already in the catalog.
     DatabaseExists { database: String } = ER_DB_CREATE_EXISTS, Mistake, No:
         "Can't create database '{database}'; database exists";
 
-    /// DROP DATABASE of a name that the catalog does not have.
+    /// DROP DATABASE names a database that is not in the catalog.
     DatabaseMissing { database: String } = ER_DB_DROP_EXISTS, Mistake, No:
         "Can't drop database '{database}'; database doesn't exist";
 
-    /// CREATE TABLE, CREATE VIEW or RENAME to a name that the catalog has.
+    /// CREATE TABLE, CREATE VIEW or RENAME uses a name that is already in the catalog.
     TableExists { table: String } = ER_TABLE_EXISTS_ERROR, Mistake, No: "Table '{table}' already exists";
 
-    /// DROP TABLE (over MySQL DROP VIEW too) of names that the catalog does not have. Those that it has
-    /// are dropped.
+    /// DROP TABLE (on MySQL, also DROP VIEW) lists names that are not in the catalog. The listed objects that
+    /// do exist are dropped.
     UnknownTables { tables: String } = ER_BAD_TABLE_ERROR, Mistake, No: "Unknown table '{tables}'";
 
-    /// DROP VIEW of names that the catalog does not have, over MariaDB. MySQL says it as of tables.
+    /// DROP VIEW lists names that are not in the catalog. This error is for MariaDB shards; with MySQL shards
+    /// the error is `UnknownTables`.
     UnknownViews { views: String } = ER_UNKNOWN_VIEW, Mistake, No: "Unknown VIEW: '{views}'";
 
-    /// DROP TABLE or DROP VIEW that has a name twice.
-    NamedTwice { table: String } = ER_NONUNIQ_TABLE, Mistake, No: "Not unique table/alias: '{table}'";
+    /// DROP TABLE or DROP VIEW lists the same name twice.
+    DuplicateTableName { table: String } = ER_NONUNIQ_TABLE, Mistake, No: "Not unique table/alias: '{table}'";
 
-    /// DROP TABLE of a view.
+    /// DROP TABLE names a view.
     IsView { view: String } = ER_IT_IS_A_VIEW, Mistake, No: "'{view}' is a view; use DROP VIEW";
 
-    /// A sharding rule or CREATE DATABASE ... ON names a shard that the catalog does not have. `SHOW
-    /// SHARDS` lists them.
+    /// A sharding rule or CREATE DATABASE ... ON names a shard that is not in the catalog. `SHOW SHARDS`
+    /// lists the shards.
     UnknownShard { shard: String, shards: NameList } = ER_NOT_SUPPORTED_YET, Mistake, No:
-        "there is no shard {shard}; the shards are {shards}";
+        "There is no shard {shard}; the shards are {shards}";
 }

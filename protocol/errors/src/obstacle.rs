@@ -1,7 +1,7 @@
-//! Why a statement cannot be spread over shards, for `ReadError::NeedsSeveral` and EXPLAIN SHARD, and why a
-//! table cannot have a sharding rule.
+//! Reasons why a statement cannot be pushed down to multiple shards (shown by
+//! `ReadError::NeedsMultipleShards` and EXPLAIN SHARD), and reasons why a sharding rule is rejected.
 
-/// One obstacle as the documentation shows it.
+/// The message fragment and explanation of one reason, for the error reference.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ObstacleEntry {
     pub text: &'static str,
@@ -15,7 +15,7 @@ macro_rules! obstacles {
     )+) => {
         $(#[doc = $about])+
         #[derive(Debug, Clone, PartialEq, Eq)]
-        #[allow(missing_docs, reason = "the explanation says what the fields are")]
+        #[allow(missing_docs, reason = "the variant's explanation covers its fields")]
         pub enum $name {
             $($(#[doc = $explanation])+ $variant $({ $($field: $type),+ })?,)+
         }
@@ -37,142 +37,145 @@ macro_rules! obstacles {
 }
 
 obstacles! {
-    /// Why several shards cannot run a statement each for itself.
+    /// The reason why the shards cannot execute a statement independently of each other.
     Obstacle:
 
-    /// Sorting, grouping, limiting, removing duplicates or combining queries needs all rows in one place.
+    /// Sorting, grouping, LIMIT, DISTINCT and set operations need the rows of all shards together.
     Clause { clause: &'static str }: "it has {clause}";
 
-    /// An aggregate or window function of each shard's rows is not one of all rows.
+    /// An aggregate or window function over one shard's rows differs from the result over all rows.
     Aggregate: "it has an aggregate or window function";
 
-    /// ROW_NUMBER-like counters, RAND with a seed and sequences would begin anew on every shard.
-    Counter { function: String }: "each shard would count for itself in {function}";
+    /// Row counters, seeded RAND() and sequences would restart on every shard.
+    Counter { function: String }: "each shard would evaluate {function} with its own state";
 
-    /// A stored or loaded function may be an aggregate, or read tables of which a shard has a part.
-    UnknownFunction { function: String }:
-        "it calls {function}, which is not known to look at one row at a time";
+    /// A stored or loadable function may be an aggregate, or may read tables of which each shard has only a
+    /// part.
+    UnknownFunction { function: String }: "it calls {function}, which is not known to be a scalar function";
 
-    /// A reference table has the same rows on every shard: each would give those that find no partner
-    /// there.
-    OuterJoin { kept: String }: "the outer join keeps rows of {kept}, which every shard has";
+    /// A reference table has the same rows on every shard, so each shard would return the rows that have no
+    /// local match.
+    OuterJoin { table: String }: "the outer join preserves rows of {table}, which is on every shard";
 
-    /// The subquery would see the rows of one shard.
-    Subquery { table: String }: "the sharded table {table} stands in a subquery";
+    /// The subquery would see only one shard's rows.
+    Subquery { table: String }: "sharded table {table} is used in a subquery";
 
-    /// Rows that belong together may be on different shards, unless each column of the sharding key of
-    /// one table equals that of the other.
+    /// Matching rows can be on different shards unless the join equates every sharding key column of one
+    /// table with that of the other.
     NotJoinedOnKey { left: String, right: String }:
-        "{left} and {right} are not joined on their whole sharding keys";
+        "{left} and {right} are not joined on their full sharding keys";
 
-    /// `@a := 1` and the like would be set by each shard; on MySQL each would warn of SQL_CALC_FOUND_ROWS.
+    /// Each shard would perform assignments such as `@a := 1` separately. On MySQL, each shard would also
+    /// warn about SQL_CALC_FOUND_ROWS.
     SessionState: "it sets session state";
 
-    /// @@port, VERSION() and the like: several shards would give several values in one answer.
-    ServerValue: "it asks for a value that each server has for itself";
+    /// `@@port`, VERSION() and similar values can differ between shards, so one result would contain several
+    /// values.
+    ServerValue: "it reads a server-specific value";
 
-    /// The parser is known to read some constructs in another way than servers do; conditions beside them
-    /// do not count as keys.
-    UnreadSyntax: "its syntax is not read for routing";
+    /// The proxy's parser is known to interpret some constructs differently from the servers. Conditions in
+    /// such a statement are not used for routing.
+    AmbiguousSyntax: "its syntax cannot be analyzed for routing";
 
-    /// UPDATE and DELETE with these change rows that depend on rows of other shards.
+    /// An UPDATE or DELETE with such a clause modifies rows depending on rows of other shards.
     WriteWith { verb: &'static str, what: &'static str }: "the {verb} has {what}";
 
-    /// The single table is on one shard; the other rows are elsewhere too.
-    SingleTable: "it combines a single table with rows of other shards";
+    /// An unsharded table is stored on one shard, but the statement also needs rows from other shards.
+    UnshardedTable: "it combines an unsharded table with rows of other shards";
 }
 
 obstacles! {
-    /// Why a table cannot be placed by a rule.
+    /// The reason why a sharding rule is not valid for a table.
     RuleObstacle:
 
-    /// The rule itself is wrong: its syntax, its bounds, or shards that are not there.
+    /// The rule has a syntax error or invalid bounds, or names a shard that does not exist.
     Rule { why: String }: "{why}";
 
-    /// The names are those of columns, and a key of more would cost each statement.
-    KeyColumns { max: usize }: "a sharding key has 1 to {max} columns";
+    /// The number of key columns is limited because every statement must evaluate them for routing.
+    KeyColumns { max: usize }: "a sharding key must have 1 to {max} columns";
 
-    /// Sharding keys are columns of the table.
-    NoColumn { column: String }: "there is no column {column}";
+    /// A sharding key must consist of columns of the table.
+    NoColumn { column: String }: "unknown column {column}";
 
-    /// Each column counts once.
-    Twice { column: String }: "the column {column} stands twice in the sharding key";
+    /// Each column can appear only once in a sharding key.
+    DuplicateColumn { column: String }: "column {column} appears twice in the sharding key";
 
-    /// A value in a unique key may be on any shard, unless the key says on which.
+    /// Unless a unique key includes the sharding key, duplicate values could be stored on different shards.
     UniqueKey { key: String, columns: String, missing: String }:
-        "the unique key {key} ({columns}) does not contain the sharding key column {missing}, so no shard \
-         could tell whether a value is unique; add the column to the key, make it a plain index, or shard \
+        "unique key {key} ({columns}) does not contain the sharding key column {missing}, so uniqueness \
+         cannot be enforced across shards; add the column to the key, make the index non-unique, or shard \
          by another column";
 
-    /// The server computes it after the row has been sent to its shard.
+    /// The server computes a generated column after the proxy has already chosen the shard.
     Generated { column: String }:
-        "{column} is a generated column; the proxy does not know its value when a row is inserted";
+        "{column} is a generated column, so the proxy does not know its value when a row is inserted";
 
-    /// Rows would no longer be where their key says.
+    /// The server would change the sharding key without moving the row.
     OnUpdate { column: String, clock: String }:
-        "{column} has ON UPDATE {clock}: the server would change it with any UPDATE of the row, which \
-         would no longer be where its key says";
+        "{column} has ON UPDATE {clock}, so any UPDATE would change the sharding key and leave the row on \
+         the wrong shard";
 
-    /// What is equal to the server must be equal to the proxy.
+    /// The proxy must compare key values exactly as the server does, and implements only some collations.
     Collation { column: String, collation: String }:
-        "{column} has the collation {collation}, whose equality Shardwright does not know exactly; use a \
-         _bin, _general_ci or _unicode_ci collation of utf8mb4 for it";
+        "{column} uses collation {collation}, which is not supported for sharding keys; use a _bin, \
+         _general_ci or _unicode_ci collation of utf8mb4";
 
-    /// Floating-point numbers and the like are not equal to what they are written as.
-    NotExact { column: String, data_type: String }:
-        "{column} is of type {data_type}, which cannot be compared exactly; a sharding key may be an \
-         integer, DECIMAL, DATE, DATETIME, CHAR, VARCHAR, BINARY, VARBINARY or UUID";
+    /// A stored floating-point or similar value may differ from the literal in a statement.
+    InexactType { column: String, data_type: String }:
+        "{column} is of type {data_type}, which cannot be compared exactly; a sharding key column must be \
+         an integer, DECIMAL, DATE, DATETIME, CHAR, VARCHAR, BINARY, VARBINARY or UUID";
 
-    /// Versions of servers sort UUIDs differently, and not as they are written.
-    NoOrder { column: String }:
-        "{column} is a UUID, and servers sort these in their own ways; SHARD BY HASH ({column})";
+    /// Server versions sort UUIDs differently, and not in the order of their text form.
+    UnorderedType { column: String }:
+        "{column} is a UUID, whose sort order depends on the server; use SHARD BY HASH ({column})";
 
-    /// WITH names a table whose rows these are to live with.
-    WithNothing { table: String }: "WITH {table}: there is no such table";
+    /// WITH must name an existing table to colocate the new table with.
+    WithUnknownTable { table: String }: "WITH {table}: the table does not exist";
 
-    /// A table that is on one shard has no rule to share.
+    /// Only a sharded table has a sharding rule to share.
     WithUnsharded { table: String }: "WITH {table}: that table is not sharded";
 
-    /// Tables are colocated by equal keys.
-    WithOther { table: String }:
-        "WITH {table}: the function or the types of the keys differ, so equal keys would not live \
-         together";
+    /// Tables in a table group must map equal keys to the same shard.
+    WithMismatch { table: String }:
+        "WITH {table}: the sharding function or the key types differ, so rows with equal keys would not be \
+         colocated";
 
-    /// A trigger sees one shard. On tables with rows on several it may compute columns of its row from that
-    /// row, constants and functions that are known, and refuse the row with SIGNAL. Its statements on other
-    /// rows must each name one table of its database, with lists of columns and without joins.
+    /// A trigger sees only one shard. On a sharded table it can compute columns of its row from that row,
+    /// constants and known functions, and reject the row with SIGNAL. Each statement on other rows must name
+    /// a single table in the same database, list its columns, and have no joins.
     Trigger { trigger: String, event: String }:
-        "its trigger {trigger} ({event}) does more than compute columns of its row or refuse it, in ways \
-         that are not known to stay on the row's shard; do its work in the client's statements";
+        "trigger {trigger} ({event}) does more than compute columns of its row or reject the row, and may \
+         need data on other shards; move its logic into the application";
 
-    /// It may read reference tables, and use the rows with its row's key in tables of the same group.
+    /// A trigger can read reference tables, and access rows with the same sharding key in tables of the same
+    /// table group.
     TriggerBeyondShard { trigger: String, table: String, why: &'static str }:
-        "its trigger {trigger} runs inside one server and uses {table}, {why}";
+        "trigger {trigger} runs on one shard and uses {table}, {why}";
 
-    /// The row would no longer be where its key says.
+    /// The trigger would change the sharding key after the proxy has chosen the shard.
     TriggerSetsKey { trigger: String, column: String }:
-        "its trigger {trigger} sets {column}, which the table is sharded by, and the row would not be \
-         where its key says";
+        "trigger {trigger} sets {column}, which is part of the sharding key, and would leave the row on the \
+         wrong shard";
 
-    /// A server gives an id behind the trigger, which sees 0 there; and what a trigger gives may be the id
-    /// of a row on another shard.
+    /// A single server generates the ID after a BEFORE trigger, which sees 0, but the proxy generates it
+    /// earlier. An ID that a trigger assigns could also duplicate one on another shard.
     TriggerUsesId { trigger: String, column: String }:
-        "its trigger {trigger} uses NEW.{column}, whose values come from the metadata service: leave the \
-         column out, or read it in an AFTER trigger";
+        "trigger {trigger} uses NEW.{column}, whose values come from the metadata service; remove the \
+         reference, or read the column in an AFTER trigger";
 
-    /// A reference table has the same rows on every shard.
-    TriggerOfCopies { trigger: String }:
-        "its trigger {trigger} would run for each copy of a row by itself, and copies could come to \
-         differ; do its work in the client's statements";
+    /// A reference table must have identical rows on every shard.
+    TriggerOnReference { trigger: String }:
+        "trigger {trigger} would run separately on each copy of the reference table, and the copies could \
+         diverge; move its logic into the application";
 
-    /// A reference table has the same rows on every shard.
-    DefaultDiffers { column: String, function: String }:
-        "the default of {column} calls {function}(), which would give each copy of a row another value";
+    /// A reference table must have identical rows on every shard.
+    NondeterministicDefault { column: String, function: String }:
+        "the default of {column} calls {function}(), which would give each copy of a row a different value";
 
-    /// Rows would no longer be where their key says.
+    /// The server would change the sharding key without moving the row.
     ForeignKey { clause: &'static str, refers_to: String, column: String, table: String }:
-        "{clause} of the foreign key to {refers_to} would let the server change {column}, which {table} \
-         is sharded by, and the row would no longer be where its key says";
+        "{clause} of the foreign key to {refers_to} would change {column}, which is part of the sharding \
+         key of {table}, and leave the row on the wrong shard";
 }
 
 impl From<RuleObstacle> for String {

@@ -1,217 +1,231 @@
-//! Reads that need more than one shard, and statements of which Shardwright does not know what they need.
+//! Errors for cross-shard queries and for statements that the planner cannot route.
 
 use crate::{NameList, Obstacle};
 
 area! {
-    "Reads over several shards": ReadError
+    "Cross-shard queries": ReadError
 
-    /// The conditions do not name one shard, and several cannot each do their part: the obstacles are
-    /// listed below. `EXPLAIN SHARD` shows what a statement needs.
-    NeedsSeveral { shards: NameList, obstacle: Obstacle, keys: NameList }
+    /// The conditions do not restrict the statement to one shard, and the shards cannot execute it
+    /// independently. The section "Reasons a statement cannot be pushed down" of the error reference lists
+    /// the causes. `EXPLAIN SHARD` shows how a statement is routed.
+    NeedsMultipleShards { shards: NameList, obstacle: Obstacle, keys: NameList }
         = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "This statement needs shards {shards} and cannot be spread over them yet: {obstacle}. Give \
-         the sharding key as a constant: {keys}";
+        "This statement needs shards {shards} and cannot be pushed down to them: {obstacle}. Specify the \
+         sharding key as a constant: {keys}";
 
-    /// Such a statement runs on copies of the rows, which come together on one shard. What reads rows in
-    /// another way than by the statement's own tables, or must leave something behind where they are,
-    /// cannot.
+    /// The proxy executes such a statement by copying the rows into temporary tables on one shard. That does
+    /// not work if the statement reads rows other than through its own table references, or must have side
+    /// effects on the shards that store the rows.
     CannotGather { why: String, block: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement needs rows of several shards together ({why}), and they cannot be copied to one \
-         of them: {block}; give the sharding key as a constant, or read the parts one after the other";
+        "This cross-shard statement needs its rows gathered on one shard ({why}), which is not possible: \
+         {block}; specify the sharding key as a constant, or split it into separate queries";
 
-    /// Each shard has all rows of a reference table, and a lock on one of them alone would not keep out who
-    /// locks them on another. Unless each shard can run the whole statement, it needs copies for that.
+    /// Every shard has a copy of a reference table, so a lock on one copy would not block sessions that lock
+    /// another. Unless each shard can execute the whole statement, locking all copies requires gathering the
+    /// rows into temporary tables.
     ReferenceLock { table: String, block: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "FOR UPDATE has to lock reference rows of {table} on every shard, and this statement cannot: \
-         {block}; lock them with a SELECT of their own, or take a shared lock";
+        "FOR UPDATE must lock rows of reference table {table} on every shard, which is not possible for \
+         this statement: {block}; lock them with a separate SELECT, or use a shared lock";
 
-    /// Groups, an order or a join of it span shards. It is computed from copies, for reads.
-    WholeView { view: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the view {view} needs rows of several shards together; read it with a SELECT";
+    /// The view groups, sorts or joins rows across shards. The proxy evaluates it on temporary tables, which
+    /// is possible only for reads.
+    CrossShardView { view: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Evaluating the view {view} requires a cross-shard query; use it only in SELECT";
 
-    /// Copying rows between shards is bounded, so that one statement cannot fill a server.
+    /// The amount of data that a cross-shard query copies into temporary tables is limited, so that one
+    /// statement cannot fill a server.
     GatherLimit { max: u64, what: &'static str, setting: &'static str }
         = ER_CAPACITY_EXCEEDED, Unsupported, No:
-        "this statement would copy more than {max} {what} between shards ([pool] {setting}); give the \
-         sharding key or conditions that leave fewer rows, or raise the limit";
+        "This statement would copy more than {max} {what} between shards (pool.{setting}); add the sharding \
+         key or more selective conditions, or raise the limit";
 
-    /// Copying rows between shards holds connections, and room on a server. A transaction whose connections
-    /// were being read from is rolled back.
-    GatherTime { ms: u64 } = ER_CAPACITY_EXCEEDED, Unsupported, No:
-        "this statement has copied rows between shards for more than {ms} ms ([pool] gather_timeout_ms); \
-         give the sharding key or conditions that leave fewer rows, or raise the limit";
+    /// Copying rows into temporary tables holds connections and server space, so its duration is limited. If
+    /// the rows were being read on the connections of a transaction, that transaction is rolled back.
+    GatherTimeout { ms: u64 } = ER_CAPACITY_EXCEEDED, Unsupported, No:
+        "This statement spent more than {ms} ms copying rows between shards (pool.gather_timeout_ms); add \
+         the sharding key or more selective conditions, or raise the limit";
 
-    /// Temporary tables would be written to the binary log in the other formats.
-    GatherLogged { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement needs rows of several shards copied to shard {shard}, whose binlog_format is not \
-         ROW, so that the copies would be written to its binary log; SET GLOBAL binlog_format = 'ROW' \
-         there";
+    /// The query copies rows into temporary tables on this shard. With any other binlog format, those tables
+    /// would be written to the binary log.
+    GatherBinlogFormat { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cross-shard queries require binlog_format=ROW on shard {shard}; run SET GLOBAL binlog_format = \
+         'ROW' on that shard";
 
-    /// The copies are temporary tables of the same definition, which some definitions do not allow.
+    /// The temporary table needs the same definition as the original, and some definitions are not allowed
+    /// for temporary tables.
     GatherDefinition { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} cannot be copied to another shard, which this statement needs: {why}; give the sharding \
-         key as a constant";
+        "This cross-shard statement must copy {table} into a temporary table, which is not possible: {why}; \
+         specify the sharding key as a constant";
 
-    /// On MySQL shards. Its text alone would make doubles and strings of decimals, dates and bytes.
+    /// MySQL stores typed values in JSON documents. Copying this document as text would turn its decimals,
+    /// dates or binary values into doubles and strings. The error occurs only with MySQL shards.
     InexactJson { why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a JSON document cannot be copied to another shard as it is, which this statement needs: {why}; \
-         give the sharding key as a constant, or store the document as its text says it: \
-         CAST(CAST(... AS CHAR) AS JSON)";
+        "This cross-shard statement must copy a JSON document that cannot be copied exactly: {why}; specify \
+         the sharding key as a constant, or normalize the stored document with CAST(CAST(... AS CHAR) AS \
+         JSON)";
 
-    /// Both tables would have to be on one shard, or be sharded by the same key.
+    /// This statement requires both tables to be on the same shard, or to be sharded by the same key.
     DifferentShards { left: String, right: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{left} and {right} live on different shards and cannot be combined yet; read one after the \
-         other";
+        "{left} and {right} are on different shards and cannot be combined in this statement; query them \
+         separately";
 
-    /// Servers sort texts by their first bytes, so that equal ones need not follow each other. Nothing was
-    /// known of their length before.
-    SortedInPart = ER_UNKNOWN_ERROR, Aborted, Statement:
-        "texts of the groups are longer than what servers sort by (max_sort_length); repeat the statement, \
-         which runs on copies then";
+    /// Servers sort strings by their first `max_sort_length` bytes, so equal values may not be adjacent and
+    /// the shards' results cannot be merged. The proxy could not know the lengths in advance.
+    GroupKeyTooLong = ER_UNKNOWN_ERROR, Aborted, Statement:
+        "Cross-shard grouping found strings longer than max_sort_length; retry the statement, which will \
+         then use temporary tables";
 
-    /// Whether a server cuts such a sum depends on its plan. Rows of other groups were sent already.
-    LongSum = ER_UNKNOWN_ERROR, Aborted, Statement:
-        "a sum over several shards has more than 65 digits; repeat the statement, which runs on copies then";
+    /// Whether a server truncates such a sum depends on its execution plan, so the proxy cannot compute it.
+    /// Rows of other groups had already been sent to the client.
+    SumTooLong = ER_UNKNOWN_ERROR, Aborted, Statement:
+        "A cross-shard SUM exceeds 65 digits; retry the statement, which will then use temporary tables";
 
-    /// A floating-point number is out of range or too near to that of HAVING, a sorted GROUP_CONCAT
-    /// meets NULL or a text that is longer than group_concat_max_len, or its value is longer than
-    /// max_allowed_packet or 64 MiB. Rows of other groups were sent already.
-    NotFolded = ER_UNKNOWN_ERROR, Aborted, Statement:
-        "an aggregate over several shards has a value that only one server computes exactly; repeat the \
-         statement, which runs on copies then";
+    /// A floating-point value is out of range or too close to the value in HAVING, a sorted GROUP_CONCAT
+    /// encountered NULL or a string longer than `group_concat_max_len`, or its result exceeds
+    /// `max_allowed_packet` or 64 MiB. Rows of other groups had already been sent to the client.
+    InexactAggregate = ER_UNKNOWN_ERROR, Aborted, Statement:
+        "The proxy cannot compute a cross-shard aggregate exactly for these values; retry the statement, \
+         which will then use temporary tables";
 
-    /// Sequences, and stored functions that use tables, are on the default shard of their database.
+    /// Sequences, and stored functions that use tables, exist only on the default shard of their database.
     OnDefaultShard { object: String, shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{object} is on shard {shard} alone, and this statement runs where its rows are; get the value with \
-         a statement of its own, as in SELECT ... INTO @value";
+        "{object} exists only on shard {shard}, but this statement runs on the shards that store its rows; \
+         fetch the value in a separate statement, such as SELECT ... INTO @value";
 
-    /// Statements that are passed on unread go to one shard.
-    NotOnOneShard { what: &'static str, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{what} is not supported on {table}, which has rows on several shards; use SELECT, INSERT, \
-         UPDATE or DELETE, or a single table";
+    /// The proxy forwards this type of statement without parsing it, so all its tables must be on one shard.
+    RequiresSingleShard { what: &'static str, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot run {what} on {table}, which is stored on multiple shards; use SELECT, INSERT, UPDATE or \
+         DELETE, or an unsharded table";
 
-    /// Each shard is asked over a connection of its own, which would wait for the rows that the session's
-    /// transaction has locked. Under LOCK TABLES it is the session's, where nothing may be assigned.
-    ExplainSeveral { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "EXPLAIN of a statement on {table}, which has rows on several shards, is for reads and changes of \
-         rows, locks none in a transaction, and under LOCK TABLES assigns nothing and calls no stored code; \
-         use EXPLAIN SHARD";
+    /// The proxy runs EXPLAIN on a separate connection to each shard, which would wait for rows that the
+    /// session's own transaction has locked. Under LOCK TABLES it uses the session's connections, whose state
+    /// must not change.
+    CrossShardExplain { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cross-shard EXPLAIN on {table} supports only queries and DML that lock no rows in a transaction \
+         and, under LOCK TABLES, assign no variables and call no stored programs; use EXPLAIN SHARD";
 
-    /// The proxy counts the rows of several shards itself then, and sends them the statement unchanged.
+    /// With `sql_select_limit`, the proxy counts the rows itself and sends the statement to the shards
+    /// unchanged, so it cannot substitute the values of session functions.
     SessionFunction = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "session functions such as USER() in a read of several shards are not supported under \
-         sql_select_limit; say LIMIT in the statement";
+        "Session functions such as USER() are not supported in a cross-shard query while sql_select_limit \
+         is set; use a LIMIT clause instead";
 
-    /// Each shard would set it to its last row.
+    /// Each shard would set a different value, from the last row that it processed.
     LastInsertId = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "LAST_INSERT_ID(expression) in a statement on several shards would have a value of each; give \
-         the sharding key as a constant, or assign the value by itself";
+        "LAST_INSERT_ID(expression) is not supported in this cross-shard statement; specify the sharding \
+         key as a constant, or set the value in a separate statement";
 
-    /// The names of such functions are replaced in the text where they stand plainly; in quotes they may
-    /// be names of columns.
+    /// The proxy evaluates these functions by replacing them in the statement text. It does not replace
+    /// quoted names, which could be column names.
     QuotedFunction = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "FOUND_ROWS(), CONNECTION_ID() and the like are given by the proxy where their names stand \
-         without quotes; take the quotes away";
+        "FOUND_ROWS(), CONNECTION_ID() and similar functions are not supported with a quoted name; remove \
+         the quotes";
 
-    /// A cursor lives on one server. Drivers open one when a fetch size is set.
+    /// A server-side cursor exists on a single server. Drivers open one when a fetch size is set.
     Cursor = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a cursor over rows of several shards is not supported yet; read the result without a cursor \
-         (no fetch size)";
+        "Cursors are not supported for cross-shard queries; read the result without a cursor (do not set a \
+         fetch size)";
 
-    /// The file would be on a machine that the client does not know.
+    /// The file would be written on a shard's host, which the client does not know.
     IntoFile = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "INTO OUTFILE and INTO DUMPFILE write a file on a shard's machine; select the rows and write \
-         the file where the client runs";
+        "INTO OUTFILE and INTO DUMPFILE are not supported; select the rows and write the file on the client";
 
-    /// Sessions exclude each other only if all of them ask the same server.
+    /// Named locks provide mutual exclusion only if all sessions acquire them on the same server.
     NamedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "GET_LOCK and the like are kept by one shard, and can stand beside tables of others only in a plain \
-         read outside of a transaction and without shardwright_consistent_read; SELECT GET_LOCK(...) by \
-         itself";
+        "GET_LOCK() and related functions run on one shard, and can be combined with tables on other shards \
+         only in a plain read outside a transaction and without shardwright_consistent_read; run SELECT \
+         GET_LOCK(...) separately";
 
-    /// IS_USED_LOCK() gives a connection to the shard that keeps the lock, which is no session here.
-    UsedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "IS_USED_LOCK() would give the number of a connection to a shard, not of a session; ask \
-         IS_USED_LOCK(...) = CONNECTION_ID(), or IS_USED_LOCK(...) IS NULL";
+    /// The server identifies the lock holder by its own connection ID, which does not correspond to a client
+    /// session of the proxy.
+    IsUsedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "IS_USED_LOCK() would return the ID of a shard connection instead of a session; use \
+         IS_USED_LOCK(...) = CONNECTION_ID() or IS_USED_LOCK(...) IS NULL";
 
-    /// information_schema of a shard knows that shard's objects.
-    SchemaApart { one: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "no shard's information_schema knows all that this statement may ask about: {one} and {other} \
-         live on different shards. Name one database or table as a constant (WHERE TABLE_SCHEMA = '...' \
-         AND TABLE_NAME = '...'), or use SHOW";
+    /// Each shard's information_schema describes only the objects on that shard.
+    InformationSchemaSplit { one: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This information_schema query cannot run on a single shard: {one} and {other} are on different \
+         shards. Restrict it to one database or table (WHERE TABLE_SCHEMA = '...' AND TABLE_NAME = '...'), \
+         or use SHOW";
 
-    /// Each shard would answer for itself.
-    SchemaBesideShards = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a statement on several shards cannot ask information_schema; read from it before";
+    /// Each shard would read its own information_schema and get a different result.
+    InformationSchemaJoin = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A cross-shard statement cannot read information_schema; query it in a separate statement";
 
-    /// mysql, performance_schema and sys describe one server.
+    /// The `mysql`, `performance_schema` and `sys` schemas describe a single server.
     SystemSchema = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a sharded table cannot be combined with the server's own schemas; read one after the other";
+        "A sharded table cannot be combined with system schemas in one statement; query them separately";
 
-    /// Statements on sharded tables are parsed, others are passed on unread.
+    /// The proxy must parse statements on sharded tables, and its parser does not support this syntax.
+    /// Statements on unsharded tables are forwarded without parsing.
     UnknownSyntax { table: String, detail: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Shardwright's parser does not know this syntax, which it must to route a statement on {table} \
-         ({detail}); write it in another way";
+        "Shardwright cannot parse this statement on {table} in order to route it ({detail}); rewrite it \
+         with different syntax";
 
-    /// Relevance counts the rows that have a word and those that have not, of one shard only. It also decides
-    /// which rows a search in natural language finds.
-    Relevance = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "MATCH ... AGAINST in a statement over several shards would weigh words by the rows of one \
-         shard or copy; use it IN BOOLEAN MODE, as a condition of WHERE alone";
+    /// Relevance depends on how many rows contain each word, and each shard or temporary table would count
+    /// only its own rows. Relevance also determines which rows a natural language search returns.
+    FullTextRelevance = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "MATCH ... AGAINST relevance is not supported in a cross-shard statement; use IN BOOLEAN MODE, and \
+         only as a WHERE condition";
 
-    /// Temporary tables live on one connection to one shard. Rows of other shards are copied there, which
-    /// is possible outside of transactions, and helps where they are only read.
-    BesideTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} is a temporary table, which cannot be used in this way beside rows of other shards; read it \
-         outside of a transaction and without shardwright_consistent_read, or alone in IN (SELECT ...)";
+    /// A temporary table exists on a single connection to a single shard. The proxy can copy rows from other
+    /// shards to that connection, but only outside a transaction and only if the statement does not modify
+    /// them.
+    CrossShardTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Temporary table {table} cannot be combined with rows of other shards in this way; read it outside \
+         a transaction and without shardwright_consistent_read, or on its own in IN (SELECT ...)";
 
-    /// The parser's depth and the number of its operators are bounded.
+    /// The proxy's parser limits the nesting depth and the number of operators in a statement.
     TooComplex { what: &'static str, max: usize } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the statement has more than {max} {what}; split it";
+        "The statement has more than {max} {what}; split it into smaller statements";
 
-    /// A table that were overlooked could lead to a wrong answer.
-    UnclearTables = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Shardwright does not understand every table reference of this statement, and it uses a sharded \
-         table; simplify its FROM clause";
+    /// The proxy rejects the statement because overlooking a table could produce a wrong result.
+    UnresolvedTables = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Shardwright cannot resolve every table reference in this statement, which uses a sharded table; \
+         simplify the FROM clause";
 
-    /// FULL JOIN, LATERAL, table functions and the like.
+    /// Constructs such as FULL JOIN, LATERAL and table functions are not supported in this statement.
     UnsupportedConstruct { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Shardwright does not support {what} together with sharded tables; write it in another way";
+        "Shardwright does not support {what} with sharded tables; rewrite the statement";
 
-    /// Servers differ in which of the two the first query sees.
+    /// Servers differ in whether the name refers to the CTE or to the table in the first query block.
     RecursiveName { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "WITH RECURSIVE {name} has the name of a table; give it another one";
+        "Recursive CTE {name} has the same name as a table; rename the CTE";
 
-    /// SHOW TABLES and the like sort by name, which takes one character set.
+    /// For SHOW TABLES and similar statements, the proxy merges the shards' results by name, which requires
+    /// UTF-8.
     ListingNotUtf8 = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "names or comments are not UTF-8 here; SET NAMES utf8mb4 before listing tables of several shards";
+        "Names or comments in this result are not UTF-8; run SET NAMES utf8mb4 before listing tables of \
+         multiple shards";
 
-    /// What a statement left is kept by the proxy, not by a server connection.
+    /// The proxy holds the session's diagnostics area itself, and stores only these items.
     GetDiagnostics = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "GET DIAGNOSTICS outside of routines puts NUMBER and ROW_COUNT, or RETURNED_SQLSTATE, MESSAGE_TEXT \
-         and MYSQL_ERRNO of CONDITION n, into user variables; SHOW WARNINGS lists all";
+        "Outside stored programs, GET DIAGNOSTICS can only assign NUMBER and ROW_COUNT, or \
+         RETURNED_SQLSTATE, MESSAGE_TEXT and MYSQL_ERRNO of CONDITION n, to user variables; use SHOW \
+         WARNINGS to list all conditions";
 
-    /// They are about the last NEXTVAL() or change of a server connection, which may have been another
-    /// session's.
+    /// These values refer to the last NEXTVAL() call or write on a pooled connection, which may have come
+    /// from another session.
     LastValue = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "LASTVAL(), PREVIOUS VALUE FOR and @@last_gtid are not supported; keep what NEXTVAL() gave, as in \
-         SELECT NEXTVAL(s) INTO @n";
+        "LASTVAL(), PREVIOUS VALUE FOR and @@last_gtid are not supported; save the result of NEXTVAL() \
+         instead, as in SELECT NEXTVAL(s) INTO @n";
 
-    /// SHOW ... WHERE with a query inside: it would read one shard's rows.
+    /// The subquery would read the rows of one shard only.
     ShowQuery = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a query inside SHOW ... WHERE is not supported; read information_schema with SELECT instead";
+        "A subquery in SHOW ... WHERE is not supported; query information_schema with SELECT instead";
 
-    /// SHOW ... WHERE with a stored or loaded function inside.
+    /// Stored and loadable functions are not supported in the WHERE clause of SHOW.
     ShowCall { function: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SHOW ... WHERE cannot call {function}, which is no built-in function; read information_schema with \
-         SELECT instead";
+        "SHOW ... WHERE cannot call {function}, which is not a built-in function; query information_schema \
+         with SELECT instead";
 
-    /// A prepared read that shared a connection with other sessions' left its warnings there.
-    WarningsGone = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "The last execution ran on a shared connection and its warnings are gone; run it once more, \
-         then SHOW WARNINGS has them";
+    /// The prepared query was pipelined on a connection shared with other sessions, so the proxy could not
+    /// retrieve its warnings.
+    WarningsUnavailable = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The warnings of the last execution are unavailable because it ran on a shared connection; execute \
+         the statement again, then run SHOW WARNINGS";
 
-    /// A statement needs a shard, and the catalog has none.
+    /// The statement needs a shard, and the catalog does not contain any.
     NoShard = ER_NOT_SUPPORTED_YET, Unavailable, Later:
-        "there is no shard yet: add one to the configuration and restart";
+        "The cluster has no shards; add one to the configuration and restart";
 }

@@ -1,42 +1,42 @@
-//! Sessions and statements that somebody ended.
+//! Errors for sessions and statements that were killed, timed out or lost their state.
 
 area! {
-    "Sessions": SessionError
+    "Sessions and KILL": SessionError
 
-    /// KILL QUERY. The transaction goes on, but for one whose statement was copying rows between shards:
-    /// that is rolled back, with error 1213.
+    /// The statement was stopped by KILL QUERY. An open transaction stays open, unless the statement was
+    /// copying rows between shards; in that case the transaction is rolled back with error 1213.
     Interrupted = ER_QUERY_INTERRUPTED, Aborted, Statement: "Query execution was interrupted";
 
-    /// max_statement_time was over while rows were copied for the statement.
+    /// `max_statement_time` expired while the proxy was copying rows between shards for the statement.
     TimeLimit = ER_STATEMENT_TIMEOUT, Aborted, Statement:
         "Query execution was interrupted (max_statement_time exceeded)";
 
-    /// KILL of the whole session.
+    /// The session was terminated by KILL.
     Killed = ER_CONNECTION_KILLED, Aborted, AfterCheck: "Connection was killed";
 
-    /// The client sent nothing for too long.
+    /// The client was idle for longer than `wait_timeout` or `proxy.idle_timeout_s`.
     IdleTimeout = ER_CLIENT_INTERACTION_TIMEOUT, Aborted, Transaction:
         "The client was disconnected because of inactivity (wait_timeout, or proxy.idle_timeout_s)";
 
-    /// The connection that had locks of the session (GET_LOCK, LOCK TABLES) is lost, or its shard has left
-    /// the cluster; others may have got them. The same with temporary tables, which may have hidden others,
-    /// and with variables.
-    LocksLost = ER_SERVER_SHUTDOWN, Unavailable, Transaction:
-        "The shard that kept locks, temporary tables or variables of this session was lost, and these with \
-         it; connect again";
+    /// The connection failed, or its shard was removed from the cluster. The session cannot continue safely:
+    /// other sessions may have acquired its locks (GET_LOCK, LOCK TABLES), its temporary tables may have
+    /// hidden permanent tables, and its variables are gone.
+    SessionStateLost = ER_SERVER_SHUTDOWN, Unavailable, Transaction:
+        "The shard connection that held this session's locks, temporary tables or variables was lost; \
+         reconnect";
 
-    /// The proxy ends or is drained; other proxies go on.
+    /// This proxy is shutting down or draining. Reconnect to another proxy.
     Shutdown = ER_SERVER_SHUTDOWN, Unavailable, Transaction: "Server shutdown in progress";
 
-    /// KILL of a session of a proxy whose address is not known (any more).
+    /// KILL names a session on a proxy whose address is unknown.
     ProxyUnknown { id: u64, why: String } = ER_UNKNOWN_ERROR, Unavailable, Later:
-        "cannot find session {id}: {why}";
+        "Cannot find session {id}: {why}";
 
-    /// KILL of a session of a proxy that could not be asked, or did not answer.
-    ProxySilent { id: u64, proxy: String, why: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
-        "session {id} is one of proxy {proxy}, which {why}; check whether it was ended, or connect to \
-         that proxy";
+    /// KILL names a session on another proxy, which could not be reached or did not reply.
+    ProxyUnreachable { id: u64, proxy: String, why: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
+        "Session {id} belongs to proxy {proxy}, which {why}; check whether the session was killed, or \
+         connect to that proxy";
 
-    /// KILL of a number that no session has. `SHOW PROCESSLIST` has the numbers.
+    /// KILL names a connection ID that no session has. `SHOW PROCESSLIST` lists the IDs.
     UnknownThread { id: u64 } = ER_NO_SUCH_THREAD, Mistake, No: "Unknown thread id: {id}";
 }

@@ -1,97 +1,106 @@
-//! SET: variables that a session cannot have as it asks.
+//! Errors for SET: unsupported variables and values.
 
 area! {
-    "SET": SettingError
+    "Variables and SET": SettingError
 
-    /// Variables that belong to a server or to its replication.
+    /// Variables that control a server's identity or replication cannot be set through the proxy.
     FixedVariable { variable: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{variable} cannot be set: {why}; leave it out";
+        "Variable {variable} cannot be set: {why}; remove the assignment";
 
-    /// A shard does not know which row the session inserted last.
+    /// With `sql_auto_is_null`, `WHERE id IS NULL` finds the row last inserted on the same connection, but
+    /// sessions share their shard connections.
     AutoIsNull = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "sql_auto_is_null cannot be set: a shard does not know the session's last inserted row; use \
+        "sql_auto_is_null cannot be set, because a shard does not know the session's last inserted row; use \
          LAST_INSERT_ID()";
 
-    /// What a server keeps of statements for `profiling` and `optimizer_trace` stays on its connection.
-    KeepsTexts = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "profiling and optimizer_trace are not supported: the texts of statements would stay on a connection \
-         that other sessions use later; ask the shard itself (SHOW SHARDS shows its address)";
+    /// A server stores `profiling` and `optimizer_trace` data per connection, where other sessions could read
+    /// it.
+    Profiling = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "profiling and optimizer_trace are not supported, because statement texts would remain on a \
+         connection that other sessions reuse; connect to the shard directly (SHOW SHARDS lists the \
+         addresses)";
 
-    /// COMMIT and ROLLBACK are the proxy's, on every shard of a transaction: none begins the next one, or
-    /// ends the connection, by itself.
+    /// The proxy executes COMMIT and ROLLBACK on every shard of a transaction. A shard must not start the
+    /// next transaction or close the connection by itself.
     CompletionType = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "completion_type is NO_CHAIN here; say COMMIT AND CHAIN, or begin each transaction yourself";
+        "completion_type must be NO_CHAIN; use COMMIT AND CHAIN, or start each transaction explicitly";
 
-    /// SET LAST_INSERT_ID and SET IDENTITY take a whole number.
+    /// SET LAST_INSERT_ID and SET IDENTITY require an integer.
     WrongType { variable: String } = ER_WRONG_TYPE_FOR_VAR, Mistake, No:
         "Incorrect argument type to variable '{variable}'";
 
-    /// What it was set to cannot be read back, and an expression can have another value on each connection.
-    NumberOnly { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{variable} takes a whole number here, not an expression";
+    /// The proxy cannot read this variable back from the server, and an expression could evaluate differently
+    /// on each connection.
+    IntegerOnly { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Variable {variable} requires an integer literal, not an expression";
 
-    /// SET TRANSACTION is for the next transaction.
+    /// SET TRANSACTION applies to the next transaction. Commit or roll back the current one first.
     InTransaction = ER_CANT_CHANGE_TX_CHARACTERISTICS, Mistake, No:
         "Transaction characteristics can't be changed while a transaction is in progress";
 
-    /// All of them are set again on every connection that the session uses.
+    /// The proxy replays all settings and user variables on every shard connection that the session uses, so
+    /// their total size is limited.
     SettingsTooLarge { max_bytes: usize } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the settings and user variables of a session may take {max_bytes} bytes; keep large values in \
-         a table";
+        "The session's settings and user variables exceed the limit of {max_bytes} bytes; store large \
+         values in a table";
 
-    /// They were assigned inside of a statement or of stored code, and cannot travel.
-    VariablesApart = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement needs user variables on another shard than the one that knows them: together they \
-         are too large to travel, or the server does not list them; keep large values in a table";
+    /// The variables were assigned inside a statement or a stored program, and exist only on that shard's
+    /// connection.
+    VariablesPinned = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This statement needs user variables that cannot be copied from another shard, because they are too \
+         large or the server does not list them; store large values in a table";
 
-    /// ucs2, utf16, utf16le, utf32, swe7, sjis and filename: a string would have other bytes than those
-    /// that it is placed by.
-    WideStrings { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+    /// With ucs2, utf16, utf16le, utf32, swe7, sjis or filename, the server would store different bytes than
+    /// those that the proxy used to route the row.
+    ConnectionCharacterSet { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "character_set_connection = {name} is not supported, because it changes the bytes of strings, \
-         sharding keys among them; use utf8mb4";
+         including sharding keys; use utf8mb4";
 
-    /// gbk, big5, sjis, cp932 and gb18030: where a statement's quotes are could not be seen.
-    CharacterSet { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "The character set {name} is not supported for statements, because a byte of one of its \
-         characters can look like a quote; use utf8mb4";
+    /// With gbk, big5, sjis, cp932 or gb18030, the proxy could not reliably find where quoted strings begin
+    /// and end.
+    ClientCharacterSet { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The character set {name} is not supported for statements, because its multibyte characters can \
+         contain bytes that look like quotes; use utf8mb4";
 
-    /// ucs2, utf16 and utf32, in which no server takes statements.
-    NotForClients { name: String } = ER_WRONG_VALUE_FOR_VAR, Mistake, No:
+    /// MySQL and MariaDB do not accept ucs2, utf16 or utf32 as the client character set.
+    InvalidClientCharacterSet { name: String } = ER_WRONG_VALUE_FOR_VAR, Mistake, No:
         "Variable 'character_set_client' can't be set to the value of '{name}'";
 
-    /// Rows are placed by what a statement says, and '' would be stored as NULL.
+    /// The proxy routes rows by the values in the statement, but the server would store `''` as NULL.
     EmptyIsNull = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the sql_mode EMPTY_STRING_IS_NULL is not supported: say NULL where it is meant";
+        "sql_mode EMPTY_STRING_IS_NULL is not supported; write NULL explicitly";
 
-    /// Names in brackets are read by no part of the proxy, so rights on them could not be checked.
+    /// The proxy does not parse identifiers in square brackets, so it could not check privileges on them.
     BracketQuotes = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "sql_mode MSSQL is not supported, because it makes [name] a quoted name; use ANSI_QUOTES and quote \
-         with \"name\"";
+        "sql_mode MSSQL is not supported, because it makes [name] a quoted identifier; use ANSI_QUOTES and \
+         write \"name\"";
 
-    /// Variables that begin with shardwright_ are the proxy's, the others a server's.
-    OwnVariableApart { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{variable} cannot be set along with others; use a SET statement of its own";
+    /// The proxy handles variables that begin with `shardwright_` itself, and forwards all others to a
+    /// server.
+    MixedProxyVariable { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Variable {variable} cannot be set together with other variables; use a separate SET statement";
 
-    /// There is no variable of the proxy with this name.
-    UnknownOwnVariable { variable: String } = ER_UNKNOWN_SYSTEM_VARIABLE, Mistake, No:
+    /// The name begins with `shardwright_`, but the proxy has no such variable.
+    UnknownProxyVariable { variable: String } = ER_UNKNOWN_SYSTEM_VARIABLE, Mistake, No:
         "Unknown system variable '{variable}'";
 
-    /// What an escape or a byte beyond ASCII means in a name depends on the server and its settings; the
-    /// proxy would read another variable back.
+    /// The meaning of an escape sequence or a non-ASCII byte in a name depends on the server and its
+    /// settings, so the proxy could read back the wrong variable.
     VariableName { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the name {name} is not supported for a user variable; write it without backslashes and doubled \
-         quotes, in UTF-8";
+        "User variable name {name} is not supported; use a UTF-8 name without backslashes or doubled quotes";
 
-    /// Such a value is computed on a connection that other sessions have afterwards.
-    AssignsInValue = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a user variable cannot be assigned (:=) inside of this statement; SET it before";
-
-    /// A variable of the proxy takes other values.
-    OwnValue { variable: String, value: String, allowed: &'static str } = ER_WRONG_VALUE_FOR_VAR, Mistake, No:
-        "Variable '{variable}' can't be set to the value of '{value}'; it takes {allowed}";
-
-    /// The query would have to be merged from several shards.
-    SetFromSeveral = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SET from a query on a table with rows on several shards is not supported yet; read the value \
+    /// The expression is evaluated on a pooled connection, where the assignment would be visible to other
+    /// sessions.
+    NestedAssignment = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A user variable cannot be assigned with := inside this statement; assign it with a separate SET \
          first";
+
+    /// The value is not valid for this proxy variable.
+    InvalidProxyValue { variable: String, value: String, allowed: &'static str }
+        = ER_WRONG_VALUE_FOR_VAR, Mistake, No:
+        "Variable '{variable}' can't be set to the value of '{value}'; expected {allowed}";
+
+    /// The result of the subquery would have to be merged from multiple shards.
+    CrossShardSet = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "SET with this cross-shard subquery is not supported; select the value first";
 }

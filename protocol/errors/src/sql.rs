@@ -1,14 +1,12 @@
-//! Texts that are no statement.
+//! Errors for empty statements and invalid SQL syntax.
 
 area! {
-    "Statements that cannot be read": SqlError
+    "SQL syntax": SqlError
 
-    /// The text holds nothing but spaces and comments.
+    /// The statement contains only whitespace and comments.
     EmptyQuery = ER_EMPTY_QUERY, Mistake, No: "Query was empty";
 
-    /// Shardwright reads every statement as far as it must to know where it belongs, and found something
-    /// that no server would take. Statements on single tables are read by their server alone, with its
-    /// own text of this error.
-    Syntax { detail: String } = ER_PARSE_ERROR, Mistake, No:
-        "You have an error in your SQL syntax: {detail}";
+    /// The proxy found a syntax error while parsing the statement for routing. Statements on unsharded tables
+    /// are parsed only by their shard, which returns its own message for this error.
+    Syntax { detail: String } = ER_PARSE_ERROR, Mistake, No: "You have an error in your SQL syntax: {detail}";
 }

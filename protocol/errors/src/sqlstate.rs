@@ -1,10 +1,10 @@
-//! SQLSTATEs of the codes that servers give, for conditions that SHOW WARNINGS lists without theirs.
+//! Maps server error numbers to SQLSTATEs, which SHOW WARNINGS does not report.
 
-/// Codes by state; all others have HY000.
+/// Error numbers grouped by SQLSTATE. Unlisted numbers have HY000.
 type States = &'static [(&'static str, &'static [u16])];
 
-// From MariaDB 10.11's sql_state.h, and from MySQL 9.7's events_errors_summary_global_by_error.
-const BOTH: States = &[
+// Taken from MariaDB 10.11's sql_state.h and MySQL 9.7's events_errors_summary_global_by_error.
+const COMMON: States = &[
     ("01000", &[1249, 1261, 1262, 1265, 1311]),
     ("02000", &[1329]),
     ("08004", &[1040, 1251]),
@@ -117,16 +117,16 @@ const MYSQL: States = &[
     ),
 ];
 
-/// Conditions that SIGNAL made: whoever wrote it chose their state.
-const CHOSEN: std::ops::RangeInclusive<u16> = 1642..=1644;
+/// Error numbers of conditions raised by SIGNAL, whose SQLSTATE is user-defined.
+const USER_DEFINED: std::ops::RangeInclusive<u16> = 1642..=1644;
 
-/// The SQLSTATE that a server gives with a code; `None` where only the server knows.
+/// Returns the SQLSTATE that a server reports for error number `code`, or `None` if it is user-defined.
 pub fn sqlstate_of(code: u16, mariadb: bool) -> Option<&'static str> {
-    if CHOSEN.contains(&code) {
+    if USER_DEFINED.contains(&code) {
         return None;
     }
-    let own = if mariadb { MARIADB } else { MYSQL };
-    let mut states = BOTH.iter().chain(own);
+    let specific = if mariadb { MARIADB } else { MYSQL };
+    let mut states = COMMON.iter().chain(specific);
     let found = states.find(|(_, codes)| codes.contains(&code));
     Some(found.map_or("HY000", |(state, _)| state))
 }
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_are_those_of_the_flavour() {
+    fn sqlstate_depends_on_server_flavor() {
         assert_eq!(sqlstate_of(1292, true), Some("22007"));
         assert_eq!(sqlstate_of(1366, true), Some("22007"));
         assert_eq!(sqlstate_of(1366, false), Some("HY000"));

@@ -1,11 +1,11 @@
-//! The rules that every entry of the catalogue keeps.
+//! Consistency rules that every catalogue entry must satisfy.
 
 use crate::{Cause, ClientError, ErrorClass, NameList, Obstacle, Retry, docs};
 use std::collections::BTreeSet;
 
-/// A value for a field of a sample error.
+/// Provides a field value for a sample error.
 pub(crate) trait Sample {
-    /// One that shows the field's name, where it can.
+    /// Returns a value that displays as the field's name, if the type allows it.
     fn named(field: &'static str) -> Self;
 }
 
@@ -52,8 +52,8 @@ macro_rules! numbers {
 
 numbers!(u8, u16, u32, u64, usize);
 
-/// Words of the house that a client cannot know, or that stand for a clearer one.
-const NOT_IN_TEXTS: [&str; 9] = [
+/// Jargon and vague wording that must not appear in messages or explanations.
+const BANNED_WORDS: [&str; 9] = [
     "TODO",
     "told",
     " tell",
@@ -79,10 +79,10 @@ fn every_error_renders_with_its_fields() {
 }
 
 #[test]
-fn texts_say_something_and_end_alike() {
+fn messages_are_unique_and_well_formed() {
     let (mut names, mut texts) = (BTreeSet::new(), BTreeSet::new());
     for entry in docs::entries() {
-        assert!(names.insert(entry.name), "two are called {}", entry.name);
+        assert!(names.insert(entry.name), "duplicate name {}", entry.name);
         let text = entry.text;
         assert!(!text.is_empty() && text.trim() == text, "{}", entry.name);
         assert!(
@@ -91,11 +91,11 @@ fn texts_say_something_and_end_alike() {
             entry.name
         );
         assert!(texts.insert(text), "twice: {text}");
-        for words in NOT_IN_TEXTS {
+        for words in BANNED_WORDS {
             assert!(!text.contains(words), "{} has {words:?}", entry.name);
             assert!(
                 !entry.explanation.contains(words),
-                "{} explains with {words:?}",
+                "the explanation of {} has {words:?}",
                 entry.name
             );
         }
@@ -109,17 +109,17 @@ fn texts_say_something_and_end_alike() {
 }
 
 #[test]
-fn what_is_unsupported_comes_with_a_way_out() {
+fn unsupported_errors_suggest_an_alternative() {
     for entry in docs::entries().filter(|e| e.class == ErrorClass::Unsupported) {
         let two_parts = entry.text.contains([';', ':']) || entry.text.contains(", not ");
-        let of_servers = entry.code.symbol == "ER_UNSUPPORTED_PS";
-        assert!(two_parts || of_servers, "{}: {}", entry.name, entry.text);
+        let is_server_message = entry.code.symbol == "ER_UNSUPPORTED_PS";
+        assert!(two_parts || is_server_message, "{}: {}", entry.name, entry.text);
         assert_eq!(entry.retry, Retry::No, "{}", entry.name);
     }
 }
 
 #[test]
-fn class_and_retry_go_together() {
+fn class_and_retry_are_consistent() {
     for entry in docs::entries() {
         let fits = match entry.class {
             ErrorClass::Mistake | ErrorClass::Denied | ErrorClass::Unsupported => {
@@ -147,7 +147,7 @@ fn an_error_is_one_pointer_wide() {
 }
 
 #[test]
-fn lists_of_names() {
+fn name_lists_are_comma_separated() {
     let list = |names: &[&str]| names.iter().collect::<NameList>().to_string();
     assert_eq!(
         (list(&[]), list(&["a"]), list(&["a", "b"])),

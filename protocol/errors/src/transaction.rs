@@ -1,178 +1,197 @@
-//! Transactions that were rolled back, or of which a part may have committed.
+//! Errors for transactions that were rolled back, are in doubt, or exceed what their transaction mode allows.
+//!
+//! The messages of `InsertUnchecked` and `RowInDoubt` are embedded in triggers on the shards as the
+//! MESSAGE_TEXT of a SIGNAL, and the proxy recognizes `RowInDoubt` by its exact message.
 
 use crate::NameList;
 
 area! {
     "Transactions": TransactionError
 
-    /// A connection with a branch of the transaction was lost, and its server rolled that branch back.
+    /// A shard connection of the transaction was lost, and the server rolled back that branch. The proxy
+    /// rolled back the others.
     LostBranch = ER_LOCK_DEADLOCK, Aborted, Transaction:
-        "The transaction was rolled back on every shard, because the connection of one of its branches \
-         was lost; repeat it";
+        "The transaction was rolled back on every shard, because the connection to one of its shards was \
+         lost; retry the transaction";
 
-    /// Rows of the table have moved to other shards since the transaction began, and its snapshot is of
-    /// before they were complete there.
-    TableArrived { table: String } = ER_TABLE_DEF_CHANGED, Aborted, Transaction:
+    /// Resharding moved rows of the table after the transaction began. The transaction's snapshot predates
+    /// the cutover and could miss rows on the new shards.
+    SnapshotBeforeCutover { table: String } = ER_TABLE_DEF_CHANGED, Aborted, Transaction:
         "Table definition has changed, please retry transaction (rows of {table} have moved to other shards \
          since it began)";
 
-    /// A shard could not go on with its branch. What was done on the others was taken back; all of the
-    /// transaction may be repeated.
+    /// One shard could not continue its branch of the transaction, so the proxy rolled back all branches.
+    /// Retry the whole transaction.
     RolledBack { cause: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
         "The transaction was rolled back on every shard: {cause}";
 
-    /// Transactions with branches on several shards waited for each other, which no server sees. This one had
-    /// changed the fewest rows, and was rolled back on every shard, so that the others can go on.
+    /// Distributed transactions were waiting for each other's locks on different shards, which no single
+    /// server can detect. This transaction had modified the fewest rows and was chosen as the deadlock
+    /// victim.
     Deadlock = ER_LOCK_DEADLOCK, Aborted, Transaction:
-        "Deadlock found when trying to get lock; try restarting transaction (it was one over several \
-         shards, on all of which it is rolled back)";
+        "Deadlock found when trying to get lock; try restarting transaction (cross-shard deadlock; the \
+         transaction was rolled back on every shard)";
 
-    /// A row whose sharding key changes goes to another shard. A write or locking read of several shards that
-    /// keeps no locks on gaps (READ COMMITTED, or a read under autocommit) could miss it or meet it twice.
-    /// Statements that name one sharding key do not get this error.
+    /// Updating a row's sharding key moves the row to another shard. A concurrent cross-shard write or
+    /// locking read that takes no gap locks (READ COMMITTED, or a read in autocommit mode) could miss the row
+    /// or see it twice. Statements that specify a single sharding key value never get this error.
     RowsMoved { tables: String, why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
-        "The transaction was rolled back on every shard: its statement may have missed rows of {tables} that \
-         move between shards ({why}); repeat it";
+        "The transaction was rolled back on every shard: the statement may have missed rows of {tables} \
+         that were moving between shards ({why}); retry the transaction";
 
-    /// Statements of any proxy could miss the rows that this transaction moves to other shards, unless that
-    /// proxy has heard of its COMMIT.
-    MoveUnheard { why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
-        "The transaction was rolled back on every shard: it changes sharding keys, which every proxy must \
-         know, and {why}; repeat it once all proxies answer or are fenced";
+    /// A transaction that moves rows between shards announces its COMMIT to all proxies. Statements on a
+    /// proxy that has not received the announcement could miss those rows.
+    KeyMoveUnacknowledged { why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: it updates sharding keys, which every proxy must \
+         acknowledge, but {why}; retry the transaction when all proxies are reachable or fenced";
 
-    /// Every branch refused COMMIT, so that nothing of the transaction stays.
-    CommitRefused { cause: String } = ER_ERROR_DURING_COMMIT, Aborted, Transaction:
-        "COMMIT was refused, and the transaction is rolled back on every shard: {cause}";
+    /// COMMIT failed on every branch, so none of the transaction's changes were applied.
+    CommitFailed { cause: String } = ER_ERROR_DURING_COMMIT, Aborted, Transaction:
+        "COMMIT failed, and the transaction was rolled back on every shard: {cause}";
 
-    /// A shard failed in the moment between the first and the last COMMIT of a `best_effort` transaction.
-    /// The log of the proxy has it as an error.
+    /// A shard failed between the first and the last COMMIT of a `best_effort` transaction, so the
+    /// transaction may be partially committed. The proxy also logs this as an error.
     PartiallyCommitted { committed: NameList, refused: NameList, unknown: NameList }
         = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
         "COMMIT in mode best_effort: committed on {committed}; not committed on {refused}; unknown on \
-         {unknown}. Check the data before repeating the transaction";
+         {unknown}. Check the data before retrying the transaction";
 
-    /// The connection to the home shard of the transaction broke before it answered COMMIT, and it could not
-    /// be asked in time. It is there or not, on all shards alike; until that is known, the rows it changed
-    /// stay locked. Ask with SHOW TRANSACTION STATUS before repeating it.
+    /// The connection to the coordinator shard failed before it acknowledged COMMIT, and the proxy could not
+    /// determine the outcome in time. The outcome will be the same on all shards. The modified rows stay
+    /// locked until it is known.
     InDoubt { gid: String, cause: String } = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
-        "COMMIT of transaction {gid} is in doubt: {cause}. It will be completed or undone on all shards; ask \
-         with SHOW TRANSACTION STATUS '{gid}' before repeating it";
+        "COMMIT of transaction {gid} is in doubt: {cause}. It will be either committed or rolled back on \
+         all shards; run SHOW TRANSACTION STATUS '{gid}' before retrying it";
 
-    /// In mode `compensating`: home did not commit, and what another shard had committed before could not
-    /// be undone at once. The proxies go on trying; the log says what is in the way.
-    NotUndoneYet { gid: String, cause: String, why: String } = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
-        "COMMIT of transaction {gid} was refused: {cause}. A part of it is not undone yet ({why}); the \
-         proxies go on trying";
+    /// In `compensating` mode, the coordinator shard did not commit, and a participant's provisional commit
+    /// could not be undone immediately. The proxies keep retrying, and their logs show what is blocking the
+    /// undo.
+    CompensationPending { gid: String, cause: String, why: String }
+        = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
+        "COMMIT of transaction {gid} failed: {cause}. Some of its changes have not been undone yet ({why}); \
+         the proxies will keep retrying";
 
-    /// The connection broke before the only shard that was changed answered COMMIT: as with one server,
-    /// nobody can say whether it did. Rarely it is the home of several, asked too late to know still.
+    /// The connection to the only modified shard failed before it acknowledged COMMIT. As with a single
+    /// server, the outcome is unknown. In rare cases the shard is the coordinator of a distributed
+    /// transaction and was queried too late to still know the outcome.
     OutcomeUnknown { shard: String, cause: String } = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
-        "COMMIT on shard {shard} may or may not have been done: {cause}. Check the data before repeating the \
+        "COMMIT on shard {shard} may or may not have succeeded: {cause}. Check the data before retrying the \
          transaction";
 
-    /// A change that ran on copies sends the rows of RETURNING when the shards have it, committed under
-    /// autocommit. The shard with the copies was lost just then.
+    /// A staged write sends its RETURNING rows after the changes have been applied to the shards and, in
+    /// autocommit mode, committed. The shard that held the temporary tables was lost at that point.
     ReturnedRowsLost { cause: String } = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
-        "The rows were changed, but those of RETURNING could not all be sent: {cause}. Do not repeat the \
-         statement";
+        "The rows were changed, but the RETURNING result could not be sent in full: {cause}. Do not retry \
+         the statement";
 
-    /// SHOW TRANSACTION STATUS takes what an error or `SELECT @@shardwright_gid` gave.
-    NotAName { gid: String } = ER_WRONG_ARGUMENTS, Mistake, No:
-        "'{gid}' is not the name of a transaction over several shards: SELECT @@shardwright_gid gives that \
-         of the last one";
+    /// SHOW TRANSACTION STATUS takes a transaction ID from an error message or from `SELECT
+    /// @@shardwright_gid`.
+    InvalidTransactionId { gid: String } = ER_WRONG_ARGUMENTS, Mistake, No:
+        "'{gid}' is not a distributed transaction ID; SELECT @@shardwright_gid returns the ID of the last \
+         one";
 
-    /// RESOLVE TRANSACTION is for what SHOW GLOBAL TRANSACTIONS lists. A shard that does not answer may still
-    /// have a branch.
-    NothingWaits { gid: String } = ER_WRONG_ARGUMENTS, Mistake, No:
-        "no shard that answers has a branch of transaction {gid} that waits for a decision; \
-         SHOW TRANSACTION STATUS '{gid}' says how it has ended";
+    /// RESOLVE TRANSACTION applies to the transactions that SHOW GLOBAL TRANSACTIONS lists. An unreachable
+    /// shard may still have a branch.
+    NothingToResolve { gid: String } = ER_WRONG_ARGUMENTS, Mistake, No:
+        "No reachable shard has an in-doubt branch of transaction {gid}; run SHOW TRANSACTION STATUS \
+         '{gid}' to see its outcome";
 
-    /// A person decides only where the home shard cannot: else some shards would have the transaction and
-    /// others not.
-    HomeDecides { gid: String, home: String, said: &'static str } = ER_WRONG_ARGUMENTS, Mistake, No:
-        "home shard {home} answers, and {said} transaction {gid}: the proxies end it the same way on all \
-         shards, without RESOLVE TRANSACTION";
+    /// A transaction can be resolved manually only if its coordinator shard cannot decide it. Otherwise it
+    /// could be committed on some shards and rolled back on others.
+    CoordinatorReachable { gid: String, coordinator: String, outcome: &'static str }
+        = ER_WRONG_ARGUMENTS, Mistake, No:
+        "Coordinator shard {coordinator} is reachable and {outcome} transaction {gid}; the proxies will \
+         apply its decision on all shards without RESOLVE TRANSACTION";
 
-    /// A procedure runs on one shard, and would commit or roll back what that one has of the transaction.
-    EndsOnOneShard { routine: String } = ER_XAER_RMFAIL, Mistake, No:
+    /// A stored procedure runs on one shard, so it would commit or roll back only that shard's branch of the
+    /// transaction.
+    CommitInProcedure { routine: String } = ER_XAER_RMFAIL, Mistake, No:
         "XAER_RMFAIL: The command cannot be executed when global transaction is in the ACTIVE state \
-         ({routine} may end the transaction, in which other shards have a part: end it first)";
+         ({routine} may commit or roll back, but the transaction includes other shards; end the transaction \
+         first)";
 
-    /// RESOLVE TRANSACTION ends all branches alike, and this shard may have one.
-    SilentShard { shard: String, why: String } = ER_WRONG_ARGUMENTS, Mistake, No:
-        "shard {shard} may have a part of the transaction, and cannot be asked: {why}; try again when it is \
-         back, or take it out of the cluster first";
+    /// RESOLVE TRANSACTION must apply the same decision to every branch, so it must reach every shard that
+    /// may have one.
+    ParticipantUnreachable { shard: String, why: String } = ER_WRONG_ARGUMENTS, Mistake, No:
+        "Shard {shard} may have a branch of the transaction but cannot be queried: {why}; retry when it is \
+         available, or remove it from the cluster first";
 
-    /// START TRANSACTION WITH CONSISTENT SNAPSHOT holds up commits over several shards for a moment, at every
-    /// proxy. Nothing was begun.
-    NoCommonMoment { why: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
-        "no snapshot of all shards as of one moment could be taken: {why}; try again";
+    /// START TRANSACTION WITH CONSISTENT SNAPSHOT briefly pauses distributed commits on every proxy, and that
+    /// did not succeed. No transaction was started.
+    SnapshotUnavailable { why: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
+        "Cannot take a consistent snapshot of all shards: {why}; retry the transaction";
 
-    /// The system gave the proxy no random numbers for the transaction's name.
-    NoName = ER_ERROR_DURING_COMMIT, Internal, Later:
-        "the system has no random numbers for the name of a transaction over several shards; try again";
+    /// A transaction ID contains random bytes, and the operating system's random number generator failed.
+    NoTransactionId = ER_ERROR_DURING_COMMIT, Internal, Later:
+        "Cannot generate a distributed transaction ID, because the operating system returned no random \
+         bytes; retry later";
 
-    /// The session has chosen transaction mode `single`.
-    SecondShard { home: String, shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the transaction is on shard {home}, and this statement needs shard {shard}: \
+    /// Transaction mode `single` restricts each transaction to one shard.
+    SecondShard { coordinator: String, shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The transaction is on shard {coordinator} and this statement needs shard {shard}, but \
          shardwright_transaction_mode is single; set it to auto, or end the transaction first";
 
-    /// On MariaDB, a crash can leave XA transactions in the binary log that the server does not
-    /// have, and the reverse, which stops replicas (MDEV-32020).
+    /// After a crash, MariaDB's binary log can contain XA transactions that the server does not have, or the
+    /// reverse. This stops replication (MDEV-32020).
     XaUnsafe { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "transaction mode xa is not safe on shard {shard}, a MariaDB server with replicas: they may stop \
-         after a crash of it; use auto, or set transactions.xa_with_replicas in the configuration";
+        "Transaction mode xa is not safe on shard {shard}, a MariaDB server with replicas, because a crash \
+         can break replication; use auto, or set transactions.xa_with_replicas in the configuration";
 
-    /// In mode `compensating`, only the first shard of a transaction may change a table that could not be
-    /// undone afterwards.
+    /// In `compensating` mode, changes on participant shards must be undoable. A table whose changes cannot
+    /// be undone can be modified only on the coordinator, which is the transaction's first shard.
     NotUndoable { table: String, shard: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "table {table} cannot be changed on shard {shard} in a transaction that began on another shard: \
-         {why}. Change it first, in a transaction of its own, or under another shardwright_transaction_mode";
+        "Table {table} cannot be modified on shard {shard} in a transaction that began on another shard: \
+         {why}. Modify it first, use a separate transaction, or use another shardwright_transaction_mode";
 
-    /// In mode `compensating`, the shard's triggers do not see rows that a foreign key deletes or changes.
-    Cascades { key: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "foreign key {key} changes other rows with this one, which could not be undone on a shard that is \
-         not the transaction's first: use a transaction of its own";
+    /// In `compensating` mode, triggers write the undo log, and they do not fire for rows that a foreign key
+    /// action deletes or updates. Only the transaction's first shard, the coordinator, can make such changes.
+    CascadeNotUndoable { key: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Changes cascaded by foreign key {key} cannot be undone on a participant shard; use a separate \
+         transaction";
 
-    /// In mode `compensating`, a table that has the proxies' triggers cannot be filled in bulk: rows could be
-    /// lost. The proxies see to that, unless stored code or the statement itself turns the checks off.
+    /// In `compensating` mode, a table with undo log triggers cannot be bulk loaded with both `unique_checks`
+    /// and `foreign_key_checks` disabled, because rows could be lost. The proxy prevents this automatically,
+    /// unless a stored program or the statement itself disables the checks.
     InsertUnchecked = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this table takes no inserts without both unique_checks and foreign_key_checks now: set \
          unique_checks = 1";
 
-    /// In mode `compensating`, nobody knows which tables stored code changes, or the text behind an EXECUTE.
-    StoredCodeApart { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the statement runs stored code, or EXECUTE, on shard {shard}, whose changes could not be undone, \
-         and the transaction began on another shard: run it first, or in a transaction of its own";
+    /// In `compensating` mode, the proxy must know which tables a statement modifies on a participant shard.
+    /// It cannot determine that for a stored program or an EXECUTE, so these can run only on the
+    /// transaction's first shard, the coordinator.
+    StoredProgramNotUndoable { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The statement runs a stored program or EXECUTE on participant shard {shard}, where its changes \
+         could not be undone; run it first in the transaction, or in a separate transaction";
 
-    /// The first transaction that changes a table as its second shard has the shard keep images of the
-    /// table's rows, for which the table must not be in use for a moment.
-    UndoBusy { table: String, shard: String, why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
-        "The transaction was rolled back on every shard: shard {shard} could not begin to keep images of \
-         table {table} ({why}); repeat it";
+    /// The first time a transaction modifies a table on a participant shard, the proxy sets up an undo log
+    /// for the table. This requires a moment in which the table is not in use.
+    UndoSetupFailed { table: String, shard: String, why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: shard {shard} could not set up the undo log for \
+         table {table} ({why}); retry the transaction";
 
-    /// In mode `compensating`, a row whose last change may be undone yet cannot be changed. The shard
-    /// returns this, and has taken back the statement alone.
+    /// In `compensating` mode, a row cannot be modified while its last change may still be undone. The
+    /// shard's global row lock check returns this error and rolls back only the statement.
     RowInDoubt = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
         "The last change of a row belongs to a transaction over several shards that is in doubt; roll back, \
          and repeat";
 
-    /// The same inside of a transaction, which must not keep the row locked: the undo needs it.
-    GaveWayToUndo = ER_LOCK_DEADLOCK, Aborted, Transaction:
-        "The transaction was rolled back on every shard: the last change of one of its rows belongs to a \
-         transaction that is in doubt, or being undone (SHOW GLOBAL TRANSACTIONS); repeat it";
+    /// The transaction tried to modify a row whose last change may still be undone. It was rolled back to
+    /// release its lock on the row, which the undo needs.
+    RolledBackForUndo = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: one of its rows was last modified by a transaction \
+         that is in doubt or being undone (SHOW GLOBAL TRANSACTIONS); retry the transaction";
 
-    /// In mode `compensating`, what a transaction has changed beside its home must be undone within
-    /// reasonable time if home does not commit. The settings are in the configuration, under
-    /// `[transactions]`.
-    TooMuchToUndo { limit: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the transaction has come to transactions.{limit} and takes no further changes beside its first \
-         shard: end it, and do the rest in transactions of their own";
+    /// In `compensating` mode, changes on shards other than the transaction's first are limited, so that they
+    /// can be undone quickly if the coordinator does not commit. The limits are in the `[transactions]`
+    /// section of the configuration.
+    UndoLimit { limit: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The transaction has reached transactions.{limit} and can make no more changes on participant \
+         shards; end it, and continue in separate transactions";
 
-    /// Each is kept on every branch.
+    /// The proxy sets every savepoint on every branch of the transaction, so their number is limited.
     TooManySavepoints { max: usize } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a transaction may have {max} savepoints; release some";
+        "A transaction can have at most {max} savepoints; release unused savepoints";
 
-    /// As on one server.
+    /// The current transaction has no savepoint with this name.
     NoSavepoint { name: String } = ER_SP_DOES_NOT_EXIST, Mistake, No: "SAVEPOINT {name} does not exist";
 }

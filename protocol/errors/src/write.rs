@@ -1,136 +1,140 @@
-//! UPDATE, DELETE and other changes of rows on several shards.
+//! Errors for cross-shard UPDATE, DELETE and LOAD DATA, staged writes, and writes to reference tables.
 
 area! {
-    "Writes": WriteError
+    "Cross-shard writes": WriteError
 
-    /// `proxy.every_row_writes` is off, so that a forgotten condition costs an error and not a table. The
-    /// statement did nothing.
-    EveryRow = ER_UPDATE_WITHOUT_KEY_IN_SAFE_MODE, Mistake, No:
-        "this proxy refuses an UPDATE or DELETE without WHERE (every_row_writes in [proxy]); if every row is \
-         meant, say so with WHERE TRUE";
+    /// `proxy.allow_writes_without_where` is disabled to protect tables from a forgotten WHERE clause. The statement
+    /// was not executed.
+    MissingWhere = ER_UPDATE_WITHOUT_KEY_IN_SAFE_MODE, Mistake, No:
+        "This proxy rejects UPDATE and DELETE without a WHERE clause (proxy.allow_writes_without_where); to modify \
+         every row, add WHERE TRUE";
 
-    /// Such a statement runs on copies of the rows, where no trigger runs, and what it changed is then
-    /// changed on the shards, where triggers would see other changes than on one server: those of an UPDATE
-    /// of the sharding key or of several tables, of IGNORE and RETURNING, and where a BEFORE trigger could
-    /// repair a row that the copies do not take as it is.
+    /// The statement runs as a staged write: first on temporary tables, which have no triggers, and then its
+    /// changes are applied to the shards. Triggers would see different changes than on a single server if the
+    /// statement updates the sharding key or multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
+    /// trigger to correct a row that the temporary table rejects.
     StagedTrigger { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement needs rows of several shards together and changes {table}, which has triggers; \
-         change the rows by their keys";
+        "This cross-shard write is not supported because {table} has triggers; modify the rows by their keys";
 
-    /// Such a statement runs on copies of the rows, which have no foreign keys. The shards cannot leave out
-    /// a part of what it did there.
+    /// The statement runs as a staged write on temporary tables, which have no foreign keys. Its changes must
+    /// then be applied to the shards in full.
     StagedIgnore { cause: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement needs rows of several shards together, and IGNORE cannot leave out the row that a \
-         shard refuses ({cause}); leave it out by WHERE";
+        "IGNORE cannot skip a row that a shard rejects in this cross-shard write ({cause}); exclude the row \
+         with a WHERE condition";
 
-    /// A server computes such a column, and refuses other values; on the copies on which this statement
-    /// runs it would not.
+    /// A server rejects explicit values for a generated column. This statement runs as a staged write on
+    /// temporary tables, which would accept them, so the proxy rejects it instead.
     StagedGenerated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement gives {column} of {table} a value, which a server computes; leave the column out";
+        "This statement assigns a value to generated column {column} of {table}; omit the column";
 
-    /// What changed on the copies is changed on the shards by primary key.
+    /// The statement runs as a staged write on temporary tables, and its changes are then applied to the
+    /// shards by primary key.
     StagedWithoutKey { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement needs rows of several shards together and changes {table}, which has no primary \
-         key to find the rows by; add one, or change the rows of one sharding key at a time";
+        "This cross-shard write is not supported because {table} has no primary key; add one, or modify the \
+         rows of one sharding key value at a time";
 
-    /// Each row that changed was locked, so it must be there. Nothing of the statement stays.
-    StagedLost { table: String } = ER_UNKNOWN_ERROR, Internal, Later:
-        "the rows of {table} that this statement changes were not found again on their shards; nothing \
-         was changed";
+    /// A staged write locks the rows that it reads, so they should still exist when its changes are applied.
+    /// The statement was rolled back.
+    StagedRowsMissing { table: String } = ER_UNKNOWN_ERROR, Internal, Later:
+        "The rows of {table} that this statement modifies were not found on their shards; nothing was \
+         changed";
 
-    /// Rows of a DELETE on copies refer to each other, so their order decides which of them go and count.
-    /// Nothing of the statement stays.
+    /// The rows of this staged DELETE reference each other, so their order determines which rows are deleted
+    /// and counted. The statement was rolled back.
     StagedOrder { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "foreign keys make this DELETE depend on the order of the rows of {table}, and it needs rows of \
-         several shards together; sort by columns alone, without RETURNING, and without a subquery beside \
-         LIMIT, or delete the rows of one sharding key at a time";
+        "Foreign keys make this cross-shard DELETE depend on the order of the rows of {table}; order by \
+         plain columns only, without RETURNING and without combining a subquery with LIMIT, or delete the \
+         rows of one sharding key value at a time";
 
-    /// The row would be deleted and inserted again, and foreign keys would see that.
+    /// A staged write applies a key change by deleting and reinserting the row, which would trigger the
+    /// foreign key's checks and actions.
     StagedReferenced { table: String, by: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this statement changes keys of {table} to which a foreign key of {by} refers, and needs rows of \
-         several shards together; change the rows of one sharding key at a time";
+        "This cross-shard write changes keys of {table} that a foreign key of {by} references; modify the \
+         rows of one sharding key value at a time";
 
-    /// No shard knows which ids the others have.
+    /// No shard can check the IDs on other shards, so changing an ID could create a duplicate.
     IdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "UPDATE of {column} of {table} is not supported: its values are unique over the shards because the \
-         proxies give them; delete the row and insert it again, without the column or through a proxy with \
-         explicit_ids = true in [proxy]";
+        "UPDATE of {column} in {table} is not supported, because the column is unique across shards only \
+         while the proxies generate its values; delete the row and insert it again, either without the \
+         column or through a proxy with proxy.explicit_ids = true";
 
-    /// Such rows travel as times in the session's zone, and that hour is there twice.
-    RepeatedHour { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a TIMESTAMP for {table} is in the hour that is repeated when clocks are put back, and would be \
-         stored an hour off; run the statement with SET time_zone = '+00:00'";
+    /// The proxy copies TIMESTAMP values between shards as local times in the session's time zone, in which
+    /// this time is ambiguous.
+    AmbiguousTimestamp { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A TIMESTAMP value for {table} falls in the hour that repeats when daylight saving time ends, and \
+         could be stored an hour off; run SET time_zone = '+00:00' first";
 
-    /// Servers know an integer primary key by a second name.
+    /// `_rowid` is an alias for an integer primary key. The proxy does not resolve it in the columns that a
+    /// statement writes.
     RowIdAssigned { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "_rowid is not supported in what is written to {table}, whose rows are on several shards; write \
-         the name of the column";
+        "_rowid cannot be used to write to sharded table {table}; use the column's name";
 
-    /// `SET (a, b) = (1, 2)` is no MySQL.
+    /// `SET (a, b) = (1, 2)` is not valid MySQL syntax.
     TupleAssignment = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "tuple assignments are not supported; assign each column by itself";
+        "Tuple assignments are not supported; assign each column separately";
 
-    /// Each shard would have its own value at the end.
+    /// Each shard would end up with a different value of the variable.
     UserVariables = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a statement that assigns user variables cannot change rows on several shards; assign them with \
-         SET before";
+        "A cross-shard write cannot assign user variables; assign them with a separate SET first";
 
-    /// Each shard changes what its own view shows. That is exact for a view of one table, as long as no row
-    /// has to leave its shard or be copied.
+    /// Each shard applies the write to its own copy of the view. That is correct only for a single-table
+    /// view, and only if no row has to move or be copied to another shard.
     ThroughView { view: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this change through the view {view}, whose tables are on several shards, is not supported: {why}; \
-         change its tables themselves";
+        "This write through cross-shard view {view} is not supported: {why}; modify the base tables directly";
 
-    /// Under LOCK TABLES a server refuses tables that were not named. So does the proxy for shards on which
-    /// nothing is locked.
+    /// Under LOCK TABLES, a session can use only the tables that it has locked. The proxy enforces this for
+    /// shards on which the session holds no locks.
     NotLocked = ER_TABLE_NOT_LOCKED, Mistake, No:
-        "A table of this statement was not locked with LOCK TABLES; lock it too, or UNLOCK TABLES first";
+        "A table in this statement was not locked with LOCK TABLES; lock it too, or run UNLOCK TABLES first";
 
-    /// Every shard applies the write by itself and must come to the same rows.
+    /// Every shard executes the write independently and must produce identical rows, so all shards must see
+    /// the same input.
     ReferenceSources = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a write to a reference table may only use reference tables, because every shard must see the \
-         same rows; read the other values first";
+        "A write to a reference table can read only reference tables; select the other values first";
 
-    /// A stored function may give each shard another value.
+    /// A stored function could return a different value on each shard.
     ReferenceFunction { function: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a write to a reference table runs on every shard and must do the same everywhere; {function} \
-         is no function that is known to do so: read its value first";
+        "A write to a reference table runs on every shard and must be deterministic, but {function} is not \
+         known to be; select its value first";
 
-    /// Which rows a LIMIT takes, or a value that a shard makes, may differ between shards.
-    ReferenceDiffers = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a write to a reference table runs on every shard and must do the same everywhere: no RAND, \
-         UUID, LIMIT, RETURNING, join or subquery";
+    /// The rows that LIMIT selects and the values that a server generates can differ between shards.
+    NondeterministicReferenceWrite = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A write to a reference table runs on every shard and must be deterministic; remove RAND(), UUID(), \
+         LIMIT, RETURNING, joins and subqueries";
 
-    /// Rows that others commit meanwhile could be changed on some shards only, and the statement cannot
-    /// run on a copy: the table has no primary key, or it goes through a view.
-    ReferenceSearched { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "under READ COMMITTED the shards could find different rows of {table}, which must be the same on \
-         all; name one row by a unique key, or change them under REPEATABLE READ";
+    /// Rows that other transactions commit concurrently could be modified on some shards only. The statement
+    /// cannot run as a staged write instead, because the table has no primary key or is accessed through a
+    /// view.
+    ReferenceReadCommitted { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Under READ COMMITTED, the shards could match different rows of reference table {table}; specify \
+         one row by a unique key, or use REPEATABLE READ";
 
-    /// IGNORE or a foreign key let only some shards change their copy, or the copies differ already. Nothing
-    /// of the statement stays.
-    ReferenceApart = ER_UNKNOWN_ERROR, Internal, Later:
-        "the shards would not all have changed the same rows of a reference table, so nothing was changed; \
-         leave out IGNORE, or compare the table's copies on the shards";
+    /// IGNORE or a foreign key allowed the change on some shards only, or the copies already differ. The
+    /// statement was rolled back.
+    ReferenceMismatch = ER_UNKNOWN_ERROR, Internal, Later:
+        "The shards would have modified different rows of a reference table, so nothing was changed; remove \
+         IGNORE, or compare the table's copies on the shards";
 
-    /// The login did not offer CLIENT_LOCAL_FILES, or `proxy.local_infile` is off. Nothing is asked of the
-    /// client. MariaDB's words.
+    /// LOAD DATA LOCAL is disabled: the client did not set CLIENT_LOCAL_FILES, or `proxy.local_infile` is
+    /// off. The proxy does not request the file. This is the error for MariaDB shards.
     LocalInfile = ER_LOAD_INFILE_CAPABILITY_DISABLED, Mistake, No:
         "The used command is not allowed because the MariaDB server or client has disabled the local infile \
          capability";
 
-    /// The same in MySQL's words.
+    /// LOAD DATA LOCAL is disabled: the client did not set CLIENT_LOCAL_FILES, or `proxy.local_infile` is
+    /// off. The proxy does not request the file. This is the error for MySQL shards.
     LocalData = ER_CLIENT_LOCAL_FILES_DISABLED, Mistake, No:
         "Loading local data is disabled; this must be enabled on both the client and server sides";
 
-    /// Only a file that the client sends can be read where the rows are made, and only what stands in it:
-    /// no rows of other tables.
+    /// The proxy can distribute only the rows of a file that the client sends, and cannot combine them with
+    /// rows of other tables.
     LoadData { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "LOAD DATA into {table}, which has rows on several shards, is for files of the client; use LOCAL, \
-         and no subquery in SET";
+        "LOAD DATA into {table}, which is stored on multiple shards, requires a client-side file; use LOAD \
+         DATA LOCAL, without subqueries in SET";
 
-    /// The rows of a file wait on one shard until they go to theirs, which must not fill it.
+    /// The rows of the file are staged on one shard before they are distributed. The limit keeps them from
+    /// filling that shard.
     LoadLimit { max: u64 } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "the file is longer than the {max} bytes that one LOAD DATA may bring into a table with rows on \
-         several shards (load_bytes_max in [pool]); divide it, or raise the limit";
+        "The file exceeds the limit of {max} bytes for LOAD DATA into a sharded or reference table \
+         (pool.load_bytes_max); split the file, or raise the limit";
 }

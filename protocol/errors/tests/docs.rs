@@ -1,10 +1,10 @@
-//! docs/reference/errors.md is what the catalogue says.
+//! Checks that docs/reference/errors.md matches the error catalogue.
 //!
-//! `UPDATE_DOCS=1 cargo test -p shardwright-errors` writes it.
+//! `UPDATE_DOCS=1 cargo test -p shardwright-errors` regenerates the page.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 #[test]
-fn the_page_is_current() {
+fn error_reference_is_up_to_date() {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../docs/reference/errors.md"
@@ -13,9 +13,9 @@ fn the_page_is_current() {
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, &page).unwrap();
     }
-    let kept = std::fs::read_to_string(path).unwrap_or_default();
+    let on_disk = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
-        kept == page,
+        on_disk == page,
         "docs/reference/errors.md is stale: UPDATE_DOCS=1 cargo test -p shardwright-errors"
     );
 }

@@ -1,25 +1,25 @@
-//! TLS configurations from PEM files, for listeners and for connections.
+//! TLS server and client configurations from PEM files.
 //!
-//! Layer 1. No sockets: who listens or connects takes the configuration from here.
+//! Layer 1. Opens no sockets; listeners and connectors get their configuration from here.
 
 mod renewed;
 
-use renewed::Renewed;
+use renewed::ReloadingCert;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::Path;
 use std::sync::Arc;
 
-/// A configuration for a listener, from a certificate chain and its key. They are read again when the files
+/// Server configuration from a certificate chain and its private key. The files are reloaded when they
 /// change.
 pub fn from_files(cert: &Path, key: &Path) -> Result<Arc<ServerConfig>, String> {
-    let renewed = Arc::new(Renewed::open(cert, key)?);
+    let renewed = Arc::new(ReloadingCert::open(cert, key)?);
     let config = ServerConfig::builder().with_no_client_auth();
     Ok(Arc::new(config.with_cert_resolver(renewed)))
 }
 
-/// A configuration for a listener with this certificate chain.
+/// Server configuration with a fixed certificate chain.
 pub fn listener(
     certs: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -30,8 +30,8 @@ pub fn listener(
     config.map(Arc::new).map_err(|e| e.to_string())
 }
 
-/// A configuration for connections that trust the authorities of one PEM file, and no others.
-pub fn trusting(ca: &Path) -> Result<Arc<rustls::ClientConfig>, String> {
+/// Client configuration that trusts only the certificate authorities in the PEM file `ca`.
+pub fn client_config(ca: &Path) -> Result<Arc<rustls::ClientConfig>, String> {
     let mut roots = rustls::RootCertStore::empty();
     let certs = CertificateDer::pem_file_iter(ca).map_err(|e| format!("{}: {e}", ca.display()))?;
     for cert in certs {

@@ -1,4 +1,4 @@
-//! A certificate that is read again when its files change: a renewal needs no restart.
+//! Reloads a certificate when its files change, so that renewal needs no restart.
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-/// The files are looked at this often, when somebody connects.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// Minimum interval between checks of the files. Checks happen when a client connects.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// When each file was written, and its length; `None` if it is not there.
-type Written = [Option<(SystemTime, u64)>; 2];
+/// Modification time and length of each file; `None` if it is missing.
+type FileVersions = [Option<(SystemTime, u64)>; 2];
 
-/// A certificate chain and its key, as they are in two files.
+/// A certificate chain and its private key, loaded from two files.
 #[derive(Debug)]
-pub(crate) struct Renewed {
+pub(crate) struct ReloadingCert {
     cert: PathBuf,
     key: PathBuf,
     state: Mutex<State>,
@@ -25,9 +25,9 @@ pub(crate) struct Renewed {
 #[derive(Debug)]
 struct State {
     served: Arc<CertifiedKey>,
-    /// The files that were read last, whether they were good or not.
-    read: Written,
-    looked: Instant,
+    /// Versions of the files at the last load attempt, whether or not it succeeded.
+    read: FileVersions,
+    polled_at: Instant,
 }
 
 fn read(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
@@ -36,24 +36,24 @@ fn read(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
         .collect();
     let certs = certs.map_err(|e| format!("{}: {e}", cert.display()))?;
     if certs.is_empty() {
-        return Err(format!("{}: there is no certificate in it", cert.display()));
+        return Err(format!("{}: file contains no certificate", cert.display()));
     }
     let secret =
         PrivateKeyDer::from_pem_file(key).map_err(|e| format!("{}: {e}", key.display()))?;
     let provider = rustls::crypto::aws_lc_rs::default_provider();
-    let both = CertifiedKey::from_der(certs, secret, &provider);
-    let both = both.map_err(|e| format!("{} and {}: {e}", cert.display(), key.display()))?;
-    Ok(Arc::new(both))
+    let certified = CertifiedKey::from_der(certs, secret, &provider);
+    let certified = certified.map_err(|e| format!("{} and {}: {e}", cert.display(), key.display()))?;
+    Ok(Arc::new(certified))
 }
 
-impl Renewed {
-    /// Reads both files.
+impl ReloadingCert {
+    /// Loads both files.
     pub(crate) fn open(cert: &Path, key: &Path) -> Result<Self, String> {
-        let written = written(cert, key);
+        let file_versions = file_versions(cert, key);
         let state = State {
             served: read(cert, key)?,
-            read: written,
-            looked: Instant::now(),
+            read: file_versions,
+            polled_at: Instant::now(),
         };
         Ok(Self {
             cert: cert.to_path_buf(),
@@ -62,37 +62,38 @@ impl Renewed {
         })
     }
 
-    /// The certificate of this moment. Files that cannot be used, such as a new certificate whose key is
-    /// still to come, leave the one before in place.
+    /// The current certificate. If the files are unusable, e.g. a new certificate whose key has not been
+    /// written yet, the previous one stays in use.
     fn current(&self, now: Instant) -> Arc<CertifiedKey> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if now.saturating_duration_since(state.looked) < LOOK_EVERY {
+        if now.saturating_duration_since(state.polled_at) < POLL_INTERVAL {
             return state.served.clone();
         }
-        state.looked = now;
-        let written = written(&self.cert, &self.key);
-        if written != state.read {
-            state.read = written;
+        state.polled_at = now;
+        let file_versions = file_versions(&self.cert, &self.key);
+        if file_versions != state.read {
+            state.read = file_versions;
             match read(&self.cert, &self.key) {
                 Ok(new) => {
-                    tracing::info!(file = %self.cert.display(), "a new certificate is in use");
+                    tracing::info!(file = %self.cert.display(), "reloaded the TLS certificate");
                     state.served = new;
                 }
-                Err(error) => tracing::warn!(%error, "the certificate before stays in use"),
+                Err(error) => tracing::warn!(%error, "cannot reload the TLS certificate; keeping the \
+                    previous one"),
             }
         }
         state.served.clone()
     }
 }
 
-fn written(cert: &Path, key: &Path) -> Written {
+fn file_versions(cert: &Path, key: &Path) -> FileVersions {
     [cert, key].map(|file| {
-        let about = std::fs::metadata(file).ok()?;
-        Some((about.modified().ok()?, about.len()))
+        let metadata = std::fs::metadata(file).ok()?;
+        Some((metadata.modified().ok()?, metadata.len()))
     })
 }
 
-impl ResolvesServerCert for Renewed {
+impl ResolvesServerCert for ReloadingCert {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.current(Instant::now()))
     }
@@ -102,30 +103,30 @@ impl ResolvesServerCert for Renewed {
 mod tests {
     use super::*;
 
-    /// A new certificate and its key, as PEM.
+    /// Generates a certificate and its key, as PEM.
     fn pair() -> [String; 2] {
-        let made = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
-        [made.cert.pem(), made.signing_key.serialize_pem()]
+        let generated = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
+        [generated.cert.pem(), generated.signing_key.serialize_pem()]
     }
 
     #[test]
-    fn a_renewal_counts_once_both_files_are_there() {
+    fn renewal_takes_effect_once_both_files_are_written() {
         let dir = std::env::temp_dir().join(format!("shardwright-tls-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
         let [first, second] = [pair(), pair()];
         std::fs::write(&cert, &first[0]).unwrap();
         std::fs::write(&key, &first[1]).unwrap();
-        let renewed = Renewed::open(&cert, &key).unwrap();
+        let resolver = ReloadingCert::open(&cert, &key).unwrap();
         let mut now = Instant::now();
         let mut served = || {
-            now += LOOK_EVERY;
-            renewed.current(now).cert[0].to_vec()
+            now += POLL_INTERVAL;
+            resolver.current(now).cert[0].to_vec()
         };
         let before = served();
-        // Files of another length, so that the clock of the file system does not matter.
+        // Change the file length, so that the test does not depend on timestamp resolution.
         std::fs::write(&cert, format!("{}\n", second[0])).unwrap();
-        assert_eq!(served(), before, "its key is not there yet");
+        assert_eq!(served(), before, "the new key is still missing");
         std::fs::write(&key, format!("{}\n", second[1])).unwrap();
         let after = served();
         assert_ne!(after, before);

@@ -1,7 +1,7 @@
-//! Scrambles and their verification for the two password plugins, and RSA for full authentication.
+//! Password scrambles and their verification for both authentication plugins, and RSA for full
+//! authentication.
 //!
-//! Source: MySQL "Native Authentication", "Caching_sha2_password information". Comparisons take the
-//! same time wherever the difference is.
+//! Source: MySQL "Native Authentication", "Caching_sha2_password information". Comparisons are constant-time.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
@@ -35,12 +35,12 @@ fn xor<const N: usize>(a: &[u8; N], b: &[u8]) -> Option<[u8; N]> {
     Some(out)
 }
 
-/// What mysql_native_password stores: SHA1(SHA1(password)).
+/// The verifier that mysql_native_password stores: SHA1(SHA1(password)).
 pub fn native_verifier(password: &[u8]) -> [u8; 20] {
     sha1(&[&sha1(&[password])])
 }
 
-/// The client's answer for mysql_native_password; empty for an empty password.
+/// The client's auth response for mysql_native_password; empty for an empty password.
 pub fn native_scramble(password: &[u8], nonce: &[u8]) -> Vec<u8> {
     if password.is_empty() {
         return Vec::new();
@@ -50,21 +50,21 @@ pub fn native_scramble(password: &[u8], nonce: &[u8]) -> Vec<u8> {
     xor(&stage1, &mask).map(|s| s.to_vec()).unwrap_or_default()
 }
 
-/// True if `answer` was made with the password behind `verifier`.
-pub fn native_check(verifier: &[u8; 20], nonce: &[u8], answer: &[u8]) -> bool {
+/// True if the mysql_native_password auth `response` matches `verifier`.
+pub fn native_check(verifier: &[u8; 20], nonce: &[u8], response: &[u8]) -> bool {
     let mask = sha1(&[nonce, verifier]);
-    let Some(stage1) = xor(&mask, answer) else {
+    let Some(stage1) = xor(&mask, response) else {
         return false;
     };
     verify_slices_are_equal(&sha1(&[&stage1]), verifier).is_ok()
 }
 
-/// What the fast path of caching_sha2_password keeps: SHA256(SHA256(password)).
+/// The verifier that the fast path of caching_sha2_password caches: SHA256(SHA256(password)).
 pub fn sha2_verifier(password: &[u8]) -> [u8; 32] {
     sha256(&[&sha256(&[password])])
 }
 
-/// The client's answer for caching_sha2_password; empty for an empty password.
+/// The client's auth response for caching_sha2_password; empty for an empty password.
 pub fn sha2_scramble(password: &[u8], nonce: &[u8]) -> Vec<u8> {
     if password.is_empty() {
         return Vec::new();
@@ -74,16 +74,16 @@ pub fn sha2_scramble(password: &[u8], nonce: &[u8]) -> Vec<u8> {
     xor(&stage1, &mask).map(|s| s.to_vec()).unwrap_or_default()
 }
 
-/// True if `answer` was made with the password behind `verifier`.
-pub fn sha2_check(verifier: &[u8; 32], nonce: &[u8], answer: &[u8]) -> bool {
+/// True if the caching_sha2_password auth `response` matches `verifier`.
+pub fn sha2_check(verifier: &[u8; 32], nonce: &[u8], response: &[u8]) -> bool {
     let mask = sha256(&[verifier, nonce]);
-    let Some(stage1) = xor(&mask, answer) else {
+    let Some(stage1) = xor(&mask, response) else {
         return false;
     };
     verify_slices_are_equal(&sha256(&[&stage1]), verifier).is_ok()
 }
 
-/// The password and its zero byte, masked with the nonce, as it is encrypted with RSA.
+/// XORs the NUL-terminated password with the nonce. The result is the RSA plaintext.
 fn mask(text: &[u8], nonce: &[u8]) -> Vec<u8> {
     text.iter()
         .zip(nonce.iter().cycle())
@@ -91,19 +91,19 @@ fn mask(text: &[u8], nonce: &[u8]) -> Vec<u8> {
         .collect()
 }
 
-/// Something in RSA failed; details would help only an attacker.
+/// An RSA operation failed. Carries no details, which would only help an attacker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("RSA password exchange failed")]
 pub struct RsaFailed;
 
-/// The server's key pair of caching_sha2_password without TLS; made anew at each start.
+/// The server's key pair for caching_sha2_password without TLS; generated at each start.
 pub struct RsaKey {
     key: OaepPrivateDecryptingKey,
     public_der: Vec<u8>,
 }
 
 impl RsaKey {
-    /// A new 2048-bit pair (takes tens of milliseconds).
+    /// Generates a 2048-bit key pair (takes tens of milliseconds).
     pub fn generate() -> Result<Self, RsaFailed> {
         use aws_lc_rs::encoding::AsDer;
         let key = PrivateDecryptingKey::generate(KeySize::Rsa2048).map_err(|_| RsaFailed)?;
@@ -114,12 +114,12 @@ impl RsaKey {
         Ok(Self { key, public_der })
     }
 
-    /// The public half, DER (SubjectPublicKeyInfo).
+    /// The public key in DER format (SubjectPublicKeyInfo).
     pub fn public_der(&self) -> &[u8] {
         &self.public_der
     }
 
-    /// The password in a client's answer.
+    /// Decrypts the password in a client's auth response.
     pub fn decrypt_password(&self, cipher: &[u8], nonce: &[u8]) -> Result<Vec<u8>, RsaFailed> {
         let mut out = vec![0; self.key.min_output_size()];
         let plain = self
@@ -134,7 +134,7 @@ impl RsaKey {
     }
 }
 
-/// The client's side: `password` encrypted for the server's public key (DER).
+/// Client side: encrypts `password` with the server's public key (DER).
 pub fn rsa_encrypt_password(
     der: &[u8],
     password: &[u8],
@@ -157,7 +157,7 @@ mod tests {
     const NONCE: &[u8; 20] = b"01234567890123456789";
 
     #[test]
-    fn both_plugins_accept_the_password_and_nothing_else() {
+    fn both_plugins_accept_only_the_correct_password() {
         let good = native_scramble(b"secret", NONCE);
         assert!(native_check(&native_verifier(b"secret"), NONCE, &good));
         assert!(!native_check(&native_verifier(b"Secret"), NONCE, &good));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn native_verifier_is_what_password_prints() {
+    fn native_verifier_matches_the_password_function() {
         // SELECT PASSWORD('secret') on MariaDB.
         let hex: String = native_verifier(b"secret")
             .iter()
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn rsa_carries_the_password() {
+    fn rsa_password_round_trips() {
         let key = RsaKey::generate().unwrap();
         let c = rsa_encrypt_password(key.public_der(), b"p\xc3\xa4ss", NONCE).unwrap();
         assert_eq!(key.decrypt_password(&c, NONCE).unwrap(), b"p\xc3\xa4ss");

@@ -1,8 +1,8 @@
-//! Events of a binary log, as far as one must read them to know which rows have changed.
+//! Binlog event parsing, limited to what is needed to identify changed rows.
 //!
 //! Sources: MySQL "Replication Protocol" and "Binary Log Event"; MariaDB "Replication Protocol" for its own
-//! events. What rows were before or are afterwards is not read but for some of their columns: who wants to
-//! know it asks the server.
+//! events. Only selected columns of the before and after images are decoded; callers that need whole rows
+//! query the server.
 
 mod decimal;
 mod table_map;
@@ -15,109 +15,108 @@ pub use values::FieldValue;
 use crate::command::ClientCommand;
 use crate::read::{Malformed, Reader};
 
-/// Bytes of an event's header.
+/// Length of an event header, in bytes.
 const HEADER_LEN: usize = 19;
-/// Bytes of the checksum behind an event.
+/// Length of the checksum that follows an event, in bytes.
 const CHECKSUM_LEN: usize = 4;
-/// Bytes by which the event of LOAD DATA has a longer head than that of other statements.
+/// Additional header bytes of a LOAD DATA event compared with other query events.
 const LOAD_HEAD_LEN: usize = 13;
-/// The event is made for whoever reads, and stands in no file.
+/// Event flag: generated for the reader and not stored in any binlog file.
 const ARTIFICIAL: u16 = 0x20;
 
 mod kind {
     pub(super) const QUERY: u8 = 2;
     pub(super) const ROTATE: u8 = 4;
     pub(super) const XID: u8 = 16;
-    /// LOAD DATA, where the log is not one of rows.
+    /// LOAD DATA in a statement-based binlog.
     pub(super) const EXECUTE_LOAD_QUERY: u8 = 18;
     pub(super) const TABLE_MAP: u8 = 19;
     pub(super) const INCIDENT: u8 = 26;
     pub(super) const XA_PREPARE: u8 = 38;
-    /// Rows as version 1 writes them, and MariaDB: written, updated, deleted.
+    /// Version 1 row events, also used by MariaDB: write, update, delete.
     pub(super) const ROWS_1: std::ops::RangeInclusive<u8> = 23..=25;
-    /// Rows as version 2 writes them.
+    /// Version 2 row events.
     pub(super) const ROWS_2: std::ops::RangeInclusive<u8> = 30..=32;
-    /// MySQL: updates of a part of a JSON value.
+    /// MySQL: partial updates of JSON values.
     pub(super) const PARTIAL_UPDATE: u8 = 39;
-    /// MySQL: a whole transaction, compressed.
+    /// MySQL: a compressed transaction.
     pub(super) const TRANSACTION_PAYLOAD: u8 = 40;
-    /// MariaDB: compressed statements and rows.
+    /// MariaDB: compressed query and row events.
     pub(super) const COMPRESSED: std::ops::RangeInclusive<u8> = 165..=171;
 }
 
-/// An event.
+/// A binlog event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event<'a> {
-    /// Position behind it in its file, without what goes beyond 32 bits; `None` if it stands in none.
+    /// Binlog position after the event, truncated to 32 bits; `None` if the event is not stored in a file.
     pub next_position: Option<u32>,
-    /// When it was written, in seconds since 1970.
+    /// Event timestamp, in Unix seconds.
     pub written_s: u32,
-    /// What it says.
-    pub content: Content<'a>,
+    /// The decoded body.
+    pub content: EventContent<'a>,
 }
 
-/// What an event says.
+/// The decoded body of a binlog event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Content<'a> {
-    /// What follows stands in this file, from this position on.
+pub enum EventContent<'a> {
+    /// Subsequent events come from this file and position.
     Rotate {
-        /// The file.
+        /// Binlog file name.
         file: &'a [u8],
-        /// The position.
+        /// Byte offset in the file.
         position: u64,
     },
-    /// The table that a number means in the rows that follow.
+    /// Maps a table id to a table for the row events that follow.
     TableMap(TableMap),
-    /// Rows that changed.
+    /// Changed rows.
     Rows(Rows<'a>),
-    /// MySQL: rows that changed, with parts of JSON values. They are not read.
+    /// MySQL: changed rows with partial JSON updates. The rows are not decoded.
     PartialUpdate {
-        /// The number that a [`TableMap`] gave.
+        /// Table id from the preceding [`TableMap`].
         table_id: u64,
     },
-    /// A transaction is committed. MariaDB shows others as they are committed by a statement.
+    /// A transaction committed. MariaDB logs some commits as statements instead.
     Committed,
-    /// The rows since the last transaction are those of a branch that is prepared.
+    /// The rows since the last transaction belong to a prepared XA branch with this XID.
     Prepared(Vec<u8>),
-    /// A statement: of structure, or one that ends a transaction or a branch. Where the log is not one of
-    /// rows, also one that changes some.
+    /// A statement: DDL, or the end of a transaction or XA branch. In a statement-based binlog also DML.
     Statement {
-        /// The database that was current.
+        /// The default database of the statement.
         database: &'a [u8],
-        /// Its text.
+        /// The SQL text.
         text: &'a [u8],
     },
-    /// Changes that cannot be read: the log is compressed, or has a gap.
+    /// Changes that cannot be decoded because the binlog is compressed or has a gap.
     Unreadable(&'static str),
-    /// Nothing that says what changed.
+    /// An event that describes no change.
     Other,
 }
 
-/// What has happened to rows.
+/// The operation of a row event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowChange {
-    /// They are new.
+    /// Inserted rows.
     Insert,
-    /// They are others: each comes as it was, and as it is.
+    /// Updated rows, each with a before image and an after image.
     Update,
-    /// They are gone.
+    /// Deleted rows.
     Delete,
 }
 
-/// Rows that changed, in one table.
+/// A row event: the changed rows of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rows<'a> {
-    /// The number that a [`TableMap`] gave.
+    /// Table id from the preceding [`TableMap`].
     pub table_id: u64,
-    /// What has happened to them.
+    /// Insert, update or delete.
     pub change: RowChange,
     columns: usize,
-    /// Columns that are there, in the row before and, of an update, in the row afterwards.
+    /// Bitmaps of the columns present: one for the row image, and for updates a second for the after image.
     images: Vec<&'a [u8]>,
     rows: &'a [u8],
 }
 
-/// Asks for a log from a position on, for as long as the connection lives.
+/// Appends COM_BINLOG_DUMP, which streams the binlog from a position until the connection closes.
 pub fn put_dump(out: &mut Vec<u8>, server_id: u32, file: &[u8], position: u32) {
     let mut body = Vec::with_capacity(10 + file.len());
     body.extend_from_slice(&position.to_le_bytes());
@@ -127,7 +126,8 @@ pub fn put_dump(out: &mut Vec<u8>, server_id: u32, file: &[u8], position: u32) {
     ClientCommand::BinlogDump.put(out, &[&body]);
 }
 
-/// Reads an event. With `checksummed` it has a checksum behind it, which TCP makes needless to compare.
+/// Parses an event. If `checksummed`, the trailing checksum is skipped unverified, since TCP already checks
+/// the data.
 pub fn event(bytes: &[u8], checksummed: bool) -> Result<Event<'_>, Malformed> {
     let end = bytes
         .len()
@@ -149,49 +149,49 @@ pub fn event(bytes: &[u8], checksummed: bool) -> Result<Event<'_>, Malformed> {
     })
 }
 
-fn content(kind: u8, mut r: Reader<'_>) -> Result<Content<'_>, Malformed> {
+fn content(kind: u8, mut r: Reader<'_>) -> Result<EventContent<'_>, Malformed> {
     Ok(match kind {
-        kind::ROTATE => Content::Rotate {
+        kind::ROTATE => EventContent::Rotate {
             position: r.u64("position")?,
             file: r.rest(),
         },
-        kind::TABLE_MAP => Content::TableMap(TableMap::read(r)?),
-        kind::XID => Content::Committed,
+        kind::TABLE_MAP => EventContent::TableMap(TableMap::read(r)?),
+        kind::XID => EventContent::Committed,
         kind::QUERY => statement(r, 0)?,
         kind::EXECUTE_LOAD_QUERY => statement(r, LOAD_HEAD_LEN)?,
         kind::XA_PREPARE => {
             let one_phase = r.u8("one phase")? != 0;
             if one_phase {
-                return Ok(Content::Committed);
+                return Ok(EventContent::Committed);
             }
-            Content::Prepared(xid(r)?)
+            EventContent::Prepared(xid(r)?)
         }
-        kind::INCIDENT => Content::Unreadable("the server lost a part of its binary log"),
-        kind::PARTIAL_UPDATE => Content::PartialUpdate {
+        kind::INCIDENT => EventContent::Unreadable("the binary log has a gap (incident event)"),
+        kind::PARTIAL_UPDATE => EventContent::PartialUpdate {
             table_id: table_map::table_id(&mut r)?,
         },
-        kind::TRANSACTION_PAYLOAD => Content::Unreadable("binlog_transaction_compression is on"),
-        k if kind::COMPRESSED.contains(&k) => Content::Unreadable("log_bin_compress is on"),
-        k if kind::ROWS_1.contains(&k) || kind::ROWS_2.contains(&k) => Content::Rows(rows(k, r)?),
-        _ => Content::Other,
+        kind::TRANSACTION_PAYLOAD => EventContent::Unreadable("binlog_transaction_compression is on"),
+        k if kind::COMPRESSED.contains(&k) => EventContent::Unreadable("log_bin_compress is on"),
+        k if kind::ROWS_1.contains(&k) || kind::ROWS_2.contains(&k) => EventContent::Rows(rows(k, r)?),
+        _ => EventContent::Other,
     })
 }
 
-fn statement(mut r: Reader<'_>, more_head: usize) -> Result<Content<'_>, Malformed> {
+fn statement(mut r: Reader<'_>, extra_header: usize) -> Result<EventContent<'_>, Malformed> {
     r.u32("thread id")?;
     r.u32("seconds")?;
-    let length = r.u8("length of the database")?;
+    let length = r.u8("database name length")?;
     r.u16("error code")?;
-    let status = r.u16("length of the status")?;
-    r.bytes(more_head, "head")?;
+    let status = r.u16("status variables length")?;
+    r.bytes(extra_header, "head")?;
     r.bytes(status.into(), "status")?;
     let database = r.bytes(length.into(), "database")?;
-    r.u8("end of the database")?;
+    r.u8("database name terminator")?;
     let text = r.rest();
-    Ok(Content::Statement { database, text })
+    Ok(EventContent::Statement { database, text })
 }
 
-/// As `XA COMMIT` states it: `X'6162',X'',1`.
+/// Formats the XID as in `XA COMMIT`: `X'6162',X'',1`.
 fn xid(mut r: Reader<'_>) -> Result<Vec<u8>, Malformed> {
     let format = r.u32("format id")?;
     let (gtrid, bqual) = (r.u32("gtrid length")?, r.u32("bqual length")?);
@@ -234,19 +234,19 @@ fn rows(kind: u8, mut r: Reader<'_>) -> Result<Rows<'_>, Malformed> {
 }
 
 impl Rows<'_> {
-    /// True if [`Rows::each`] gives all values that the rows had and have in these columns. A session may log
-    /// less than whole rows; then an update has no columns afterwards but those that it assigns.
-    pub fn shows(&self, wanted: &[usize]) -> bool {
+    /// True if [`Rows::each`] yields all old and new values of the `wanted` columns. A session may log
+    /// partial row images; the after image of an update then holds only the assigned columns.
+    pub fn covers_columns(&self, wanted: &[usize]) -> bool {
         let count = |image: &[u8]| {
-            let is_there = |n: &&usize| image.get(**n / 8).is_some_and(|b| b >> (**n % 8) & 1 == 1);
-            wanted.iter().filter(is_there).count()
+            let is_present = |n: &&usize| image.get(**n / 8).is_some_and(|b| b >> (**n % 8) & 1 == 1);
+            wanted.iter().filter(is_present).count()
         };
         let mut counts = self.images.iter().map(|image| count(image));
         counts.next() == Some(wanted.len()) && counts.all(|n| n == 0 || n == wanted.len())
     }
 
-    /// Hands the wanted columns of each image of each row to `row`, in their order in the table. An image
-    /// that does not have them all is left out: of an update the key before may be all that is there.
+    /// Calls `row` with the `wanted` columns, in table order, of every image of every row. Skips images that
+    /// lack one of them: an update may log the key only in its before image.
     pub fn each(
         &self,
         table: &TableMap,
@@ -261,10 +261,10 @@ impl Rows<'_> {
         while !r.is_empty() {
             for image in &self.images {
                 found.clear();
-                let is_there = |n: usize| image[n / 8] >> (n % 8) & 1 == 1;
-                let there = (0..self.columns).filter(|n| is_there(*n));
-                let nulls = r.bytes(there.clone().count().div_ceil(8), "null bits")?;
-                for (at, n) in there.enumerate() {
+                let is_present = |n: usize| image[n / 8] >> (n % 8) & 1 == 1;
+                let present = (0..self.columns).filter(|n| is_present(*n));
+                let nulls = r.bytes(present.clone().count().div_ceil(8), "null bits")?;
+                for (at, n) in present.enumerate() {
                     let value = match nulls[at / 8] >> (at % 8) & 1 == 1 {
                         true => FieldValue::Null,
                         false => table.value(n, &mut r)?,

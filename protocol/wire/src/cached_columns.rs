@@ -1,8 +1,8 @@
-//! MARIADB_CLIENT_CACHE_METADATA: the count of a result's columns has a byte behind it that says whether
-//! their definitions follow, and they do not where the client has them from the same prepared statement.
+//! MARIADB_CLIENT_CACHE_METADATA: a byte after the column count says whether column definitions follow. They
+//! are omitted if the client has cached them for the same prepared statement.
 //!
-//! Answers are made without it, and rewritten on their way out. Source: MariaDB "Result Set Packets", and
-//! `should_send_column_info` of its protocol.cc.
+//! Responses are built without this capability and rewritten as they are sent. Source: MariaDB "Result Set
+//! Packets", and `should_send_column_info` in its protocol.cc.
 
 use crate::framer::{Control, Expect, Framer, Step};
 use crate::packet::{HEADER_LEN, Header, put_packet_with};
@@ -10,71 +10,72 @@ use crate::read::{Malformed, Reader};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// Definitions of one statement that are kept; longer ones are sent each time.
-const KEPT_BYTES_MAX: usize = 16 * 1024;
+/// Maximum size of the cached definitions of one statement; larger ones are sent every time.
+const CACHED_BYTES_MAX: usize = 16 * 1024;
 
-/// The definitions that a client has of a prepared statement's columns; none if that is not certain.
+/// The column definitions that a client has cached for a prepared statement; empty if unknown.
 #[derive(Debug, Clone, Default)]
 pub struct SentColumns(Rc<RefCell<Vec<Vec<u8>>>>);
 
 impl SentColumns {
-    /// Those of the answer to COM_STMT_PREPARE.
+    /// Starts with the definitions from the COM_STMT_PREPARE response.
     pub fn new(definitions: &[Vec<u8>]) -> Self {
         let this = Self::default();
-        if definitions.iter().map(Vec::len).sum::<usize>() <= KEPT_BYTES_MAX {
+        if definitions.iter().map(Vec::len).sum::<usize>() <= CACHED_BYTES_MAX {
             this.0.replace(definitions.to_vec());
         }
         this
     }
 
-    /// The client may get others that are not looked at.
+    /// Clears the cache, because the client may receive definitions that are not tracked here.
     pub fn forget(&self) {
         self.0.take();
     }
 }
 
-/// Rewrites the answers to one client.
+/// Rewrites the responses to one client, omitting cached column definitions.
 #[derive(Debug, Default)]
 pub struct ColumnsFilter {
-    /// Follows an answer that may have results; others pass as they are.
+    /// Parses a response that may contain result sets. Other responses pass through unchanged.
     framer: Option<Framer>,
-    /// Of the statement that is executed.
+    /// Cached definitions of the statement being executed.
     sent: Option<SentColumns>,
-    /// What could not be judged yet: a part of a packet, or of the definitions.
-    held: Vec<u8>,
+    /// Buffered input: an incomplete packet or incomplete definitions.
+    pending: Vec<u8>,
 }
 
-/// The definitions at the front of some bytes.
+/// Result of scanning the column definitions at the start of a buffer.
 enum Definitions {
-    /// More must come.
+    /// More input is needed.
     Need,
-    /// All of them are so many bytes.
+    /// The definitions are complete and have this length in bytes.
     Whole(usize),
-    /// They are too long to be kept, or end with an error.
-    NotKept,
+    /// The definitions are too large to cache, or end with an error.
+    Uncacheable,
 }
 
 impl ColumnsFilter {
-    /// The next answer has no results.
-    pub fn expect_other(&mut self) {
+    /// Declares that the next response contains no result set.
+    pub fn expect_no_results(&mut self) {
         (self.framer, self.sent) = (None, None);
-        self.held = Vec::new();
+        self.pending = Vec::new();
     }
 
-    /// The next answer may have results; `sent` is of the prepared statement that it is to.
+    /// Declares that the next response may contain result sets. `sent` belongs to the prepared statement
+    /// being executed.
     pub fn expect_results(&mut self, deprecate_eof: bool, sent: Option<SentColumns>) {
-        // A cursor's answer ends where rows would begin, which needs no notice.
+        // A cursor response ends where the rows would begin, which needs no special handling.
         self.framer = Some(Framer::new(Expect::Result, deprecate_eof));
         self.sent = sent;
     }
 
-    /// Takes all `bytes`, and appends to `out` what the client gets of them so far.
+    /// Consumes all of `bytes` and appends to `out` whatever can be sent to the client so far.
     pub fn pass(&mut self, bytes: &mut Vec<u8>, out: &mut Vec<u8>) -> Result<(), Malformed> {
-        if !self.held.is_empty() {
-            bytes.splice(..0, self.held.drain(..));
+        if !self.pending.is_empty() {
+            bytes.splice(..0, self.pending.drain(..));
         }
         let taken = self.rewrite(bytes, out)?;
-        self.held.extend_from_slice(&bytes[taken..]);
+        self.pending.extend_from_slice(&bytes[taken..]);
         bytes.clear();
         Ok(())
     }
@@ -97,13 +98,13 @@ impl ColumnsFilter {
     }
 }
 
-/// True for a count of columns: no OK, request for a file, EOF or ERR.
+/// True if the packet is a column count rather than OK, LOCAL INFILE, EOF or ERR.
 fn begins_columns(bytes: &[u8]) -> bool {
     let first = bytes.get(HEADER_LEN);
     first.is_some_and(|b| !matches!(b, 0 | 0xfb | 0xfe | 0xff))
 }
 
-/// Passes what is no beginning of a result; returns how many bytes that was.
+/// Forwards packets that do not start a result set; returns the number of bytes consumed.
 fn step(framer: &mut Framer, bytes: &mut [u8], out: &mut Vec<u8>) -> Result<usize, Malformed> {
     let taken = match framer.step(bytes)? {
         Step::Need => 0,
@@ -117,8 +118,8 @@ fn step(framer: &mut Framer, bytes: &mut [u8], out: &mut Vec<u8>) -> Result<usiz
     Ok(taken)
 }
 
-/// Passes the count of columns, and takes the definitions too if they are left out; returns how many bytes
-/// it took.
+/// Forwards the column count, and consumes the definitions too if they are omitted; returns the number of
+/// bytes consumed.
 fn columns(
     framer: &mut Framer,
     sent: Option<&SentColumns>,
@@ -130,17 +131,17 @@ fn columns(
     };
     let (mut taken, mut follow) = (HEADER_LEN + count.len(), true);
     if let Some(sent) = sent {
-        let behind = &bytes[taken..];
-        match definitions(behind, Reader::new(count).lenenc("column count")?) {
-            // Of several results, clients differ in which one's they keep.
+        let following = &bytes[taken..];
+        match definitions(following, Reader::new(count).lenenc("column count")?) {
+            // With multiple result sets, clients differ in which definitions they cache.
             _ if framer.has_columns => sent.forget(),
             Definitions::Need => return Ok(0),
-            Definitions::NotKept => sent.forget(),
+            Definitions::Uncacheable => sent.forget(),
             Definitions::Whole(len) => {
                 let mut known = sent.0.borrow_mut();
-                follow = !payloads(&behind[..len]).eq(known.iter().map(Vec::as_slice));
+                follow = !payloads(&following[..len]).eq(known.iter().map(Vec::as_slice));
                 match follow {
-                    true => *known = payloads(&behind[..len]).map(<[u8]>::to_vec).collect(),
+                    true => *known = payloads(&following[..len]).map(<[u8]>::to_vec).collect(),
                     false => taken += len,
                 }
             }
@@ -152,9 +153,9 @@ fn columns(
         b.push(u8::from(follow));
     });
     if framer.step(&mut bytes[..taken])? != Step::Pass(taken) {
-        return Err(Malformed("definitions of columns"));
+        return Err(Malformed("column definitions"));
     }
-    // As the framer has numbered it, if packets were left out before.
+    // Use the framer's sequence number, which accounts for packets omitted earlier.
     out[at + 3] = bytes[3];
     if !follow {
         framer.renumber_from(bytes[3].wrapping_add(1));
@@ -166,18 +167,18 @@ fn definitions(bytes: &[u8], count: u64) -> Definitions {
     let (mut each, mut len) = (payloads(bytes), 0);
     for _ in 0..count {
         match each.next() {
-            Some([0xff, ..]) => return Definitions::NotKept,
+            Some([0xff, ..]) => return Definitions::Uncacheable,
             Some(payload) => len += HEADER_LEN + payload.len(),
             None => return Definitions::Need,
         }
-        if len > KEPT_BYTES_MAX {
-            return Definitions::NotKept;
+        if len > CACHED_BYTES_MAX {
+            return Definitions::Uncacheable;
         }
     }
     Definitions::Whole(len)
 }
 
-/// Those of the whole packets at the front.
+/// Iterates over the payloads of the complete packets at the start of `bytes`.
 fn payloads(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (packet, rest) = bytes.split_at_checked(HEADER_LEN + Header::parse(bytes)?.len)?;

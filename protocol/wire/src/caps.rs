@@ -12,9 +12,9 @@ pub const CLIENT_LONG_FLAG: u64 = 1 << 2;
 pub const CLIENT_CONNECT_WITH_DB: u64 = 1 << 3;
 /// zlib compression.
 pub const CLIENT_COMPRESS: u64 = 1 << 5;
-/// sql_mode begins with IGNORE_SPACE.
+/// sql_mode initially includes IGNORE_SPACE.
 pub const CLIENT_IGNORE_SPACE: u64 = 1 << 8;
-/// LOAD DATA LOCAL is possible.
+/// LOAD DATA LOCAL is allowed.
 pub const CLIENT_LOCAL_FILES: u64 = 1 << 7;
 /// The 4.1 protocol; required.
 pub const CLIENT_PROTOCOL_41: u64 = 1 << 9;
@@ -26,11 +26,11 @@ pub const CLIENT_SSL: u64 = 1 << 11;
 pub const CLIENT_TRANSACTIONS: u64 = 1 << 13;
 /// 20-byte scrambles; required.
 pub const CLIENT_SECURE_CONNECTION: u64 = 1 << 15;
-/// Several statements in one COM_QUERY.
+/// Multiple statements in one COM_QUERY.
 pub const CLIENT_MULTI_STATEMENTS: u64 = 1 << 16;
-/// Several results for COM_QUERY.
+/// Multiple result sets for COM_QUERY.
 pub const CLIENT_MULTI_RESULTS: u64 = 1 << 17;
-/// Several results for COM_STMT_EXECUTE.
+/// Multiple result sets for COM_STMT_EXECUTE.
 pub const CLIENT_PS_MULTI_RESULTS: u64 = 1 << 18;
 /// The plugin is named in the handshake.
 pub const CLIENT_PLUGIN_AUTH: u64 = 1 << 19;
@@ -42,13 +42,13 @@ pub const CLIENT_PLUGIN_AUTH_LENENC: u64 = 1 << 21;
 pub const CLIENT_SESSION_TRACK: u64 = 1 << 23;
 /// Result sets end with an OK packet and have no EOF after the columns.
 pub const CLIENT_DEPRECATE_EOF: u64 = 1 << 24;
-/// Reports of progress may precede an answer. MariaDB's own flags stand above the 32 bits that MySQL has.
+/// Progress reports may precede a response. MariaDB's extended flags use the bits above MySQL's 32.
 pub const MARIADB_CLIENT_PROGRESS: u64 = 1 << 32;
 /// COM_STMT_BULK_EXECUTE.
 pub const MARIADB_CLIENT_STMT_BULK_OPERATIONS: u64 = 1 << 34;
-/// Column definitions say types that have no number of their own: JSON, UUID, INET6, kinds of geometry.
+/// Column definitions name types that have no type code of their own: JSON, UUID, INET6, geometry subtypes.
 pub const MARIADB_CLIENT_EXTENDED_METADATA: u64 = 1 << 35;
-/// Definitions of columns are left out where the client has them from the same prepared statement.
+/// Column definitions are omitted if the client has cached them for the same prepared statement.
 pub const MARIADB_CLIENT_CACHE_METADATA: u64 = 1 << 36;
 
 /// A transaction is open.
@@ -57,9 +57,9 @@ pub const SERVER_STATUS_IN_TRANS: u16 = 1;
 pub const SERVER_STATUS_AUTOCOMMIT: u16 = 2;
 /// Another result follows.
 pub const SERVER_MORE_RESULTS_EXISTS: u16 = 8;
-/// A cursor was opened; no rows follow, fetch them.
+/// A cursor was opened; its rows must be fetched with COM_STMT_FETCH.
 pub const SERVER_STATUS_CURSOR_EXISTS: u16 = 0x40;
-/// The cursor gave its last row.
+/// The cursor has returned its last row.
 pub const SERVER_STATUS_LAST_ROW_SENT: u16 = 0x80;
 /// sql_mode has NO_BACKSLASH_ESCAPES.
 pub const SERVER_STATUS_NO_BACKSLASH_ESCAPES: u16 = 0x200;

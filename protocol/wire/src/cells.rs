@@ -1,4 +1,4 @@
-//! Cells of a row, text or binary, without decoding the others.
+//! Access to individual cells of a text or binary row without decoding the rest.
 //!
 //! Source: MySQL "ProtocolText::ResultsetRow", "Binary Protocol Resultset Row".
 
@@ -6,23 +6,23 @@ use crate::column::{ResultColumn, column_type as t};
 use crate::read::{Malformed, Reader};
 use crate::resultset::RowFormat;
 
-/// Columns of a row and how it travels.
+/// The columns and wire format of a row.
 #[derive(Debug, Clone, Copy)]
 pub struct RowShape<'c> {
-    /// The columns.
+    /// Column definitions.
     pub columns: &'c [ResultColumn],
     /// Text or binary.
     pub format: RowFormat,
 }
 
-/// Bytes of the null bitmap of a binary row with `columns` columns, which starts two bits late.
+/// Length of the NULL bitmap of a binary row with `columns` columns. The bitmap has a two-bit offset.
 fn bitmap_bytes(columns: usize) -> usize {
     (columns + 9) / 8
 }
 
-/// True for kinds whose cells in a binary row have no length in front: numbers, and dates, which begin with
-/// their own.
-pub fn is_bare(kind: u8) -> bool {
+/// True for column types without a length-encoded prefix in binary rows: numbers, and temporal types, which
+/// have their own length byte.
+pub fn is_unprefixed(kind: u8) -> bool {
     matches!(
         kind,
         t::TINY
@@ -41,8 +41,8 @@ pub fn is_bare(kind: u8) -> bool {
 }
 
 impl RowShape<'_> {
-    /// The bytes of one cell as they travel, without a length in front; `None` is NULL. In a binary row
-    /// numbers are little endian, and dates keep their own length byte.
+    /// Returns the wire bytes of cell `n` without a length prefix; `None` is NULL. In binary rows numbers are
+    /// little-endian and temporal values keep their length byte.
     pub fn cell<'r>(&self, row: &'r [u8], n: usize) -> Result<Option<&'r [u8]>, Malformed> {
         let mut cells = self.cells(row)?;
         for _ in 0..n {
@@ -51,7 +51,7 @@ impl RowShape<'_> {
         cells.take_one()
     }
 
-    /// Appends the row with only its first `n` cells: hidden columns stand behind them.
+    /// Appends the row truncated to its first `n` cells, which removes trailing hidden columns.
     pub fn put_first(&self, row: &[u8], n: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
         let mut cells = self.cells(row)?;
         let start = cells.reader.position();
@@ -64,10 +64,10 @@ impl RowShape<'_> {
             return Ok(());
         }
         out.push(0);
-        let kept = bitmap_bytes(n);
-        let bitmap = row.get(1..1 + kept).ok_or(Malformed("null bitmap"))?;
+        let bitmap_len = bitmap_bytes(n);
+        let bitmap = row.get(1..1 + bitmap_len).ok_or(Malformed("null bitmap"))?;
         out.extend_from_slice(bitmap);
-        // Bits of the columns that go belong to nobody.
+        // Clear the bits of the removed columns.
         if let (Some(last), used @ 1..) = (out.last_mut(), (n + 2) % 8) {
             *last &= (1 << used) - 1;
         }
@@ -75,7 +75,7 @@ impl RowShape<'_> {
         Ok(())
     }
 
-    /// Hands each column with its cell to `f`.
+    /// Calls `f` with each column and its cell.
     pub fn each<'r>(
         &self,
         row: &'r [u8],
@@ -92,7 +92,7 @@ impl RowShape<'_> {
         let mut reader = Reader::new(row);
         let mut nulls: &[u8] = &[];
         if self.format == RowFormat::Binary {
-            reader.u8("header of a binary row")?;
+            reader.u8("binary row header")?;
             nulls = reader.bytes(bitmap_bytes(self.columns.len()), "null bitmap")?;
         }
         Ok(Cells {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn hidden_columns_are_cut_off() {
+    fn hidden_columns_are_removed() {
         let columns = set().columns;
         for format in [RowFormat::Text, RowFormat::Binary] {
             let whole = RowShape {

@@ -1,27 +1,27 @@
-//! Collation numbers of the handshake, and which character sets a statement can be read in.
+//! Collation ids used in the handshake, and the character sets that statements may use.
 //!
-//! The tokenizer reads bytes: it is right for character sets in which every byte below 0x80 is that
-//! ASCII character. In gbk, big5, sjis, cp932 and gb18030 a backslash or quote byte can be the second
-//! half of a character, so these are refused for statements.
+//! The tokenizer works on bytes, so it is correct only for character sets in which every byte below 0x80 is
+//! an ASCII character. In gbk, big5, sjis, cp932 and gb18030 a backslash or quote byte can be the second byte
+//! of a character, so statements in these are refused.
 
-/// Number, name, character set, and whether it is the character set's default, a line each: from
-/// information_schema.COLLATIONS of MariaDB 10.11. MySQL has the same numbers below 256.
+/// One collation per line: id, name, character set, and a flag if it is the default. Taken from
+/// information_schema.COLLATIONS of MariaDB 10.11. MySQL uses the same ids below 256.
 const COLLATIONS: &str = include_str!("charset/collations.txt");
 
-/// A collation that a client can ask for in its login.
+/// A collation that a client can request in the handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Collation {
-    /// Its name.
+    /// Collation name.
     pub name: &'static str,
-    /// Its character set.
+    /// Character set name.
     pub charset: &'static str,
-    /// The character set means it where none is named.
+    /// True if this is the default collation of the character set.
     pub is_default: bool,
 }
 
-/// The collation of a number; `None` if no server knows it.
+/// Looks up a collation by id; `None` if the id is unknown.
 pub fn collation(number: u16) -> Option<Collation> {
-    // MySQL's own collations of utf8mb4, which differ by language; MariaDB has other names for them.
+    // MySQL's language-specific utf8mb4 collations; MariaDB names them differently.
     if (255..=323).contains(&number) {
         return Some(Collation {
             name: "utf8mb4_0900_ai_ci",
@@ -41,27 +41,27 @@ pub fn collation(number: u16) -> Option<Collation> {
     })
 }
 
-/// The character set of a collation.
+/// The character set of a collation id.
 pub fn charset_of(number: u16) -> Option<&'static str> {
     collation(number).map(|c| c.charset)
 }
 
-/// True where the tokenizer may read statements in this character set (lower-case name).
+/// True if the tokenizer can read statements in this character set (lower-case name).
 pub fn is_ascii_safe(charset: &str) -> bool {
     !matches!(
         charset,
         "big5" | "gbk" | "sjis" | "cp932" | "gb18030" | "swe7"
-    ) && is_for_clients(charset)
+    ) && is_client_charset(charset)
 }
 
-/// True where a server takes statements in this character set (lower-case name).
-pub fn is_for_clients(charset: &str) -> bool {
+/// True if servers accept this character set (lower-case name) for statements.
+pub fn is_client_charset(charset: &str) -> bool {
     !matches!(charset, "ucs2" | "utf16" | "utf16le" | "utf32")
 }
 
-/// True where a text of ASCII keeps its bytes when it is converted to this character set (lower-case name).
-pub fn keeps_ascii(charset: &str) -> bool {
-    is_for_clients(charset) && !matches!(charset, "swe7" | "sjis" | "filename")
+/// True if ASCII strings are unchanged by conversion to this character set (lower-case name).
+pub fn preserves_ascii(charset: &str) -> bool {
+    is_client_charset(charset) && !matches!(charset, "swe7" | "sjis" | "filename")
 }
 
 #[cfg(test)]
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn collations_have_their_own_names() {
+    fn collations_are_found_by_id() {
         for (number, name, charset, is_default) in [
             (8, "latin1_swedish_ci", "latin1", true),
             (33, "utf8mb3_general_ci", "utf8mb3", true),
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn some_character_sets_cannot_be_read() {
         assert!(is_ascii_safe("utf8mb4") && is_ascii_safe("euckr"));
-        assert!(!is_ascii_safe("gbk") && is_for_clients("gbk"));
-        assert!(!is_ascii_safe("ucs2") && !is_for_clients("ucs2"));
+        assert!(!is_ascii_safe("gbk") && is_client_charset("gbk"));
+        assert!(!is_ascii_safe("ucs2") && !is_client_charset("ucs2"));
     }
 }

@@ -1,11 +1,11 @@
-//! Column definitions, and rows of text for the answers that the proxy makes itself.
+//! Column definitions, and text rows for result sets that the proxy generates.
 //!
 //! Source: MySQL "Protocol::ColumnDefinition41", "ProtocolText::ResultsetRow".
 
 use crate::caps::MARIADB_CLIENT_EXTENDED_METADATA;
 use crate::read::{Malformed, Reader, put_lenenc_bytes};
 
-/// Column types, as they travel.
+/// Column type codes of the wire protocol.
 pub mod column_type {
     #![allow(missing_docs)] // MySQL's own names
     pub const DECIMAL: u8 = 0;
@@ -36,38 +36,38 @@ pub mod column_type {
     pub const GEOMETRY: u8 = 255;
 }
 
-/// Bytes of the fields behind the names.
+/// Length of the fixed-size fields that follow the names.
 const FIXED: usize = 0x0c;
 
 /// A column definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResultColumn {
-    /// Database.
+    /// Database name.
     pub database: String,
     /// Table alias.
     pub table: String,
-    /// Table.
+    /// Original table name.
     pub org_table: String,
     /// Column alias.
     pub name: String,
-    /// Column.
+    /// Original column name.
     pub org_name: String,
-    /// Collation number (63 for numbers and binary data).
+    /// Collation id (63 for numbers and binary data).
     pub collation: u16,
-    /// Longest value, in bytes.
+    /// Maximum value length, in bytes.
     pub length: u32,
-    /// A number of [`column_type`].
+    /// A [`column_type`] code.
     pub kind: u8,
     /// NOT_NULL_FLAG and so on.
     pub flags: u16,
-    /// Digits behind the point.
+    /// Digits after the decimal point.
     pub decimals: u8,
-    /// What MariaDB says of types without a number of their own, as it travels; mostly nothing.
+    /// Raw MariaDB extended metadata for types without a type code of their own; usually empty.
     pub extended: Vec<u8>,
 }
 
 impl ResultColumn {
-    /// A text column of an answer that the proxy makes.
+    /// A string column for a result set that the proxy generates.
     pub fn text(name: &str, chars: u32) -> Self {
         Self {
             database: String::new(),
@@ -84,7 +84,7 @@ impl ResultColumn {
         }
     }
 
-    /// A whole-number column (BIGINT UNSIGNED when `unsigned`).
+    /// A BIGINT column (BIGINT UNSIGNED if `unsigned`).
     pub fn number(name: &str, unsigned: bool) -> Self {
         let flags = 0x80 | 0x01 | if unsigned { 0x20 } else { 0 };
         Self {
@@ -121,7 +121,7 @@ impl ResultColumn {
         out.extend_from_slice(&[0, 0]);
     }
 
-    /// Reads a payload.
+    /// Decodes a column definition payload.
     pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
         let mut r = Reader::new(payload);
         r.lenenc_bytes("catalog")?;
@@ -151,13 +151,13 @@ impl ResultColumn {
     }
 }
 
-/// True if extended metadata stands ahead of the fixed fields (MARIADB_CLIENT_EXTENDED_METADATA): what the
-/// first byte gives the length of is not the last that there is.
+/// True if extended metadata (MARIADB_CLIENT_EXTENDED_METADATA) precedes the fixed-size fields, i.e. they
+/// follow the first length-prefixed field.
 fn has_extended(rest: &[u8]) -> bool {
-    let Some((&len, behind)) = rest.split_first() else {
+    let Some((&len, following)) = rest.split_first() else {
         return false;
     };
-    let fixed = behind.get(usize::from(len)..).unwrap_or_default();
+    let fixed = following.get(usize::from(len)..).unwrap_or_default();
     fixed.first() == Some(&(FIXED as u8)) && fixed.len() > FIXED
 }
 

@@ -1,6 +1,7 @@
-//! Commands: the first byte of each, and one file for each whose body somebody reads or writes.
+//! Command codes, and one submodule for each command whose body is encoded or decoded.
 //!
-//! A `put` appends the whole command as packets, numbered from 0. Source: MySQL "Command Phase".
+//! Each `put` appends a complete command as packets, with sequence numbers from 0. Source: MySQL "Command
+//! Phase".
 
 pub mod bulk_execute;
 pub mod change_user;
@@ -19,7 +20,7 @@ pub mod stmt_reset;
 
 use crate::packet::put_packet_parts;
 
-/// COM_* numbers that a client may send.
+/// The COM_* codes that a client may send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 #[allow(missing_docs)] // the names are the documentation
@@ -52,7 +53,7 @@ pub enum ClientCommand {
 }
 
 impl ClientCommand {
-    /// The command with this number, if it is one that a client may send.
+    /// The command with this code; `None` if clients may not send it.
     pub fn from_byte(byte: u8) -> Option<ClientCommand> {
         use ClientCommand::*;
         Some(match byte {
@@ -105,7 +106,7 @@ impl ClientCommand {
 }
 
 impl ClientCommand {
-    /// Appends the command with a body of these parts.
+    /// Appends the command, with the concatenation of `body` as its body.
     pub(crate) fn put(self, out: &mut Vec<u8>, body: &[&[u8]]) {
         let mut seq = 0;
         put_packet_parts(out, &mut seq, &[&[self as u8]], body);

@@ -1,29 +1,30 @@
-//! The compressed protocol: frames of zlib data around the packet stream.
+//! The compressed protocol: the packet stream wrapped in zlib frames.
 //!
-//! Source: MySQL "Compression". A frame that says uncompressed length 0 carries plain bytes.
+//! Source: MySQL "Compression". A frame with uncompressed length 0 carries uncompressed bytes.
 
 use crate::packet::MAX_PAYLOAD;
 use flate2::Compression;
 use flate2::write::{ZlibDecoder, ZlibEncoder};
 use std::io::Write;
 
-/// Bytes of a frame header.
+/// Length of a frame header, in bytes.
 pub(crate) const FRAME_HEADER_LEN: usize = 7;
-/// Below this a payload is sent plain, as the server does.
+/// Shorter payloads are sent uncompressed, as the server does.
 const MIN_COMPRESS_LENGTH: usize = 50;
 
-/// A frame that cannot be read.
+/// A compressed frame cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The zlib data is broken.
-    #[error("compressed packet does not inflate")]
+    /// The zlib data is corrupt.
+    #[error("compressed packet is corrupt")]
     Broken,
-    /// The data inflates to another length than the header says.
-    #[error("compressed packet inflates to another length than it says")]
+    /// The decompressed length differs from the header.
+    #[error("decompressed packet length does not match its header")]
     Length,
 }
 
-/// Bytes that the frame at the front of `input` comes to, as its header says; `None` if it is not complete.
+/// Uncompressed length of the first frame in `input`, according to its header; `None` if the frame is
+/// incomplete.
 pub fn plain_len(input: &[u8]) -> Option<usize> {
     let h = input.get(..FRAME_HEADER_LEN)?;
     let len = u32::from_le_bytes([h[0], h[1], h[2], 0]) as usize;
@@ -31,8 +32,8 @@ pub fn plain_len(input: &[u8]) -> Option<usize> {
     (input.len() >= FRAME_HEADER_LEN + len).then_some(plain.max(len))
 }
 
-/// Takes one frame off the front of `input` and appends what it holds to `out`.
-/// Returns the bytes used and the frame's number; `None` if the frame is not complete.
+/// Decompresses the first frame of `input` and appends it to `out`. Returns the bytes consumed and the
+/// frame's sequence number; `None` if the frame is incomplete.
 pub fn take_frame(input: &[u8], out: &mut Vec<u8>) -> Result<Option<(usize, u8)>, FrameError> {
     let Some(h) = input.get(..FRAME_HEADER_LEN) else {
         return Ok(None);
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn lies_about_the_length_are_errors() {
+    fn wrong_uncompressed_length_is_an_error() {
         let (mut framed, mut seq) = (Vec::new(), 0);
         put_frames(&mut framed, &mut seq, &[7; 1000]);
         framed[4] = 5;

@@ -1,26 +1,26 @@
-//! Follows a server's answer through its packets without decoding rows.
+//! Tracks the packet structure of a server response without decoding rows.
 //!
-//! The relay hands it whatever bytes came; it says how many of them are plain content to pass on, and
-//! where a packet stands that decides something (OK, ERR, end of columns or rows). Sequence numbers
-//! can be rewritten on the way, for answers that are stitched together. It keeps no bytes: what it
-//! could not finish, the caller offers again with more behind it.
+//! The relay feeds in the bytes received so far. The framer reports how many can be forwarded unchanged, and
+//! where the control packets are (OK, ERR, end of columns or rows). It can rewrite sequence numbers, for
+//! responses that are combined from several. It buffers nothing: the caller passes unconsumed bytes again,
+//! with more appended.
 
 use crate::caps::*;
 use crate::packet::{HEADER_LEN, Header, MAX_PAYLOAD};
 use crate::read::{Malformed, Reader};
 use crate::reply::{OkPacket, decode_eof};
 
-/// What kind of answer a command has.
+/// The kind of response that a command produces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Expect {
     /// OK, ERR, LOCAL INFILE request or result sets (COM_QUERY, COM_STMT_EXECUTE, COM_PING, ...).
     Result,
-    /// The same of a COM_STMT_EXECUTE that asks for a cursor. (Others may have the flag of one too, if a
-    /// procedure has its own open while it sends rows.)
+    /// Like `Result`, for a COM_STMT_EXECUTE that requests a cursor. (Other responses may carry the cursor
+    /// flag too, if a procedure has its own cursor open while it sends rows.)
     Cursor,
-    /// The answer to COM_STMT_PREPARE.
+    /// The response to COM_STMT_PREPARE.
     Prepare,
-    /// Rows without columns in front (COM_STMT_FETCH).
+    /// Rows without preceding column definitions (COM_STMT_FETCH).
     Rows,
     /// Column definitions up to EOF (COM_FIELD_LIST).
     Columns,
@@ -39,13 +39,12 @@ enum State {
     Done,
 }
 
-/// Definitions that are still to come in the answer to COM_STMT_PREPARE. Either count may be any number
-/// that two bytes hold.
+/// Definitions remaining in a COM_STMT_PREPARE response. Either count may be any 16-bit value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Definitions {
     params: u16,
     columns: u16,
-    /// A list just ran out, and its EOF is next.
+    /// A list has just ended, and its EOF packet is next.
     eof_due: bool,
 }
 
@@ -54,13 +53,13 @@ impl Definitions {
         self.params == 0 && self.columns == 0 && !self.eof_due
     }
 
-    /// What is left behind the next packet.
+    /// The state after one more packet.
     fn without_one(mut self, eof: bool, deprecate_eof: bool) -> Result<Self, Malformed> {
         if self.eof_due {
             self.eof_due = false;
             return match eof {
                 true => Ok(self),
-                false => Err(Malformed("no EOF behind the definitions")),
+                false => Err(Malformed("missing EOF after definitions")),
             };
         }
         let list = match self.params {
@@ -73,27 +72,27 @@ impl Definitions {
     }
 }
 
-/// A packet that decides something.
+/// A control packet, which changes the state of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Control {
     /// OK instead of a result set.
     Ok,
-    /// ERR; the answer is over.
+    /// ERR, which ends the response.
     Err,
     /// EOF between columns and rows.
     ColumnsEnd,
     /// The end of a result set's rows.
     RowsEnd,
-    /// The server asks for a local file.
+    /// LOCAL INFILE request.
     Infile,
     /// COM_STMT_PREPARE_OK.
     PrepareOk,
 }
 
-/// What to do with the front of the buffer.
+/// What the caller must do with the start of the buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Pass this many bytes on.
+    /// Forward this many bytes.
     Pass(usize),
     /// A complete packet of this many bytes (header included).
     Control(Control, usize),
@@ -101,16 +100,16 @@ pub enum Step {
     Need,
 }
 
-/// Follows one answer.
+/// State machine for one response.
 #[derive(Debug, Clone)]
 pub struct Framer {
     state: State,
     deprecate_eof: bool,
-    /// A result may be a cursor, without rows.
+    /// The response may open a cursor and then has no rows.
     cursor: bool,
-    /// Payload bytes still to come of the packet that is being passed on.
+    /// Remaining payload bytes of the packet being forwarded.
     skip: usize,
-    /// The packet being passed on is continued by the next one.
+    /// The payload being forwarded continues in the next packet.
     continued: bool,
     renumber: Option<u8>,
     next_seq: u8,
@@ -118,16 +117,16 @@ pub struct Framer {
     pause_at_rows: bool,
     /// Flags of the last OK or EOF packet.
     pub status: u16,
-    /// Warnings of the last OK or EOF packet.
+    /// Warning count of the last OK or EOF packet.
     pub warnings: u16,
-    /// Rows of the result set that is being read, or of the last one.
+    /// Row count of the current or last result set.
     pub rows: u64,
     /// True once any result set's columns were seen.
     pub has_columns: bool,
 }
 
 impl Framer {
-    /// A framer at the start of an answer.
+    /// Creates a framer at the start of a response.
     pub fn new(expect: Expect, deprecate_eof: bool) -> Self {
         let state = match expect {
             Expect::Result | Expect::Cursor => State::First,
@@ -151,17 +150,18 @@ impl Framer {
         }
     }
 
-    /// From now on packets get numbers counting from `seq`.
+    /// Rewrites the sequence numbers of subsequent packets, starting at `seq`.
     pub fn renumber_from(&mut self, seq: u8) {
         self.renumber = Some(seq);
     }
 
-    /// Never pass the last column and the first row in one step, so that either can be left out.
+    /// Prevents a step from covering both the last column and the first row, so that the caller can omit
+    /// either.
     pub fn pause_at_rows(&mut self) {
         self.pause_at_rows = true;
     }
 
-    /// True once the columns are through (with [`Self::pause_at_rows`]: exactly from there on).
+    /// True after the column definitions. Exact only with [`Self::pause_at_rows`].
     pub fn is_in_rows(&self) -> bool {
         matches!(self.state, State::Rows | State::Done) && !self.pause_at_rows
     }
@@ -171,17 +171,17 @@ impl Framer {
         self.state == State::First && !self.is_inside_packet()
     }
 
-    /// True if the last bytes passed end inside a packet.
+    /// True if the bytes forwarded so far end inside a packet.
     pub fn is_inside_packet(&self) -> bool {
         self.skip > 0 || self.continued
     }
 
-    /// The number that the next packet has to have.
+    /// The sequence number of the next packet.
     pub fn next_seq(&self) -> u8 {
         self.renumber.unwrap_or(self.next_seq)
     }
 
-    /// True when the whole answer, with all its result sets, was seen: to the last byte of its last packet.
+    /// True once the last byte of the response, including all its result sets, has been consumed.
     pub fn is_done(&self) -> bool {
         self.state == State::Done && !self.is_inside_packet()
     }
@@ -191,7 +191,7 @@ impl Framer {
         self.state == State::Infile
     }
 
-    /// The client's file was sent; an OK or ERR follows.
+    /// Records that the client's file was sent; an OK or ERR follows.
     pub fn file_sent(&mut self) {
         self.state = State::First;
     }
@@ -204,7 +204,7 @@ impl Framer {
         self.next_seq = head[3].wrapping_add(1);
     }
 
-    /// Looks at the front of `buf`, which starts where the last step ended.
+    /// Examines `buf`, which must start where the previous step ended.
     pub fn step(&mut self, buf: &mut [u8]) -> Result<Step, Malformed> {
         let mut at = 0;
         loop {
@@ -228,7 +228,7 @@ impl Framer {
                 at += HEADER_LEN;
                 continue;
             }
-            // The byte behind an empty packet belongs to the next one.
+            // The byte after an empty packet belongs to the next packet.
             let first = match head.len {
                 0 => None,
                 _ => match buf.get(at + HEADER_LEN) {
@@ -263,9 +263,9 @@ impl Framer {
         self.continued = len == MAX_PAYLOAD;
     }
 
-    /// Which deciding packet this is, or `None` for content (whose place in the answer is noted).
+    /// Returns the control packet type. For a data packet, advances the state and returns `None`.
     fn classify(&mut self, head: Header, first: Option<u8>) -> Result<Option<Control>, Malformed> {
-        let first = first.ok_or(Malformed("empty packet in an answer"))?;
+        let first = first.ok_or(Malformed("empty packet in response"))?;
         if first == 0xff && self.state != State::Done {
             return Ok(Some(Control::Err));
         }
@@ -286,7 +286,7 @@ impl Framer {
                 None
             }
             State::ColumnsEof if eof => Some(Control::ColumnsEnd),
-            State::ColumnsEof => return Err(Malformed("no EOF behind the columns")),
+            State::ColumnsEof => return Err(Malformed("missing EOF after column definitions")),
             State::Rows if eof || first == 0xfe && self.deprecate_eof && head.len < MAX_PAYLOAD => {
                 Some(Control::RowsEnd)
             }
@@ -304,11 +304,11 @@ impl Framer {
                 };
                 None
             }
-            State::Infile | State::Done => return Err(Malformed("packet behind the answer")),
+            State::Infile | State::Done => return Err(Malformed("packet after the end of the response")),
         })
     }
 
-    /// Reads the column count; false if its packet is not complete.
+    /// Reads the column count; false if its packet is incomplete.
     fn open_result(&mut self, buf: &[u8], head: Header) -> Result<bool, Malformed> {
         let Some(payload) = buf.get(HEADER_LEN..HEADER_LEN + head.len) else {
             return Ok(false);

@@ -10,13 +10,13 @@ use crate::read::{Malformed, Reader, put_lenenc_bytes};
 pub const NATIVE: &str = "mysql_native_password";
 /// caching_sha2_password.
 pub const CACHING_SHA2: &str = "caching_sha2_password";
-/// Attribute bytes that a client may send.
+/// Maximum total size of a client's connection attributes.
 const ATTRIBUTES_BYTES_MAX: usize = 65_536;
 
 /// Protocol::HandshakeV10, the first packet of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
-    /// Version text, as SELECT VERSION() gives it (MariaDB may prefix "5.5.5-").
+    /// Version string as returned by SELECT VERSION() (MariaDB may prefix "5.5.5-").
     pub version: String,
     /// Thread id of the connection.
     pub connection_id: u32,
@@ -24,7 +24,7 @@ pub struct Greeting {
     pub nonce: [u8; 20],
     /// CLIENT_* flags.
     pub capabilities: u64,
-    /// Default collation number.
+    /// Default collation id.
     pub collation: u8,
     /// SERVER_STATUS_* flags.
     pub status: u16,
@@ -91,28 +91,28 @@ impl Greeting {
     }
 }
 
-/// What a client sends back: Protocol::HandshakeResponse41.
+/// Protocol::HandshakeResponse41, the client's response to the greeting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HandshakeResponse {
     /// CLIENT_* flags of the client.
     pub capabilities: u64,
-    /// The longest packet that the client takes.
+    /// Maximum packet size that the client accepts.
     pub max_packet: u32,
-    /// Collation number (two bytes are sent by some drivers, in the filler).
+    /// Collation id (some drivers send a second byte in the filler).
     pub collation: u16,
     /// User name.
     pub user: String,
-    /// Answer to the nonce.
+    /// Auth response computed from the nonce.
     pub auth: Vec<u8>,
-    /// Database to use.
+    /// Initial database.
     pub database: Option<String>,
-    /// Plugin that made `auth`.
+    /// Plugin that produced `auth`.
     pub plugin: Option<String>,
-    /// Connection attributes, bounded.
+    /// Connection attributes, at most 64 KiB.
     pub attributes: Vec<(String, String)>,
 }
 
-/// The first packet of a client: it wants TLS first, or it answers at once.
+/// The first packet from a client: a TLS request or the handshake response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FirstPacket {
     /// Protocol::SSLRequest.
@@ -138,7 +138,7 @@ impl FirstPacket {
     }
 }
 
-/// MariaDB's own flags as they travel: in bytes that are filler to everybody else.
+/// The MariaDB extended capability flags, which are sent in bytes that MySQL treats as filler.
 fn extended(capabilities: u64) -> u32 {
     match capabilities & CLIENT_MYSQL {
         0 => (capabilities >> 32) as u32,
@@ -146,7 +146,7 @@ fn extended(capabilities: u64) -> u32 {
     }
 }
 
-/// The flags with MariaDB's own, which are there if their sender does not say that it is MySQL.
+/// Adds the MariaDB extended flags, which are valid unless the sender sets CLIENT_MYSQL.
 fn with_extended(capabilities: u64, extended: u32) -> u64 {
     match capabilities & CLIENT_MYSQL {
         0 => capabilities | u64::from(extended) << 32,
@@ -237,7 +237,7 @@ impl HandshakeResponse {
 pub(crate) fn decode_attributes(r: &mut Reader<'_>) -> Result<Vec<(String, String)>, Malformed> {
     let all = r.lenenc_bytes("connection attributes")?;
     if all.len() > ATTRIBUTES_BYTES_MAX {
-        return Err(Malformed("connection attributes above 64 KiB"));
+        return Err(Malformed("connection attributes exceed 64 KiB"));
     }
     let mut inner = Reader::new(all);
     let mut out = Vec::new();
@@ -265,12 +265,12 @@ pub fn put_ssl_request(out: &mut Vec<u8>, capabilities: u64, max_packet: u32, co
     put_prefix(out, capabilities, max_packet, collation);
 }
 
-/// Protocol::AuthSwitchRequest: use another plugin, with this nonce.
+/// Protocol::AuthSwitchRequest: tells the client to authenticate with another plugin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthSwitch {
-    /// The plugin.
+    /// Plugin name.
     pub plugin: String,
-    /// Its nonce, without the trailing zero.
+    /// The nonce, without the trailing NUL.
     pub nonce: Vec<u8>,
 }
 
@@ -284,7 +284,7 @@ impl AuthSwitch {
         out.push(0);
     }
 
-    /// Reads the payload; an empty one is the old switch to mysql_old_password, an error here.
+    /// Decodes the payload. An empty request, the legacy switch to mysql_old_password, is an error.
     pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
         let mut r = Reader::new(payload);
         if r.u8("auth switch")? != 0xfe || r.is_empty() {
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn response_round_trips_and_cuts_are_errors() {
+    fn response_round_trips_and_truncation_is_an_error() {
         let r = HandshakeResponse {
             capabilities: CLIENT_PROTOCOL_41
                 | MARIADB_CLIENT_EXTENDED_METADATA

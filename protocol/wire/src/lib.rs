@@ -1,8 +1,7 @@
-//! The MySQL client/server protocol as values and state machines: no sockets, no clock, no runtime.
+//! The MySQL client/server protocol as types and state machines, without sockets, clock or runtime.
 //!
-//! Layer 0. Everything here turns bytes into typed values and back. Input is never trusted: every
-//! decoder returns an error for bytes that lie, none panics. What it refuses to do: I/O, buffering
-//! policy, knowledge of SQL.
+//! Layer 0. Converts between bytes and typed values. Input is never trusted: decoders return an error for
+//! malformed bytes and never panic. I/O, buffering policy and SQL are out of scope.
 
 pub mod auth;
 pub mod binlog;

@@ -6,9 +6,9 @@
 use crate::read::Malformed;
 use std::ops::Range;
 
-/// Bytes of a packet header: three of length, one of sequence number.
+/// Length of a packet header: three bytes of payload length and one of sequence number.
 pub const HEADER_LEN: usize = 4;
-/// The longest payload of one packet.
+/// Maximum payload length of one packet.
 pub const MAX_PAYLOAD: usize = 0xff_ffff;
 
 /// A header: payload length and sequence number.
@@ -21,7 +21,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads a header, if four bytes are there.
+    /// Parses a header; `None` if there are fewer than four bytes.
     pub fn parse(bytes: &[u8]) -> Option<Header> {
         let b = bytes.get(..HEADER_LEN)?;
         let len = u32::from_le_bytes([b[0], b[1], b[2], 0]) as usize;
@@ -35,7 +35,7 @@ impl Header {
     }
 }
 
-/// Appends `payload` as one or more packets starting at `*seq`, which moves on.
+/// Appends `payload` as one or more packets numbered from `*seq`, and advances `*seq`.
 pub fn put_packet(out: &mut Vec<u8>, seq: &mut u8, payload: &[u8]) {
     let mut rest = payload;
     loop {
@@ -50,8 +50,7 @@ pub fn put_packet(out: &mut Vec<u8>, seq: &mut u8, payload: &[u8]) {
     }
 }
 
-/// Appends the parts, one behind the other, as one payload: one or more packets starting at `*seq`, which
-/// moves on.
+/// Like `put_packet`, for a payload that is the concatenation of `head` and `parts`.
 pub(crate) fn put_packet_parts(out: &mut Vec<u8>, seq: &mut u8, head: &[&[u8]], parts: &[&[u8]]) {
     let all = || head.iter().chain(parts);
     let len: usize = all().map(|p| p.len()).sum();
@@ -83,64 +82,64 @@ pub fn put_packet_with(out: &mut Vec<u8>, seq: &mut u8, fill: impl FnOnce(&mut V
     *seq = seq.wrapping_add(1);
 }
 
-/// What stands at the front of an input buffer.
+/// Result of scanning an input buffer for the next payload.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Front {
-    /// More bytes are needed; at least this many in all (a hint).
+pub enum NextPayload {
+    /// More input is needed. The number is a hint: the minimum total buffer length.
     Need(usize),
-    /// One packet holds the whole payload, at this range of the buffer.
+    /// The payload fits in one packet and is left in the buffer.
     Whole {
-        /// Where the payload stands.
+        /// Range of the payload in the buffer.
         payload: Range<usize>,
-        /// Bytes to drop from the buffer afterwards.
+        /// Bytes to remove from the buffer afterwards.
         consumed: usize,
         /// Sequence number of the packet.
         seq: u8,
     },
-    /// The payload came in several packets and was copied together.
+    /// The payload spanned several packets and was reassembled.
     Joined {
         /// The payload.
         payload: Vec<u8>,
-        /// Bytes to drop from the buffer afterwards.
+        /// Bytes to remove from the buffer afterwards.
         consumed: usize,
         /// Sequence number of the last packet.
         seq: u8,
     },
 }
 
-/// Why the front of a buffer is no payload.
+/// Why no payload can be read from an input buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum FrontError {
-    /// A sequence number that does not follow.
+pub enum PacketError {
+    /// Unexpected sequence number.
     #[error("packets out of order: sequence number {got}, expected {expected}")]
     OutOfOrder {
-        /// The number that came.
+        /// The received sequence number.
         got: u8,
-        /// The number that had to come.
+        /// The expected sequence number.
         expected: u8,
     },
-    /// Longer than the limit.
+    /// The payload exceeds the size limit.
     #[error("packet of at least {len} bytes is longer than max_allowed_packet ({max})")]
     TooLarge {
-        /// Bytes announced so far.
+        /// Payload length announced so far, in bytes.
         len: usize,
-        /// The limit.
+        /// The limit, in bytes.
         max: usize,
     },
 }
 
-/// Looks for one payload at the front of `buf`, whose first packet must have number `seq`.
-pub fn front(buf: &[u8], seq: u8, max: usize) -> Result<Front, FrontError> {
+/// Scans `buf` for one payload of at most `max` bytes, whose first packet must have sequence number `seq`.
+pub fn next_payload(buf: &[u8], seq: u8, max: usize) -> Result<NextPayload, PacketError> {
     let Some(head) = Header::parse(buf) else {
-        return Ok(Front::Need(HEADER_LEN));
+        return Ok(NextPayload::Need(HEADER_LEN));
     };
     check(head, seq, head.len, max)?;
     let end = HEADER_LEN + head.len;
     if head.len < MAX_PAYLOAD {
         if buf.len() < end {
-            return Ok(Front::Need(end));
+            return Ok(NextPayload::Need(end));
         }
-        return Ok(Front::Whole {
+        return Ok(NextPayload::Whole {
             payload: HEADER_LEN..end,
             consumed: end,
             seq,
@@ -149,30 +148,30 @@ pub fn front(buf: &[u8], seq: u8, max: usize) -> Result<Front, FrontError> {
     join(buf, seq, max)
 }
 
-fn check(head: Header, seq: u8, total: usize, max: usize) -> Result<(), FrontError> {
+fn check(head: Header, seq: u8, total: usize, max: usize) -> Result<(), PacketError> {
     if head.seq != seq {
-        return Err(FrontError::OutOfOrder {
+        return Err(PacketError::OutOfOrder {
             got: head.seq,
             expected: seq,
         });
     }
     if total > max {
-        return Err(FrontError::TooLarge { len: total, max });
+        return Err(PacketError::TooLarge { len: total, max });
     }
     Ok(())
 }
 
-fn join(buf: &[u8], first: u8, max: usize) -> Result<Front, FrontError> {
+fn join(buf: &[u8], first: u8, max: usize) -> Result<NextPayload, PacketError> {
     let (mut at, mut seq, mut total) = (0, first, 0);
     loop {
         let Some(head) = Header::parse(&buf[at..]) else {
-            return Ok(Front::Need(at + HEADER_LEN));
+            return Ok(NextPayload::Need(at + HEADER_LEN));
         };
         total += head.len;
         check(head, seq, total, max)?;
         let end = at + HEADER_LEN + head.len;
         if buf.len() < end {
-            return Ok(Front::Need(end));
+            return Ok(NextPayload::Need(end));
         }
         at = end;
         if head.len < MAX_PAYLOAD {
@@ -187,14 +186,14 @@ fn join(buf: &[u8], first: u8, max: usize) -> Result<Front, FrontError> {
         payload.extend_from_slice(&buf[pos + HEADER_LEN..pos + HEADER_LEN + len]);
         pos += HEADER_LEN + len;
     }
-    Ok(Front::Joined {
+    Ok(NextPayload::Joined {
         payload,
         consumed: at,
         seq,
     })
 }
 
-/// Splits one packet off the front of `buf`: header, payload, and the bytes behind it.
+/// Splits the first packet off `buf`; returns header, payload and the remaining bytes.
 pub fn split_packet(buf: &[u8]) -> Result<(Header, &[u8], &[u8]), Malformed> {
     let head = Header::parse(buf).ok_or(Malformed("packet header"))?;
     let end = HEADER_LEN + head.len;
@@ -207,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_split_payload_comes_back_whole() {
+    fn a_split_payload_is_reassembled() {
         for len in [
             0,
             1,
@@ -219,8 +218,8 @@ mod tests {
             let payload: Vec<u8> = (0..len).map(|i| i as u8).collect();
             let (mut out, mut seq) = (Vec::new(), 0);
             put_packet(&mut out, &mut seq, &payload);
-            match front(&out, 0, usize::MAX).unwrap() {
-                Front::Whole {
+            match next_payload(&out, 0, usize::MAX).unwrap() {
+                NextPayload::Whole {
                     payload: r,
                     consumed,
                     ..
@@ -228,7 +227,7 @@ mod tests {
                     assert_eq!(&out[r], &payload[..]);
                     assert_eq!(consumed, out.len());
                 }
-                Front::Joined {
+                NextPayload::Joined {
                     payload: p,
                     consumed,
                     ..
@@ -236,29 +235,29 @@ mod tests {
                     assert!(p == payload);
                     assert_eq!(consumed, out.len());
                 }
-                Front::Need(n) => panic!("needs {n}"),
+                NextPayload::Need(n) => panic!("needs {n}"),
             }
             assert!(matches!(
-                front(&out[..out.len() - 1], 0, usize::MAX),
-                Ok(Front::Need(_))
+                next_payload(&out[..out.len() - 1], 0, usize::MAX),
+                Ok(NextPayload::Need(_))
             ));
         }
     }
 
     #[test]
-    fn wrong_numbers_and_sizes_are_refused() {
+    fn wrong_sequence_numbers_and_sizes_are_refused() {
         let (mut out, mut seq) = (Vec::new(), 3);
         put_packet(&mut out, &mut seq, b"abc");
         assert!(matches!(
-            front(&out, 0, 100),
-            Err(FrontError::OutOfOrder {
+            next_payload(&out, 0, 100),
+            Err(PacketError::OutOfOrder {
                 got: 3,
                 expected: 0
             })
         ));
         assert!(matches!(
-            front(&out, 3, 2),
-            Err(FrontError::TooLarge { len: 3, max: 2 })
+            next_payload(&out, 3, 2),
+            Err(PacketError::TooLarge { len: 3, max: 2 })
         ));
     }
 

@@ -1,21 +1,21 @@
-//! What is kept of a password: verifiers, from which nobody gets it back.
+//! Password verifiers: the one-way hashes that are stored instead of a password.
 
 use crate::auth::native_verifier;
 use sha_crypt::{Algorithm, PasswordHasher, ShaCrypt};
 
-/// The system gave no random salt.
+/// The operating system could not provide a random salt.
 #[derive(Debug, thiserror::Error)]
-#[error("the password cannot be hashed: {0}")]
-pub struct CannotHash(String);
+#[error("cannot hash the password: {0}")]
+pub struct PasswordHashError(String);
 
-/// `*HEX` (SHA1 of SHA1, for mysql_native_password) and `$5$rounds=...$salt$hash` (SHA-256 crypt, for
-/// caching_sha2_password), with a salt made now. Takes milliseconds of CPU.
-pub fn verifiers(password: &str) -> Result<[String; 2], CannotHash> {
+/// Returns `*HEX` (double SHA1, for mysql_native_password) and `$5$rounds=...$salt$hash` (SHA-256 crypt with
+/// a new random salt, for caching_sha2_password). Takes milliseconds of CPU.
+pub fn verifiers(password: &str) -> Result<[String; 2], PasswordHashError> {
     let native = native_verifier(password.as_bytes());
     let native: String = native.iter().map(|b| format!("{b:02X}")).collect();
     let crypt = ShaCrypt::from(Algorithm::Sha256Crypt)
         .hash_password(password.as_bytes())
-        .map_err(|e| CannotHash(e.to_string()))?;
+        .map_err(|e| PasswordHashError(e.to_string()))?;
     Ok([format!("*{native}"), crypt.to_string()])
 }
 

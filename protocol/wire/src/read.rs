@@ -1,11 +1,11 @@
-//! A checked cursor over untrusted bytes.
+//! A bounds-checked cursor over untrusted bytes.
 
-/// Bytes that do not follow the protocol; the text names the part that was being read.
+/// A protocol violation. The string names the field that was being read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed packet: {0}")]
 pub struct Malformed(pub &'static str);
 
-/// Reads integers and strings from the front of a slice; never past its end.
+/// Reads integers and strings from a slice, never past its end.
 #[derive(Debug, Clone, Copy)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -21,17 +21,17 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Bytes not read yet.
+    /// The unread bytes.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// How many bytes were read.
+    /// Number of bytes read so far.
     pub fn position(&self) -> usize {
         self.total - self.rest.len()
     }
 
-    /// True at the end.
+    /// True if all bytes have been read.
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
@@ -95,7 +95,7 @@ impl<'a> Reader<'a> {
         self.bytes(n, what)
     }
 
-    /// A string ended by a zero byte, which is consumed.
+    /// A NUL-terminated string. The terminator is consumed.
     pub(crate) fn null_bytes(&mut self, what: &'static str) -> Result<&'a [u8], Malformed> {
         let n = self
             .rest
@@ -159,12 +159,12 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_lie_are_errors() {
+    fn invalid_lengths_are_errors() {
         assert!(Reader::new(&[5, b'a']).lenenc_bytes("s").is_err());
         assert!(Reader::new(&[0xfe, 1, 2]).lenenc("s").is_err());
         let huge = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1];
         assert!(Reader::new(&huge).lenenc_bytes("s").is_err());
         assert!(Reader::new(b"abc").null_bytes("s").is_err());
-        assert!(Reader::new(&[0xfb]).lenenc("null is no number").is_err());
+        assert!(Reader::new(&[0xfb]).lenenc("NULL is not an integer").is_err());
     }
 }

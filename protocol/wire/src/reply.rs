@@ -1,4 +1,4 @@
-//! OK, ERR and EOF packets, both ways.
+//! Encoding and decoding of OK, ERR and EOF packets.
 //!
 //! Source: MySQL "Generic Response Packets".
 
@@ -8,13 +8,13 @@ use crate::read::{Malformed, Reader, put_lenenc, put_lenenc_bytes};
 /// An OK packet (header 0x00, or 0xfe at the end of a result set).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OkPacket {
-    /// Rows changed.
+    /// Number of affected rows.
     pub affected_rows: u64,
     /// First generated AUTO_INCREMENT value, 0 if none.
     pub last_insert_id: u64,
     /// SERVER_STATUS_* flags.
     pub status: u16,
-    /// Warnings of the statement.
+    /// Warning count.
     pub warnings: u16,
     /// Human-readable text ("Rows matched: 1 ...").
     pub info: Vec<u8>,
@@ -23,7 +23,7 @@ pub struct OkPacket {
 }
 
 impl OkPacket {
-    /// Reads a payload; `session_track` tells whether the peer speaks CLIENT_SESSION_TRACK.
+    /// Decodes a payload; `session_track` is true if CLIENT_SESSION_TRACK was negotiated.
     pub fn decode(payload: &[u8], session_track: bool) -> Result<Self, Malformed> {
         let mut r = Reader::new(payload);
         r.u8("OK header")?;
@@ -44,7 +44,7 @@ impl OkPacket {
                 out.session_state = r.lenenc_bytes("session state")?.to_vec();
             }
         } else {
-            // MariaDB writes the info with a length even without session tracking.
+            // MariaDB length-prefixes the info even without session tracking.
             out.info = match r.lenenc_bytes("info") {
                 Ok(info) if r.is_empty() => info.to_vec(),
                 _ => Vec::new(),
@@ -80,17 +80,17 @@ impl OkPacket {
 pub struct ErrPacket {
     /// MySQL error code.
     pub code: u16,
-    /// Five characters.
+    /// The five-character SQLSTATE.
     pub sqlstate: [u8; 5],
-    /// Text for people.
+    /// Human-readable message.
     pub message: String,
-    /// Its bytes where they are not UTF-8: a server writes it in the client's character set. Behind a thin
-    /// pointer, since every result on the way of a statement has room for an error.
+    /// The original message bytes if they are not UTF-8; servers use the client's character set. Double-boxed
+    /// to keep the struct small, because every `Result` on the statement path has room for an error.
     sent: Option<Box<Box<[u8]>>>,
 }
 
 impl ErrPacket {
-    /// An error with its SQLSTATE (a wrong length becomes HY000).
+    /// Creates an error packet. An SQLSTATE of the wrong length becomes HY000.
     pub fn new(code: u16, sqlstate: &str, message: impl Into<String>) -> Self {
         let sqlstate = sqlstate.as_bytes().try_into().unwrap_or(*b"HY000");
         Self {
@@ -119,7 +119,7 @@ impl ErrPacket {
         })
     }
 
-    /// Adds to the text, and keeps the character set of what it has.
+    /// Appends ASCII to the message, preserving the character set of the original.
     pub fn append(&mut self, ascii: &str) {
         self.message.push_str(ascii);
         if let Some(sent) = &mut self.sent {

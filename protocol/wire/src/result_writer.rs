@@ -1,4 +1,4 @@
-//! Writes one result set toward a client, packet by packet.
+//! Writes a result set to a client, packet by packet.
 
 use crate::caps::{CLIENT_DEPRECATE_EOF, CLIENT_SESSION_TRACK};
 use crate::column::ResultColumn;
@@ -7,8 +7,8 @@ use crate::read::put_lenenc;
 use crate::reply::{OkPacket, put_eof};
 use crate::rows::RowsEnd;
 
-/// A result set whose columns are out. It must be ended, or the client waits for ever.
-#[must_use = "a result set that is begun must be ended"]
+/// A result set whose column definitions have been written. It must be ended, or the client waits forever.
+#[must_use = "a started result set must be ended"]
 #[derive(Debug)]
 pub struct ResultWriter {
     capabilities: u64,
@@ -38,7 +38,7 @@ impl ResultWriter {
         }
     }
 
-    /// Appends a row that is a payload already.
+    /// Appends a row that is already encoded.
     pub fn row(&mut self, out: &mut Vec<u8>, seq: &mut u8, payload: &[u8]) {
         self.rows += 1;
         put_packet(out, seq, payload);
@@ -50,7 +50,7 @@ impl ResultWriter {
         put_packet_with(out, seq, fill);
     }
 
-    /// Appends the end.
+    /// Appends the terminating EOF or OK packet.
     pub fn end(self, out: &mut Vec<u8>, seq: &mut u8, end: RowsEnd) {
         let RowsEnd { warnings, status } = end;
         put_packet_with(out, seq, |b| {

@@ -1,22 +1,22 @@
-//! Result sets that the proxy makes itself.
+//! Result sets that the proxy generates.
 
 use crate::column::{ResultColumn, column_type, put_text_row};
 use crate::read::put_lenenc_bytes;
 use crate::result_writer::ResultWriter;
 use crate::rows::RowsEnd;
 
-/// Columns and rows of text (numbers as decimal text).
+/// An in-memory result set. All values are strings (numbers in decimal).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ResultSet {
-    /// The columns.
+    /// Column definitions.
     pub columns: Vec<ResultColumn>,
     /// The rows; `None` is NULL.
     pub rows: Vec<Vec<Option<String>>>,
-    /// Warnings that SHOW WARNINGS has.
+    /// Warning count, as listed by SHOW WARNINGS.
     pub warnings: u16,
 }
 
-/// How a result set travels.
+/// The wire format of result rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowFormat {
     /// For COM_QUERY.
@@ -26,7 +26,7 @@ pub enum RowFormat {
 }
 
 impl ResultSet {
-    /// A result with text columns of these names.
+    /// An empty result set with string columns of these names.
     pub fn with_text_columns(names: &[&str]) -> Self {
         let columns = names.iter().map(|n| ResultColumn::text(n, 256)).collect();
         Self {
@@ -83,22 +83,22 @@ impl ResultSet {
     }
 }
 
-/// A value as a binary row has it, from the text that a text row has.
+/// Converts a value from the text protocol to the binary protocol and appends it.
 fn put_binary_value(out: &mut Vec<u8>, kind: u8, text: &str) {
     use column_type as t;
-    let whole = || text.parse::<i128>().unwrap_or(0).to_le_bytes();
+    let integer = || text.parse::<i128>().unwrap_or(0).to_le_bytes();
     match kind {
-        t::TINY => out.push(whole()[0]),
-        t::SHORT | t::YEAR => out.extend_from_slice(&whole()[..2]),
-        t::LONG | t::INT24 => out.extend_from_slice(&whole()[..4]),
-        t::LONGLONG => out.extend_from_slice(&whole()[..8]),
+        t::TINY => out.push(integer()[0]),
+        t::SHORT | t::YEAR => out.extend_from_slice(&integer()[..2]),
+        t::LONG | t::INT24 => out.extend_from_slice(&integer()[..4]),
+        t::LONGLONG => out.extend_from_slice(&integer()[..8]),
         t::FLOAT => out.extend(text.parse().unwrap_or(0f32).to_le_bytes()),
         t::DOUBLE => out.extend(text.parse().unwrap_or(0f64).to_le_bytes()),
         t::DATE | t::DATETIME | t::TIMESTAMP => {
-            let (moment, fraction) = text.split_once('.').unwrap_or((text, ""));
-            let mut parts = moment.split(['-', ' ', ':']);
+            let (datetime, fraction) = text.split_once('.').unwrap_or((text, ""));
+            let mut parts = datetime.split(['-', ' ', ':']);
             let mut next = || parts.next().and_then(|p| p.parse().ok()).unwrap_or(0u16);
-            // Its length, the year, a byte each from month to second, and microseconds.
+            // Length, year, one byte each for month to second, and microseconds.
             out.push(11);
             out.extend(next().to_le_bytes());
             out.extend((0..5).map(|_| next() as u8));

@@ -1,16 +1,15 @@
-//! Reads one result set row by row, from whatever bytes have come; rows stay bytes until somebody asks for a
-//! cell.
+//! Incremental row-by-row reader for one result set. Rows stay encoded until a cell is accessed.
 
 use crate::column::ResultColumn;
-use crate::packet::{Front, FrontError, front};
+use crate::packet::{NextPayload, PacketError, next_payload};
 use crate::read::{Malformed, Reader};
 use crate::reply::{ErrPacket, OkPacket, decode_eof};
 use std::ops::Range;
 
-/// How an answer ended.
+/// Warning count and status from the packet that ends a result set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowsEnd {
-    /// Warnings of the statement.
+    /// Warning count.
     pub warnings: u16,
     /// SERVER_STATUS_* flags.
     pub status: u16,
@@ -19,26 +18,26 @@ pub struct RowsEnd {
 /// A row's payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RowBytes {
-    /// At this place of the buffer that was looked at.
+    /// A range of the input buffer.
     At(Range<usize>),
-    /// Put together from several packets of 16 MiB.
+    /// Reassembled from several 16 MiB packets.
     Joined(Vec<u8>),
 }
 
-/// What stands at the front of the buffer.
+/// The next item of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RowEvent {
-    /// More bytes are needed; at least this many in all (a hint).
+    /// More input is needed. The number is a hint: the minimum total buffer length.
     Need(usize),
-    /// The columns are known now.
+    /// All column definitions have been read.
     Columns,
     /// A row.
     Row(RowBytes),
-    /// The rows are over.
+    /// End of the rows.
     End(RowsEnd),
     /// There is no result set.
     Ok(OkPacket),
-    /// The statement failed; rows may have come before.
+    /// The statement failed, possibly after some rows.
     Err(ErrPacket),
 }
 
@@ -51,7 +50,7 @@ enum State {
     Done,
 }
 
-/// Reads one answer of a COM_QUERY or COM_STMT_EXECUTE.
+/// Reads one response to COM_QUERY or COM_STMT_EXECUTE.
 #[derive(Debug)]
 pub struct RowReader {
     state: State,
@@ -63,7 +62,7 @@ pub struct RowReader {
 }
 
 impl RowReader {
-    /// At the start of an answer. A row longer than `row_bytes_max` is an error.
+    /// Creates a reader at the start of a response. A row longer than `row_bytes_max` is an error.
     pub fn new(deprecate_eof: bool, row_bytes_max: usize) -> Self {
         Self {
             state: State::Head,
@@ -74,7 +73,7 @@ impl RowReader {
         }
     }
 
-    /// The same for an answer whose first packet has another number than 1.
+    /// Sets the sequence number of the first packet, which defaults to 1.
     pub fn numbered_from(self, seq: u8) -> Self {
         Self { seq, ..self }
     }
@@ -84,14 +83,14 @@ impl RowReader {
         self.state == State::Done
     }
 
-    /// Reads the next item and says how many bytes of the buffer it took.
+    /// Returns the next event and the number of bytes consumed from `buf`.
     pub fn step(&mut self, buf: &[u8]) -> Result<(RowEvent, usize), Malformed> {
         let mut at = 0;
         loop {
             let rest = buf.get(at..).unwrap_or_default();
-            let (bytes, consumed, seq) = match front(rest, self.seq, self.row_bytes_max) {
-                Ok(Front::Need(n)) => return Ok((RowEvent::Need(at + n), at)),
-                Ok(Front::Whole {
+            let (bytes, consumed, seq) = match next_payload(rest, self.seq, self.row_bytes_max) {
+                Ok(NextPayload::Need(n)) => return Ok((RowEvent::Need(at + n), at)),
+                Ok(NextPayload::Whole {
                     payload,
                     consumed,
                     seq,
@@ -99,16 +98,16 @@ impl RowReader {
                     let range = at + payload.start..at + payload.end;
                     (RowBytes::At(range), consumed, seq)
                 }
-                Ok(Front::Joined {
+                Ok(NextPayload::Joined {
                     payload,
                     consumed,
                     seq,
                 }) => (RowBytes::Joined(payload), consumed, seq),
-                Err(FrontError::OutOfOrder { .. }) => {
-                    return Err(Malformed("packets of an answer out of order"));
+                Err(PacketError::OutOfOrder { .. }) => {
+                    return Err(Malformed("response packets out of order"));
                 }
-                Err(FrontError::TooLarge { .. }) => {
-                    return Err(Malformed("a row longer than rows may be"));
+                Err(PacketError::TooLarge { .. }) => {
+                    return Err(Malformed("row exceeds the size limit"));
                 }
             };
             self.seq = seq.wrapping_add(1);
@@ -121,7 +120,7 @@ impl RowReader {
                 self.packet(payload)?
             };
             match item {
-                Packet::Quiet => {}
+                Packet::NoEvent => {}
                 Packet::Row => return Ok((RowEvent::Row(bytes), at)),
                 Packet::RowEvent(item) => return Ok((item, at)),
             }
@@ -131,7 +130,7 @@ impl RowReader {
     fn packet(&mut self, payload: &[u8]) -> Result<Packet, Malformed> {
         let first = *payload
             .first()
-            .ok_or(Malformed("empty packet in an answer"))?;
+            .ok_or(Malformed("empty packet in response"))?;
         if first == 0xff {
             self.state = State::Done;
             return Ok(Packet::RowEvent(RowEvent::Err(ErrPacket::decode(payload)?)));
@@ -147,7 +146,7 @@ impl RowReader {
                 };
                 Ok(match self.state {
                     State::Rows => Packet::RowEvent(RowEvent::Columns),
-                    _ => Packet::Quiet,
+                    _ => Packet::NoEvent,
                 })
             }
             State::ColumnsEof => {
@@ -156,7 +155,7 @@ impl RowReader {
                 Ok(Packet::RowEvent(RowEvent::Columns))
             }
             State::Rows => self.row(first, payload),
-            State::Done => Err(Malformed("packet behind the answer")),
+            State::Done => Err(Malformed("packet after the end of the response")),
         }
     }
 
@@ -168,14 +167,14 @@ impl RowReader {
                     payload, true,
                 )?)))
             }
-            0xfb => Err(Malformed("a request for a file")),
+            0xfb => Err(Malformed("unexpected LOCAL INFILE request")),
             _ => {
                 let left = Reader::new(payload).lenenc("column count")?;
                 if left == 0 {
                     return Err(Malformed("column count of 0"));
                 }
                 self.state = State::Columns { left };
-                Ok(Packet::Quiet)
+                Ok(Packet::NoEvent)
             }
         }
     }
@@ -203,7 +202,7 @@ impl RowReader {
 }
 
 enum Packet {
-    Quiet,
+    NoEvent,
     Row,
     RowEvent(RowEvent),
 }

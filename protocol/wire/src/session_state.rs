@@ -1,7 +1,7 @@
-//! What an OK packet says of changes of the session: system variables, the database, anything else.
+//! Session state changes in OK packets: system variables, current database, and other state.
 //!
-//! Source: MySQL "Session State Information" of the OK packet. A server sends it to those who asked for it
-//! with `session_track_system_variables` and its relatives.
+//! Source: MySQL "Session State Information" of the OK packet. A server sends it to clients that enable
+//! `session_track_system_variables` or related variables.
 
 use crate::read::{Malformed, Reader, put_lenenc_bytes};
 use std::sync::Arc;
@@ -10,28 +10,28 @@ const SYSTEM_VARIABLES: u8 = 0;
 const SCHEMA: u8 = 1;
 const STATE_CHANGE: u8 = 2;
 
-/// One entry. Kinds that nobody here asks for (transaction state, GTIDs) are left out.
+/// A session state change. Unused kinds (transaction state, GTIDs) are skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateEntry<'a> {
-    /// A system variable and its value. What a function set may come with the value from before.
+    /// A system variable and its value. A variable set by a function may be reported with its previous value.
     Variable(&'a [u8], &'a [u8]),
-    /// The database that is current now.
+    /// The new current database.
     Database(&'a [u8]),
-    /// Something changed: a variable of either kind, a temporary table, a prepared statement.
+    /// Unspecified state changed: a system or user variable, a temporary table, or a prepared statement.
     Changed,
 }
 
-/// All entries of an OK packet's session state.
+/// Decodes all entries of an OK packet's session state.
 pub fn entries(raw: &[u8]) -> Result<Vec<StateEntry<'_>>, Malformed> {
     let (mut out, mut r) = (Vec::new(), Reader::new(raw));
     while !r.is_empty() {
-        let kind = r.u8("kind of a session state entry")?;
+        let kind = r.u8("session state entry type")?;
         let mut data = Reader::new(r.lenenc_bytes("session state entry")?);
         match kind {
             SYSTEM_VARIABLES => {
                 while !data.is_empty() {
-                    let name = data.lenenc_bytes("name of a changed variable")?;
-                    let value = data.lenenc_bytes("value of a changed variable")?;
+                    let name = data.lenenc_bytes("changed variable name")?;
+                    let value = data.lenenc_bytes("changed variable value")?;
                     out.push(StateEntry::Variable(name, value));
                 }
             }
@@ -43,16 +43,17 @@ pub fn entries(raw: &[u8]) -> Result<Vec<StateEntry<'_>>, Malformed> {
     Ok(out)
 }
 
-/// True if a variable changed, or something that is not named; also if the state cannot be read.
+/// True if a variable or unspecified state changed, or if the state cannot be decoded.
 pub fn is_change(raw: &[u8]) -> bool {
     let of_session = |e: &StateEntry<'_>| !matches!(e, StateEntry::Database(_));
     entries(raw).map_or(true, |list| list.iter().any(of_session))
 }
 
-/// True if nothing that is named changed but the database, and that back to what it was: a trigger ran that
-/// is stored in another, or was read by the connection for the first time. The write guard's set one
-/// variable for their own statements alone, which servers report all the same.
-pub fn is_there_and_back(raw: &[u8], database: Option<&str>) -> bool {
+/// True if the only named change is the database being set back to `database`. Servers report this when a
+/// trigger of another database ran, or when the connection loads a trigger for the first time. Also ignores
+/// the variable that the global row lock check's triggers set for their own statements only, which servers
+/// report anyway.
+pub fn is_trigger_side_effect(raw: &[u8], database: Option<&str>) -> bool {
     let back = StateEntry::Database(database.unwrap_or_default().as_bytes());
     let harmless = |e: &StateEntry<'_>| match e {
         StateEntry::Variable(name, _) => *name == b"innodb_snapshot_isolation",
@@ -61,14 +62,14 @@ pub fn is_there_and_back(raw: &[u8], database: Option<&str>) -> bool {
     entries(raw).is_ok_and(|list| !list.is_empty() && list.iter().all(harmless))
 }
 
-/// Variables that servers report unless they are asked for others.
+/// Variables that servers track by default.
 const DEFAULT_VARIABLES: &str =
     "autocommit,character_set_client,character_set_connection,character_set_results,time_zone";
 
-/// Which changes a client wants reported.
+/// The session tracking settings of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tracking {
-    /// session_track_system_variables, if the client has set it: names with commas between them, or a star.
+    /// session_track_system_variables, if the client has set it: a comma-separated list of names, or `*`.
     pub variables: Option<Arc<str>>,
     /// session_track_schema.
     pub schema: bool,
@@ -87,7 +88,7 @@ impl Default for Tracking {
 }
 
 impl Tracking {
-    /// True if the client asked for a system variable.
+    /// True if the client tracks this system variable.
     pub fn has(&self, variable: &[u8]) -> bool {
         let names = self
             .variables
@@ -99,7 +100,7 @@ impl Tracking {
             .any(|n| n == "*" || n.as_bytes().eq_ignore_ascii_case(variable))
     }
 
-    /// The session state of an OK packet with those of some changes that the client asked for.
+    /// Encodes the `changes` that the client tracks as the session state of an OK packet.
     pub fn report<'a>(&self, changes: impl IntoIterator<Item = StateEntry<'a>>) -> Vec<u8> {
         let mut out = Vec::new();
         for entry in changes {
@@ -116,7 +117,7 @@ impl Tracking {
     }
 }
 
-/// Appends that the database changed.
+/// Appends an entry for a change of the current database.
 pub(crate) fn put_database(out: &mut Vec<u8>, database: &[u8]) {
     let mut inner = Vec::new();
     put_lenenc_bytes(&mut inner, database);
@@ -124,7 +125,7 @@ pub(crate) fn put_database(out: &mut Vec<u8>, database: &[u8]) {
     put_lenenc_bytes(out, &inner);
 }
 
-/// Appends that a system variable changed.
+/// Appends an entry for a changed system variable.
 fn put_variable(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     let mut inner = Vec::new();
     put_lenenc_bytes(&mut inner, name);
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_servers_send_is_read() {
+    fn decodes_captured_session_state() {
         // MariaDB 10.11: CALL of a procedure that sets autocommit and time_zone.
         let raw = b"\x00\x0f\x0aautocommit\x03OFF\x00\x11\x09time_zone\x06+05:00\x02\x02\x011";
         let read = entries(raw).unwrap();
@@ -153,7 +154,7 @@ mod tests {
         let mut raw = Vec::new();
         put_database(&mut raw, b"shop");
         put_variable(&mut raw, b"autocommit", b"ON");
-        // A kind that is not asked for: MySQL sends it at COMMIT.
+        // An unused kind, which MySQL sends at COMMIT.
         raw.extend_from_slice(b"\x05\x02\x01_");
         assert!(is_change(&raw) && !is_change(b"\x05\x09\x08________\x01\x02\x01d"));
         let read = entries(&raw).unwrap();
@@ -161,18 +162,18 @@ mod tests {
         assert_eq!(read[1..], [StateEntry::Variable(b"autocommit", b"ON")]);
         let mut raw = raw.clone();
         put_variable(&mut raw, b"sql_mode", b"ANSI_QUOTES");
-        assert!(!is_there_and_back(&raw, Some("shop")));
+        assert!(!is_trigger_side_effect(&raw, Some("shop")));
         // A trigger of another database ran.
         let trigger = b"\x01\x05\x04shop\x02\x011";
-        assert!(is_there_and_back(trigger, Some("shop")) && !is_there_and_back(trigger, None));
-        // So says MariaDB when a connection reads a trigger for the first time.
-        assert!(is_there_and_back(b"\x02\x011", None) && !is_there_and_back(b"", None));
-        let told = Tracking::default().report(entries(&raw).unwrap());
-        assert_eq!(entries(&told).unwrap(), read);
+        assert!(is_trigger_side_effect(trigger, Some("shop")) && !is_trigger_side_effect(trigger, None));
+        // MariaDB sends this when a connection loads a trigger for the first time.
+        assert!(is_trigger_side_effect(b"\x02\x011", None) && !is_trigger_side_effect(b"", None));
+        let reported = Tracking::default().report(entries(&raw).unwrap());
+        assert_eq!(entries(&reported).unwrap(), read);
     }
 
     #[test]
-    fn lengths_that_lie_are_errors() {
+    fn invalid_lengths_are_errors() {
         for raw in [
             &b"\x00"[..],
             b"\x00\x05\x01a",

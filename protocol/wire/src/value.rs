@@ -1,4 +1,4 @@
-//! Parameter values of the binary protocol, as far as routing has to read them.
+//! Parameter values of the binary protocol, decoded as far as routing needs.
 //!
 //! Source: MySQL "Binary Protocol Value".
 
@@ -10,17 +10,17 @@ use crate::read::{Malformed, Reader};
 pub enum ParamValue<'a> {
     /// NULL.
     Null,
-    /// A signed whole number.
+    /// A signed integer.
     Int(i64),
-    /// An unsigned whole number.
+    /// An unsigned integer.
     UInt(u64),
     /// A floating-point number.
     Double(f64),
     /// The digits of a decimal number.
     Decimal(&'a [u8]),
-    /// Text.
+    /// A character string.
     Bytes(&'a [u8]),
-    /// Bytes that are no text: BLOB and the like.
+    /// Binary data, such as a BLOB.
     Binary(&'a [u8]),
     /// A DATE, DATETIME or TIMESTAMP.
     DateTime {
@@ -73,7 +73,7 @@ pub fn read_param<'a>(
         t::DECIMAL | t::NEWDECIMAL => ParamValue::Decimal(r.lenenc_bytes("decimal parameter")?),
         t::TINY_BLOB..=t::BLOB => ParamValue::Binary(r.lenenc_bytes("binary parameter")?),
         t::VARCHAR | t::JSON..=t::STRING => ParamValue::Bytes(r.lenenc_bytes("string parameter")?),
-        // Servers read YEAR, INT24, BIT and GEOMETRY with other lengths than they write them.
+        // Servers read YEAR, INT24, BIT and GEOMETRY with different lengths than they write them.
         _ => return Err(Malformed("parameter type")),
     })
 }
@@ -147,7 +147,7 @@ mod tests {
             Ok(ParamValue::Bytes(b"ab"))
         );
         assert!(read(t::VAR_STRING, false, b"\x05ab").is_err());
-        // Servers read these otherwise than they write them.
+        // Servers read these types differently than they write them.
         for kind in [0x20, t::INT24, t::YEAR, t::BIT, t::GEOMETRY] {
             assert!(read(kind, false, b"\x02ab12345").is_err());
         }

@@ -1,77 +1,79 @@
-//! Which account on the shards a session's statements have: the one with its user's rights, and no others.
+//! Selects the shard account that runs a session's statements: the account with exactly the user's
+//! privileges.
 //!
-//! It is chosen when the session begins and when the catalog changes, so that statements only compare a
-//! number.
+//! The account is selected when the session starts and when the catalog changes, so each statement only
+//! compares an epoch.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::{Catalog, RightsSet};
+use catalog::{Catalog, EffectivePrivileges};
 use router::analyze::scope::is_system_schema;
 use shard::account::Definer;
 use std::time::Duration;
 
 impl ClientState {
-    /// Follows what the user may do by the worker's catalog. A set of rights that nobody had before has its
-    /// accounts made first; a shard that cannot be reached meanwhile says so to statements that need it.
-    pub(crate) async fn follow_rights(&mut self, worker: &Worker) {
+    /// Selects the shard account for the user's privileges in the worker's catalog. Waits for the account to
+    /// be created if no user had this privilege set before; a shard that is unreachable meanwhile fails the
+    /// statements that need it.
+    pub(crate) async fn refresh_account(&mut self, worker: &Worker) {
         let catalog = worker.catalog();
-        if self.rights_of == Some(catalog.epoch) {
+        if self.account_epoch == Some(catalog.epoch) {
             return;
         }
         let accounts = &worker.shared.directory.accounts;
-        let account = accounts.account_of(&self.rights(&catalog));
+        let account = accounts.account_of(&self.privileges(&catalog));
         if self.class.account != account {
             let patience = Duration::from_millis(worker.shared.pool.wait_ms);
-            accounts.until_made(account, patience).await;
+            accounts.wait_created(account, patience).await;
             self.class.account = account;
         }
-        self.follow_entry(&catalog);
-        self.rights_of = Some(catalog.epoch);
+        self.update_access(&catalog);
+        self.account_epoch = Some(catalog.epoch);
     }
 
-    /// A session stays in a database that somebody has dropped, or that its user may not enter any more, but
-    /// its account on the shards could not be in there.
-    fn follow_entry(&mut self, catalog: &Catalog) {
+    /// Checks whether shard connections may still use the current database. The session keeps a database that
+    /// was dropped or that its user lost access to, but its shard account could not select it.
+    fn update_access(&mut self, catalog: &Catalog) {
         let user = catalog.users.get(&self.user.name);
-        let may = |name| !self.user.is_of_cluster() || user.is_some_and(|u| u.may_enter(name));
+        let may = |name| !self.user.is_catalog_user() || user.is_some_and(|u| u.has_any_privilege(name));
         let name = self.database.name().unwrap_or_default();
-        let may_enter = is_system_schema(name) || catalog.databases.contains_key(name) && may(name);
-        self.database.follow_entry(may_enter);
+        let has_any_privilege = is_system_schema(name) || catalog.databases.contains_key(name) && may(name);
+        self.database.update_access(has_any_privilege);
     }
 
-    /// What the user may do.
-    pub(crate) fn rights(&self, catalog: &Catalog) -> RightsSet {
-        if !self.user.is_of_cluster() {
-            return RightsSet::everything();
+    /// Returns the user's effective privileges.
+    pub(crate) fn privileges(&self, catalog: &Catalog) -> EffectivePrivileges {
+        if !self.user.is_catalog_user() {
+            return EffectivePrivileges::everything();
         }
         let user = catalog.users.get(&self.user.name);
-        user.map(RightsSet::of).unwrap_or_default()
+        user.map(EffectivePrivileges::of).unwrap_or_default()
     }
 
-    /// As whom what the user defines runs.
+    /// Returns the default definer of objects that the user creates.
     pub(crate) fn definer(&self) -> Definer {
         Definer {
             user: self.user.name.clone(),
-            of_file: !self.user.is_of_cluster(),
+            from_config: !self.user.is_catalog_user(),
         }
     }
 
-    /// The definer that a statement names, for those who may name any; users may name themselves.
-    pub(crate) fn definer_named(&self, worker: &Worker, named: &str) -> Result<Definer, Stop> {
+    /// Resolves an explicit DEFINER clause. Only administrators may name another user.
+    pub(crate) fn definer_named(&self, worker: &Worker, named: &str) -> Result<Definer, ExecError> {
         if named == self.user.name {
             return Ok(self.definer());
         }
         let catalog = worker.catalog();
-        if !self.of_cluster(&catalog)?.is_none_or(|u| u.is_admin()) {
-            let what = format!("DEFINER of another user, {named}");
-            return Err(errors::RightsError::NotAdmin { what }.into());
+        if !self.catalog_user(&catalog)?.is_none_or(|u| u.is_admin()) {
+            let what = format!("a DEFINER other than the current user ({named})");
+            return Err(errors::PrivilegeError::NotAdmin { what }.into());
         }
-        let of_file = worker.shared.users.is_of_file(named);
+        let from_config = worker.shared.users.is_config_user(named);
         let user = named.to_string();
-        match of_file || catalog.users.contains_key(named) {
-            true => Ok(Definer { user, of_file }),
-            // A dump brings names of its own: what it defines is its restorer's.
+        match from_config || catalog.users.contains_key(named) {
+            true => Ok(Definer { user, from_config }),
+            // Dumps contain definers that are unknown here; the restoring user becomes the definer.
             false => Ok(self.definer()),
         }
     }

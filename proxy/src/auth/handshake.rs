@@ -1,9 +1,9 @@
-//! A client logs in: greeting, TLS, password, and later COM_CHANGE_USER.
+//! The connection phase: greeting, TLS and authentication, which COM_CHANGE_USER also uses.
 
-use super::rights::{may_use, no_entry};
+use super::rights::{may_use, database_access_denied};
 use crate::metrics::count;
 use crate::process_state::Shared;
-use crate::registry::Entered;
+use crate::registry::SessionRegistration;
 use crate::session::LoggedIn;
 use crate::session::client_io::{ClientIo, ReadEnd};
 use crate::session::settings::check_collation;
@@ -16,10 +16,10 @@ use wire::caps::*;
 use wire::handshake::*;
 use wire::reply::OkPacket;
 
-/// Longest packet before a client is logged in.
+/// Maximum packet size before the client is authenticated.
 const LOGIN_PACKET_MAX: usize = 64 * 1024;
 
-/// Flags that the proxy offers, besides CLIENT_SSL.
+/// Capability flags that the proxy offers, in addition to CLIENT_SSL.
 const OFFERED: u64 = CLIENT_MYSQL
     | CLIENT_FOUND_ROWS
     | CLIENT_LONG_FLAG
@@ -40,39 +40,39 @@ const OFFERED: u64 = CLIENT_MYSQL
     | CLIENT_SESSION_TRACK
     | CLIENT_DEPRECATE_EOF;
 
-/// Flags of MariaDB's own that it offers where the shards are MariaDB. No server owes reports of progress,
-/// and the proxy sends none.
+/// MariaDB capability flags, offered when the shards run MariaDB. Progress reports are optional, and the
+/// proxy sends none.
 const OFFERED_MARIADB: u64 = MARIADB_CLIENT_PROGRESS
     | MARIADB_CLIENT_STMT_BULK_OPERATIONS
     | MARIADB_CLIENT_EXTENDED_METADATA
     | MARIADB_CLIENT_CACHE_METADATA;
 
-/// Everything that is offered to clients of shards with this version, but CLIENT_SSL.
+/// Returns the capability flags offered for shards of this server version, except CLIENT_SSL.
 fn offered(version: &str) -> u64 {
     match version.contains("MariaDB") {
-        // Who says that it is MySQL has none of the others.
+        // CLIENT_MYSQL excludes the MariaDB flags.
         true => OFFERED & !CLIENT_MYSQL | OFFERED_MARIADB,
         false => OFFERED,
     }
 }
 
-/// Why a client is not let in; `None` if it just went away.
-pub(crate) type Refused = Option<ClientError>;
+/// The reason a login failed; `None` if the client disconnected.
+pub(crate) type LoginFailure = Option<ClientError>;
 
-fn gone(e: ReadEnd) -> Refused {
+fn gone(e: ReadEnd) -> LoginFailure {
     match e {
         ReadEnd::Gone => None,
         ReadEnd::Bad(e) | ReadEnd::BadFrame(e) => Some(e.into()),
     }
 }
 
-fn malformed(e: wire::Malformed) -> Refused {
+fn malformed(e: wire::Malformed) -> LoginFailure {
     let detail = e.to_string();
     Some(LoginError::BadHandshake { detail }.into())
 }
 
-/// 20 random bytes that are neither 0 nor '$', as the server makes them.
-pub(crate) fn nonce() -> Result<[u8; 20], Refused> {
+/// Generates 20 random bytes without 0 or '$', as the server does.
+pub(crate) fn nonce() -> Result<[u8; 20], LoginFailure> {
     let mut out = [0; 20];
     let failed = |_| Some(LoginError::NoRandomNumbers.into());
     aws_lc_rs::rand::fill(&mut out).map_err(failed)?;
@@ -83,12 +83,12 @@ pub(crate) fn nonce() -> Result<[u8; 20], Refused> {
     Ok(out)
 }
 
-/// Lets a client in, up to and including the OK packet (not yet flushed).
+/// Performs the handshake, up to and including the OK packet.
 pub(crate) async fn log_in(
     io: &mut ClientIo,
     shared: &Shared,
-    entered: &Entered,
-) -> Result<LoggedIn, Refused> {
+    entered: &SessionRegistration,
+) -> Result<LoggedIn, LoginFailure> {
     let nonce = nonce()?;
     let tls = if shared.tls.is_some() { CLIENT_SSL } else { 0 };
     let local = if shared.config.local_infile {
@@ -119,7 +119,7 @@ pub(crate) async fn log_in(
         first = io.payload(io.seq, LOGIN_PACKET_MAX).await.map_err(gone)?;
     }
     let FirstPacket::Response(response) = FirstPacket::decode(&first).map_err(malformed)? else {
-        return Err(malformed(wire::Malformed("TLS was asked for twice")));
+        return Err(malformed(wire::Malformed("duplicate TLS request")));
     };
     io.capabilities = response.capabilities & greeting.capabilities;
     if shared.config.require_tls && !over_tls {
@@ -127,9 +127,9 @@ pub(crate) async fn log_in(
     }
     let user = authenticate(io, shared, &response, &nonce, &greeting.plugin, over_tls).await?;
     let max = shared.config.connections_per_user_max;
-    if !shared.registry.is_one_of(&entered.info, &user.name, max) {
+    if !shared.registry.try_assign_user(&entered.info, &user.name, max) {
         let user = user.name.clone();
-        return Err(Some(LoginError::TooManyOfUser { user, max }.into()));
+        return Err(Some(LoginError::TooManyUserConnections { user, max }.into()));
     }
     check_collation(response.collation).map_err(|e| Some(e.into()))?;
     if let Some(database) = &response.database {
@@ -151,14 +151,14 @@ pub(crate) async fn log_in(
     })
 }
 
-async fn start_tls(io: &mut ClientIo, shared: &Shared) -> Result<(), Refused> {
+async fn start_tls(io: &mut ClientIo, shared: &Shared) -> Result<(), LoginFailure> {
     let Some(config) = &shared.tls else {
         return Err(malformed(wire::Malformed("TLS is not configured")));
     };
-    // Bytes sent in clear behind the request must not count as if they came over TLS.
+    // Plaintext sent after the request must not be treated as if it had arrived over TLS.
     if io.has_input() {
         return Err(malformed(wire::Malformed(
-            "bytes behind the request for TLS",
+            "unexpected data after the TLS request",
         )));
     }
     let NetStream::Tcp(tcp) = std::mem::replace(&mut io.stream, NetStream::Closed) else {
@@ -170,23 +170,23 @@ async fn start_tls(io: &mut ClientIo, shared: &Shared) -> Result<(), Refused> {
     Ok(())
 }
 
-/// A login names a database that is not there, or not for this user.
-fn check_database(shared: &Shared, user: &LoginUser, database: &str) -> Result<(), Refused> {
+/// Fails if the database named at login does not exist or the user has no access to it.
+fn check_database(shared: &Shared, user: &LoginUser, database: &str) -> Result<(), LoginFailure> {
     let catalog = shared.catalog();
-    let database = &*sql::name_case::as_kept(database, catalog.lower_case_names);
-    if user.is_of_cluster() {
+    let database = &*sql::name_case::stored_name(database, catalog.lower_case_names);
+    if user.is_catalog_user() {
         let known = catalog.users.get(&user.name);
         if !known.is_some_and(|u| may_use(&catalog, u, database)) {
-            return Err(Some(no_entry(&user.name, database)));
+            return Err(Some(database_access_denied(&user.name, database)));
         }
     }
-    if router::scope::is_there(&catalog, database) {
+    if router::scope::database_exists(&catalog, database) {
         return Ok(());
     }
     Err(Some(ClientError::unknown_database(database)))
 }
 
-fn denied(user: &str, with_password: bool) -> Refused {
+fn denied(user: &str, with_password: bool) -> LoginFailure {
     let user = user.to_string();
     let using_password = if with_password { "YES" } else { "NO" };
     Some(
@@ -198,7 +198,7 @@ fn denied(user: &str, with_password: bool) -> Refused {
     )
 }
 
-/// Checks the password in `response`, switching the plugin if need be.
+/// Verifies the password in `response`, switching the authentication plugin if necessary.
 pub(crate) async fn authenticate(
     io: &mut ClientIo,
     shared: &Shared,
@@ -206,17 +206,17 @@ pub(crate) async fn authenticate(
     nonce: &[u8; 20],
     greeted_with: &str,
     over_tls: bool,
-) -> Result<Arc<LoginUser>, Refused> {
-    // An unknown user goes through the same steps as a known one with a wrong password.
+) -> Result<Arc<LoginUser>, LoginFailure> {
+    // An unknown user goes through the same steps as a known user with a wrong password.
     let known = shared.users.find(&response.user, &shared.catalog());
     let user = known.clone().unwrap_or_default();
-    let asked = response.plugin.as_deref().unwrap_or(greeted_with);
-    let plugin = user.plugin(asked);
-    let mut answer = response.auth.clone();
+    let requested = response.plugin.as_deref().unwrap_or(greeted_with);
+    let plugin = user.plugin(requested);
+    let mut auth_data = response.auth.clone();
     let mut nonce = *nonce;
-    // A client without the plugin it was greeted with names its own, and waits to be asked for it.
-    let unanswered = asked != greeted_with && answer.is_empty() && !user.without_password();
-    if plugin != asked || unanswered {
+    // A client that lacks the greeting's plugin names its own and waits for an auth switch.
+    let awaits_switch = requested != greeted_with && auth_data.is_empty() && !user.without_password();
+    if plugin != requested || awaits_switch {
         nonce = self::nonce()?;
         let switch = AuthSwitch {
             plugin: plugin.to_string(),
@@ -224,12 +224,12 @@ pub(crate) async fn authenticate(
         };
         io.put_with(|b| switch.encode(b));
         io.flush().await.map_err(|_| None)?;
-        answer = io.payload(io.seq, LOGIN_PACKET_MAX).await.map_err(gone)?;
+        auth_data = io.payload(io.seq, LOGIN_PACKET_MAX).await.map_err(gone)?;
     }
-    // Some clients send a lone zero byte for no password.
-    let answer: &[u8] = if answer == [0] { &[] } else { &answer };
-    let mut verdict = user.check(plugin, &nonce, answer);
-    if verdict == Verdict::Accepted && plugin == CACHING_SHA2 && !answer.is_empty() {
+    // Some clients send a single zero byte for an empty password.
+    let auth_data: &[u8] = if auth_data == [0] { &[] } else { &auth_data };
+    let mut verdict = user.check(plugin, &nonce, auth_data);
+    if verdict == Verdict::Accepted && plugin == CACHING_SHA2 && !auth_data.is_empty() {
         io.put(&[1, 3]);
     }
     if verdict == Verdict::NeedsPassword {
@@ -246,26 +246,26 @@ pub(crate) async fn authenticate(
         (Some(user), Verdict::Accepted) => Ok(user),
         _ => {
             count(&shared.metrics.logins_refused);
-            Err(denied(&response.user, !answer.is_empty()))
+            Err(denied(&response.user, !auth_data.is_empty()))
         }
     }
 }
 
-/// The password itself: in clear over TLS, else encrypted with the RSA key. In clear over a plain
-/// socket it is refused (some clients would send it).
+/// Reads the password for full authentication: in plaintext over TLS, otherwise RSA-encrypted. Plaintext
+/// without TLS is refused, although some clients would send it.
 async fn full_password(
     io: &mut ClientIo,
     shared: &Shared,
     nonce: &[u8; 20],
     over_tls: bool,
-) -> Result<Vec<u8>, Refused> {
+) -> Result<Vec<u8>, LoginFailure> {
     io.put(&[1, 4]);
     io.flush().await.map_err(|_| None)?;
-    let answer = io.payload(io.seq, LOGIN_PACKET_MAX).await.map_err(gone)?;
+    let auth_data = io.payload(io.seq, LOGIN_PACKET_MAX).await.map_err(gone)?;
     if over_tls {
-        return Ok(answer.strip_suffix(&[0]).unwrap_or(&answer).to_vec());
+        return Ok(auth_data.strip_suffix(&[0]).unwrap_or(&auth_data).to_vec());
     }
-    if answer != [2] {
+    if auth_data != [2] {
         return Err(Some(LoginError::NeedsTlsOrKey.into()));
     }
     let key = shared.rsa_key().await.ok_or(None)?;

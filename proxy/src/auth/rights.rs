@@ -1,18 +1,18 @@
-//! What a user may do and see.
+//! Privilege checks for a session's user.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use catalog::user::VIRTUAL_DATABASE;
-use catalog::{Catalog, Right};
-use errors::{ClientError, LoginError, RightsError};
-use peers::Whose;
-use router::{Privilege, RequiredPrivileges};
+use catalog::{Catalog, Privilege};
+use errors::{ClientError, LoginError, PrivilegeError};
+use peers::SessionScope;
+use router::{RequiredPrivilege, RequiredPrivileges};
 
 impl ClientState {
-    /// The session's user as the catalog has it; `None` for users of the configuration file, who may do
-    /// everything.
-    pub(crate) fn of_cluster(&self, catalog: &Catalog) -> Result<Option<catalog::User>, Stop> {
-        if !self.user.is_of_cluster() {
+    /// Returns the session's user from the catalog, or `None` for a user from the configuration file, who is
+    /// a superuser. Fails if the user was dropped.
+    pub(crate) fn catalog_user(&self, catalog: &Catalog) -> Result<Option<catalog::User>, ExecError> {
+        if !self.user.is_catalog_user() {
             return Ok(None);
         }
         match catalog.users.get(&self.user.name) {
@@ -21,18 +21,18 @@ impl ClientState {
         }
     }
 
-    fn dropped(&self) -> Stop {
+    fn dropped(&self) -> ExecError {
         let user = self.user.name.clone();
         LoginError::UserDropped { user }.into()
     }
 
-    /// Refuses what the user has no right to.
+    /// Fails if the user lacks one of the required privileges.
     pub(crate) fn authorize(
         &self,
         catalog: &Catalog,
         needed: &RequiredPrivileges,
-    ) -> Result<(), Stop> {
-        if !self.user.is_of_cluster() {
+    ) -> Result<(), ExecError> {
+        if !self.user.is_catalog_user() {
             return Ok(());
         }
         let name = &self.user.name;
@@ -41,80 +41,80 @@ impl ClientState {
             return Ok(());
         };
         Err(match missing {
-            Privilege::Enter(database) | Privilege::In(Right::Admin, database) => {
-                no_entry(name, database).into()
+            RequiredPrivilege::Enter(database) | RequiredPrivilege::In(Privilege::Admin, database) => {
+                database_access_denied(name, database).into()
             }
-            Privilege::In(right, database) => {
+            RequiredPrivilege::In(privilege, database) => {
                 let (user, database) = (name.clone(), database.to_string());
-                let right = right.name();
-                RightsError::NoRight {
-                    right,
+                let privilege = privilege.name();
+                PrivilegeError::CommandDenied {
+                    privilege,
                     user,
                     database,
                 }
                 .into()
             }
-            Privilege::Server(what) => {
+            RequiredPrivilege::Server(what) => {
                 let what = what.to_string();
-                RightsError::NotAdmin { what }.into()
+                PrivilegeError::NotAdmin { what }.into()
             }
         })
     }
 
-    /// True if the user may read a database.
+    /// Returns true if the user may read the database.
     pub(crate) fn may_read(&self, catalog: &Catalog, database: &str) -> bool {
-        let may = |user: &catalog::User| user.may(Right::Read, database);
-        !self.user.is_of_cluster() || catalog.users.get(&self.user.name).is_some_and(may)
+        let may = |user: &catalog::User| user.has_privilege(Privilege::Read, database);
+        !self.user.is_catalog_user() || catalog.users.get(&self.user.name).is_some_and(may)
     }
 
-    /// Refuses a database in which the user has no right at all.
-    pub(crate) fn authorize_entry(&self, catalog: &Catalog, database: &str) -> Result<(), Stop> {
-        match self.of_cluster(catalog)? {
+    /// Fails if the user has no privilege on the database.
+    pub(crate) fn authorize_database(&self, catalog: &Catalog, database: &str) -> Result<(), ExecError> {
+        match self.catalog_user(catalog)? {
             Some(user) if !may_use(catalog, &user, database) => {
-                Err(no_entry(&self.user.name, database).into())
+                Err(database_access_denied(&self.user.name, database).into())
             }
             _ => Ok(()),
         }
     }
 
-    /// Whose sessions the user may see and end, at every proxy.
-    pub(crate) fn may_end(&self, catalog: &Catalog) -> Result<Whose, Stop> {
-        let user = self.of_cluster(catalog)?;
+    /// Returns whose sessions the user may list and kill, on any proxy.
+    pub(crate) fn kill_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
+        let user = self.catalog_user(catalog)?;
         Ok(match user.is_none_or(|u| u.is_admin()) {
-            true => Whose::Anybodys,
-            false => Whose::User(self.user.name.clone()),
+            true => SessionScope::All,
+            false => SessionScope::User(self.user.name.clone()),
         })
     }
 
-    /// Whose sessions and statements the user may see, at every proxy: those of all users with a right to
-    /// read the database that shows them.
-    pub(crate) fn may_watch(&self, catalog: &Catalog) -> Result<Whose, Stop> {
-        let user = self.of_cluster(catalog)?;
-        let own = user.as_ref().and_then(|u| u.grants.get(VIRTUAL_DATABASE));
-        match own.is_some_and(|rights| rights.allow(Right::Read)) {
-            true => Ok(Whose::Anybodys),
-            false => self.may_end(catalog),
+    /// Returns whose sessions and statements the user may view, on any proxy. The read privilege on the
+    /// virtual database extends this to all users.
+    pub(crate) fn view_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
+        let user = self.catalog_user(catalog)?;
+        let granted = user.as_ref().and_then(|u| u.grants.get(VIRTUAL_DATABASE));
+        match granted.is_some_and(|privileges| privileges.allow(Privilege::Read)) {
+            true => Ok(SessionScope::All),
+            false => self.kill_scope(catalog),
         }
     }
 
-    /// True if the user may see a database.
-    pub(crate) fn sees(&self, catalog: &Catalog, database: &str) -> Result<bool, Stop> {
-        let user = self.of_cluster(catalog)?;
+    /// Returns true if the database is visible to the user.
+    pub(crate) fn can_see_database(&self, catalog: &Catalog, database: &str) -> Result<bool, ExecError> {
+        let user = self.catalog_user(catalog)?;
         Ok(user.is_none_or(|u| may_use(catalog, &u, database)))
     }
 }
 
-/// True if a user may make a database current.
+/// Returns true if the user may select the database with USE.
 pub(crate) fn may_use(catalog: &Catalog, user: &catalog::User, database: &str) -> bool {
     if router::scope::is_system_schema(database) {
         return user.is_admin() || database.eq_ignore_ascii_case("information_schema");
     }
-    // There, all see what is their own.
-    user.may_enter(database) || router::virtual_tables::is_own(catalog, database)
+    // Every user may use the virtual database, and sees their own rows there.
+    user.has_any_privilege(database) || router::virtual_tables::is_own(catalog, database)
 }
 
-/// The error of a database in which a user has no right at all.
-pub(crate) fn no_entry(user: &str, database: &str) -> ClientError {
+/// Builds the error for a database on which the user has no privilege.
+pub(crate) fn database_access_denied(user: &str, database: &str) -> ClientError {
     let (user, database) = (user.to_string(), database.to_string());
-    RightsError::NoRightOnDatabase { user, database }.into()
+    PrivilegeError::DatabaseAccessDenied { user, database }.into()
 }

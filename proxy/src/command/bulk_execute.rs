@@ -1,8 +1,8 @@
-//! COM_STMT_BULK_EXECUTE: many executions of a statement in one command, which all succeed, or nothing stays.
+//! COM_STMT_BULK_EXECUTE: executes a prepared statement for many parameter rows, atomically.
 
-use super::execute::{current_plan, in_its_database, refs_of, types_of};
+use super::execute::{current_plan, in_statement_database, param_refs, param_types};
 use super::malformed::malformed_execute;
-use crate::exec::bound::{Bound, statement_key};
+use crate::exec::bound::{BoundStatement, statement_key};
 use crate::exec::request::{Bulk, Request};
 use crate::exec::write::add_info;
 use crate::exec::{self, Run, leased, reading, transaction};
@@ -10,7 +10,7 @@ use crate::plans::CachedPlan;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::statements::ClientStatement;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use crate::statement;
 use catalog::{Catalog, ShardId};
 use errors::PrepareError;
@@ -24,31 +24,31 @@ use wire::command::bulk_execute::{BulkError, BulkExecute, next_row};
 use wire::command::execute::{ParamList, locate_params};
 use wire::reply::OkPacket;
 
-/// Savepoint around the executions, where the client has a transaction open.
+/// Savepoint that makes the command atomic inside a client's transaction.
 const SAVEPOINT: &str = "__shardwright_bulk";
 
-/// Runs a statement for each row of parameters.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Executes a statement once for each row of parameters.
+pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_bulk_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    reading::as_prepared(s, (&statement.text, &statement.settings), async |s| {
+    reading::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
         execute(s, &statement, body).await
     })
     .await
 }
 
-async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> Done {
+async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
     let bulk = BulkExecute::decode(body, statement.params).map_err(malformed_execute)?;
-    let types = types_of(statement, bulk.types)?;
-    in_its_database(s, statement, async |s, plan, catalog| {
+    let types = param_types(statement, bulk.types)?;
+    in_statement_database(s, statement, async |s, plan, catalog| {
         s.branches.note_epoch(catalog.epoch);
-        let is_open = match &plan.moving {
-            Some(moving) => exec::moving::may_go_on(s, moving, &plan.statement)?,
+        let is_open = match &plan.resharding {
+            Some(state) => exec::moving::may_proceed(s, state, &plan.statement)?,
             None => true,
         };
-        // Where its table is on its way, each row waits like a statement of its own.
-        match whole(plan).filter(|_| is_open) {
+        // During a resharding cutover, each row is buffered like a separate statement.
+        match fixed_write_shard(plan).filter(|_| is_open) {
             Some(shard) => on_one_shard(s, shard, statement, plan, catalog, types, bulk.rows).await,
             None => row_by_row(s, statement, plan, &types, bulk.rows).await,
         }
@@ -56,10 +56,10 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
     .await
 }
 
-/// The shard that can take all rows as they are, whatever is in them.
-fn whole(plan: &CachedPlan) -> Option<ShardId> {
+/// Returns the shard that can take the whole command unchanged, regardless of the parameter values.
+fn fixed_write_shard(plan: &CachedPlan) -> Option<ShardId> {
     match &plan.plan {
-        Plan::Forward(f) if f.access == Access::Write && !plan.traits.of_session() => {
+        Plan::Query(f) if f.access == Access::Write && !plan.flags.uses_session_values() => {
             match f.target {
                 Target::Fixed(shard) if f.pin.is_none() => Some(shard),
                 _ => None,
@@ -77,9 +77,9 @@ async fn on_one_shard(
     catalog: &Arc<Catalog>,
     types: Vec<u8>,
     rows: &[u8],
-) -> Done {
+) -> ExecResult {
     s.client.authorize(catalog, &plan.privileges)?;
-    exec::admission::check_conditions(&s.worker, &plan.changes)?;
+    exec::admission::check_safe_update(&s.worker, &plan.changes)?;
     let run = Run {
         text: &statement.text,
         lexed: &statement.lexed,
@@ -89,28 +89,28 @@ async fn on_one_shard(
         catalog,
     };
     exec::admission::admit(s, run)?;
-    let _using = run.uses_catalog(s);
+    let _using = run.track_catalog_use(s);
     let request = Request::Bulk(Rc::new(Bulk {
         key: statement_key(s, &statement.text, statement.database.on_servers()),
         text: statement.text.clone(),
         types,
         rows: rows.to_vec(),
     }));
-    s.branches.may_change = plan.changes.clone();
+    s.branches.write_set = plan.changes.clone();
     let done = leased::write(s, shard, (&request, Default::default()), run).await;
-    s.branches.may_change = Default::default();
+    s.branches.write_set = Default::default();
     Ok(done?.0)
 }
 
-/// What the executions come to together.
+/// Totals over all executions of the command.
 #[derive(Default)]
-struct Sum {
+struct BulkTotals {
     rows: u64,
     affected: u64,
     duplicates: u64,
-    /// The first id that was generated.
+    /// The first generated id.
     generated_id: Option<u64>,
-    /// That of the last row, which a server says where it has generated none.
+    /// The id of the last row, which a server reports if it generated none.
     last_id: u64,
     warnings: u16,
     info: Vec<u8>,
@@ -124,7 +124,7 @@ async fn row_by_row(
     plan: &CachedPlan,
     types: &[u8],
     rows: &[u8],
-) -> Done {
+) -> ExecResult {
     let changes = matches!(
         plan.statement,
         Statement::Insert(_) | Statement::Update | Statement::Delete
@@ -133,74 +133,74 @@ async fn row_by_row(
         return Err(PrepareError::NotInBulk.into());
     }
     if statement.columns > 0 {
-        return Err(PrepareError::BulkOfSeveral.into());
+        return Err(PrepareError::CrossShardBulk.into());
     }
-    let own = !s.branches.in_transaction() && s.client.settings.autocommit;
-    match own {
+    let owns_transaction = !s.branches.in_transaction() && s.client.settings.autocommit;
+    match owns_transaction {
         true => s.branches.transaction.open_explicitly(),
         false => transaction::savepoint(s, SAVEPOINT).await?,
     }
-    let done = executions(s, statement, types, rows).await;
-    let ended = match (own, &done) {
-        (_, Err(Stop::Gone)) => Ok(()),
+    let done = execute_rows(s, statement, types, rows).await;
+    let ended = match (owns_transaction, &done) {
+        (_, Err(ExecError::Gone)) => Ok(()),
         (true, Ok(_)) => transaction::commit_all(s).await,
         (true, Err(_)) => {
             s.branches.rollback_all().await;
             Ok(())
         }
         (false, Ok(_)) => transaction::forget_savepoint(s, SAVEPOINT).await,
-        // Unless the whole transaction is gone.
+        // A savepoint no longer exists if the whole transaction was rolled back.
         (false, Err(_)) if !s.branches.in_transaction() => Ok(()),
-        (false, Err(_)) => transaction::back_to_savepoint(s, SAVEPOINT).await,
+        (false, Err(_)) => transaction::rollback_to_savepoint(s, SAVEPOINT).await,
     };
     let sum = done?;
     ended?;
-    Ok(answer(s, sum, plan))
+    Ok(send_totals(s, sum, plan))
 }
 
-async fn executions(
+async fn execute_rows(
     s: &mut Session,
     statement: &ClientStatement,
     types: &[u8],
     rows: &[u8],
-) -> Result<Sum, Stop> {
-    let (mut sum, mut rows) = (Sum::default(), Reader::new(rows));
+) -> Result<BulkTotals, ExecError> {
+    let (mut sum, mut rows) = (BulkTotals::default(), Reader::new(rows));
     loop {
         let row = next_row(&mut rows, types).map_err(|e| match e {
-            BulkError::Indicator => PrepareError::BulkOfSeveral.into(),
+            BulkError::Indicator => PrepareError::CrossShardBulk.into(),
             BulkError::Malformed(m) => malformed_execute(m),
         })?;
         let Some(row) = row else { return Ok(sum) };
-        // The client gets one answer for all.
+        // The client gets a single response for all rows.
         let mark = s.io.mark();
-        // Its table may have moved since the last one.
+        // The table may have been resharded since the previous row.
         let catalog = s.worker.catalog();
         let plan = current_plan(s, statement, &catalog);
-        let done = execution(s, statement, &plan, &catalog, row).await;
-        let done = s.branches.settle(done).await;
-        let ok = OkPacket::decode(s.io.payload_behind(mark), true);
+        let done = execute_row(s, statement, &plan, &catalog, row).await;
+        let done = s.branches.finish_statement(done).await;
+        let ok = OkPacket::decode(s.io.payload_after(mark), true);
         s.io.rewind(mark);
         let outcome = done?;
         if let Some(err) = outcome.error {
-            return Err(Stop::Server(*err));
+            return Err(ExecError::Server(*err));
         }
         sum.add(outcome, ok.map_err(malformed_execute)?);
     }
 }
 
-async fn execution(
+async fn execute_row(
     s: &mut Session,
     statement: &ClientStatement,
     plan: &CachedPlan,
     catalog: &Arc<Catalog>,
     row: ParamList,
-) -> Done {
+) -> ExecResult {
     let (nulls, types, values) = row.into_parts();
     let params = locate_params(&nulls, &types, &values, |_| false);
     let params = params.map_err(malformed_execute)?;
-    let bound = Bound {
+    let bound = BoundStatement {
         statement,
-        refs: refs_of(&params, &values)?,
+        refs: param_refs(&params, &values)?,
         params,
         nulls: &nulls,
         values: &values,
@@ -221,7 +221,7 @@ async fn execution(
     statement::run(s, run).await
 }
 
-impl Sum {
+impl BulkTotals {
     fn add(&mut self, outcome: Outcome, ok: OkPacket) {
         self.rows += 1;
         self.affected += ok.affected_rows;
@@ -235,7 +235,7 @@ impl Sum {
                 self.diagnostics.add(*d);
             }
             Conditions::Unfetched(n) => self.warnings = self.warnings.saturating_add(n),
-            Conditions::Kept | Conditions::Cleared => {}
+            Conditions::Unchanged | Conditions::Cleared => {}
         }
         for shard in outcome.shards {
             if !self.shards.contains(&shard) {
@@ -245,7 +245,7 @@ impl Sum {
     }
 }
 
-fn answer(s: &mut Session, sum: Sum, plan: &CachedPlan) -> Outcome {
+fn send_totals(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
     let info = match matches!(plan.statement, Statement::Insert(_)) && sum.rows > 1 {
         true => {
             let (rows, duplicates, warnings) = (sum.rows, sum.duplicates, sum.warnings);
@@ -262,7 +262,7 @@ fn answer(s: &mut Session, sum: Sum, plan: &CachedPlan) -> Outcome {
     };
     s.put_ok(ok, 0);
     Outcome {
-        path: Path::Several,
+        path: Path::MultiShard,
         row_count: Some(sum.affected as i64),
         insert_id: sum.generated_id,
         conditions: sum.diagnostics.into(),

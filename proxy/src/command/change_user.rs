@@ -6,7 +6,7 @@ use crate::process_state::Shared;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
-use crate::session::{Done, Outcome, Session, Stop, err_packet};
+use crate::session::{ExecResult, Outcome, Session, ExecError, err_packet};
 use crate::users::LoginUser;
 use errors::{ClientError, LoginError};
 use shard::NetStream;
@@ -15,17 +15,17 @@ use std::sync::Arc;
 use wire::command::change_user;
 use wire::handshake::{AuthSwitch, HandshakeResponse, NATIVE};
 
-/// Longest answer to the switch of the authentication plugin.
+/// Maximum size of the response to an auth switch request.
 const AUTH_BYTES_MAX: usize = 4096;
 
-/// Logs another user in.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Authenticates another user and resets the session.
+pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let response = change_user::decode(body, s.io.capabilities);
     let response = response.map_err(|_| malformed())?;
     s.branches.rollback_all().await;
     let (shared, info) = (s.worker.shared.clone(), s.client.info.clone());
     let limit = s.io.read_timeout;
-    // The client may say nothing more.
+    // The client may stop responding.
     let login = tokio::time::timeout(limit, log_in(&mut s.io, &shared, &info, &response));
     let user = match login.await.unwrap_or(Err(None)) {
         Ok(user) => {
@@ -42,7 +42,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
                 s.io.put_err(&err_packet(&error));
                 let _ = s.io.flush().await;
             }
-            return Err(Stop::Gone);
+            return Err(ExecError::Gone);
         }
     };
     s.reset().await;
@@ -58,19 +58,19 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     if let Some(db) = &response.database {
         client.use_database(&s.worker, db)?;
     }
-    client.rights_of = None;
+    client.account_epoch = None;
     s.put_ok_with_database(0);
     Ok(Outcome::quiet())
 }
 
-/// Finds out who it is; an error without a text if the client is gone.
+/// Authenticates the new user. The error is `None` if the client disconnected.
 async fn log_in(
     io: &mut ClientIo,
     shared: &Shared,
     info: &SessionInfo,
     response: &HandshakeResponse,
 ) -> Result<Arc<LoginUser>, Option<ClientError>> {
-    // The nonce of the greeting is gone by now: give a new one with an auth switch.
+    // The greeting's nonce is no longer available, so send a new one in an auth switch request.
     let over_tls = matches!(io.stream, NetStream::Tls(_));
     let user = shared.users.find(&response.user, &shared.catalog());
     let user = user.unwrap_or_default();
@@ -83,17 +83,17 @@ async fn log_in(
     io.put_with(|b| switch.encode(b));
     io.flush().await.map_err(|_| None)?;
     let seq = io.seq;
-    let answer = io.payload(seq, AUTH_BYTES_MAX).await;
+    let auth_data = io.payload(seq, AUTH_BYTES_MAX).await;
     let response = HandshakeResponse {
-        auth: answer.map_err(|_| None)?,
+        auth: auth_data.map_err(|_| None)?,
         plugin: Some(plugin.to_string()),
         ..response.clone()
     };
     let user = authenticate(io, shared, &response, &nonce, plugin, over_tls).await?;
     let max = shared.config.connections_per_user_max;
-    if !shared.registry.is_one_of(info, &user.name, max) {
+    if !shared.registry.try_assign_user(info, &user.name, max) {
         let user = user.name.clone();
-        return Err(Some(LoginError::TooManyOfUser { user, max }.into()));
+        return Err(Some(LoginError::TooManyUserConnections { user, max }.into()));
     }
     check_collation(response.collation).map_err(|e| Some(e.into()))?;
     Ok(user)

@@ -1,13 +1,13 @@
-//! COM_STMT_EXECUTE: parameters are located, and the statement runs like any other.
+//! COM_STMT_EXECUTE: locates the parameters, then runs the statement like any other.
 
 pub(super) mod as_text;
 
 use super::malformed::malformed_execute;
-use crate::exec::bound::{Bound, statement_key};
+use crate::exec::bound::{BoundStatement, statement_key};
 use crate::exec::{self, Run, reading};
 use crate::plans::CachedPlan;
 use crate::session::statements::ClientStatement;
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use crate::statement;
 use catalog::Catalog;
 use router::args::ParamRef;
@@ -18,33 +18,33 @@ use std::rc::Rc;
 use std::sync::Arc;
 use wire::command::execute::{BoundParam, Execute, locate_params};
 
-/// Runs a prepared statement.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Executes a prepared statement.
+pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    let done = reading::as_prepared(s, (&statement.text, &statement.settings), async |s| {
+    let done = reading::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
         execute(s, &statement, body).await
     })
     .await;
-    // Also what an execution has left that did not get far: it must not become a part of the next one.
+    // Discard long data even after an early failure, or it would become part of the next execution.
     s.client.statements.long.forget(statement.id);
     done
 }
 
-async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> Done {
+async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
     let e = Execute::decode(body, statement.params).map_err(malformed_execute)?;
-    let types = types_of(statement, e.types)?;
+    let types = param_types(statement, e.types)?;
     let long = s.client.statements.long.take(statement.id)?;
     let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
     let params = locate_params(e.null_bitmap, &types, e.values, is_long);
     let params = params.map_err(malformed_execute)?;
-    let refs = refs_of(&params, e.values)?;
+    let refs = param_refs(&params, e.values)?;
     let key = statement_key(s, &statement.text, statement.database.on_servers());
-    // A cursor is a wish, and one over DELETE ... RETURNING crashes a MariaDB server.
+    // A cursor request may be declined, and a cursor over DELETE ... RETURNING crashes MariaDB.
     let returns = |t: &sql::Token| is_word(&statement.text, *t, b"RETURNING");
     let has_cursor = e.flags != 0 && !statement.lexed.tokens.iter().any(returns);
-    let bound = Bound {
+    let bound = BoundStatement {
         statement,
         params,
         refs,
@@ -56,7 +56,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
         has_declined_cursor: false,
         key,
     };
-    in_its_database(s, statement, async |s, plan, catalog| {
+    in_statement_database(s, statement, async |s, plan, catalog| {
         let run = Run {
             text: &statement.text,
             lexed: &statement.lexed,
@@ -73,8 +73,8 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
     .await
 }
 
-/// The types that a client sent, this time or the last.
-pub(super) fn types_of(statement: &ClientStatement, sent: Option<&[u8]>) -> Result<Vec<u8>, Stop> {
+/// Returns the parameter types that the client sent with this execution or an earlier one.
+pub(super) fn param_types(statement: &ClientStatement, sent: Option<&[u8]>) -> Result<Vec<u8>, ExecError> {
     if let Some(types) = sent {
         statement.types.borrow_mut().clear();
         statement.types.borrow_mut().extend_from_slice(types);
@@ -88,11 +88,11 @@ pub(super) fn types_of(statement: &ClientStatement, sent: Option<&[u8]>) -> Resu
     }
 }
 
-/// Parameters as routing sees them.
-pub(super) fn refs_of<'v>(
+/// Converts parameters to the form that the router reads.
+pub(super) fn param_refs<'v>(
     params: &[BoundParam],
     values: &'v [u8],
-) -> Result<Vec<ParamRef<'v>>, Stop> {
+) -> Result<Vec<ParamRef<'v>>, ExecError> {
     let mut refs = Vec::with_capacity(params.len());
     for p in params {
         refs.push(p.value(values).map_err(malformed_execute)?.into());
@@ -100,18 +100,18 @@ pub(super) fn refs_of<'v>(
     Ok(refs)
 }
 
-/// Runs a statement with its plan of now.
-pub(super) async fn in_its_database(
+/// Calls `run` with the statement's current plan, in the database that it was prepared in.
+pub(super) async fn in_statement_database(
     s: &mut Session,
     statement: &ClientStatement,
-    run: impl AsyncFnOnce(&mut Session, &Rc<CachedPlan>, &Arc<Catalog>) -> Done,
-) -> Done {
+    run: impl AsyncFnOnce(&mut Session, &Rc<CachedPlan>, &Arc<Catalog>) -> ExecResult,
+) -> ExecResult {
     s.begin_statement("Execute", &statement.text);
-    // The statement means the database that was current when it was prepared.
+    // Unqualified names refer to the database that was current at prepare time.
     let current = std::mem::replace(&mut s.client.database, statement.database.clone());
     let catalog = s.worker.catalog();
     let plan = current_plan(s, statement, &catalog);
-    s.client.runs(&plan);
+    s.client.set_plan(&plan);
     let done = run(s, &plan, &catalog).await;
     let uses = matches!(&plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_)));
     if !uses {
@@ -120,7 +120,7 @@ pub(super) async fn in_its_database(
     done
 }
 
-/// The plan of a prepared statement against this catalog.
+/// Returns the plan of a prepared statement, replanning it if the catalog epoch has changed.
 pub(super) fn current_plan(
     s: &Session,
     statement: &ClientStatement,
@@ -128,7 +128,7 @@ pub(super) fn current_plan(
 ) -> Rc<CachedPlan> {
     if statement.plan.borrow().0 != catalog.epoch {
         let (text, lexed) = (&statement.text, &statement.lexed);
-        let (plan, _) = exec::plan_again(&s.worker, &s.client, catalog, text, lexed);
+        let (plan, _) = exec::replan(&s.worker, &s.client, catalog, text, lexed);
         *statement.plan.borrow_mut() = (catalog.epoch, plan);
     }
     statement.plan.borrow().1.clone()

@@ -4,16 +4,16 @@ use super::malformed::malformed_execute;
 use crate::exec::cursor::close_cursor;
 use crate::exec::leased;
 use crate::exec::relay::RelayOptions;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use errors::PrepareError;
 use wire::caps::SERVER_STATUS_LAST_ROW_SENT;
 use wire::command::fetch::Fetch;
 use wire::framer::Expect;
 
-/// Passes the next rows of a cursor on.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
-    let asked = Fetch::decode(body).map_err(malformed_execute)?;
-    let id = asked.id;
+/// Relays the next rows of a cursor to the client.
+pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
+    let request = Fetch::decode(body).map_err(malformed_execute)?;
+    let id = request.id;
     let statement = s.client.statements.get(id, "mysqld_stmt_fetch")?;
     let open = statement.cursor.get();
     let branch = open.and_then(|(shard, _)| s.branches.get(shard));
@@ -24,7 +24,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     };
     let wanted = Fetch {
         id: cursor,
-        ..asked
+        ..request
     };
     branch.conn()?.fetch(wanted).await?;
     let options = RelayOptions {

@@ -1,21 +1,21 @@
-//! COM_FIELD_LIST: columns of a table, as old clients ask for them.
+//! COM_FIELD_LIST: lists the columns of a table for old clients.
 
 use super::malformed::malformed;
 use crate::exec::leased;
 use crate::exec::relay::RelayOptions;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use errors::ClientError;
 use wire::framer::Expect;
 
-/// Passes the columns on that a shard of the table lists.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Relays the column list from a shard that has the table.
+pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let table = wire::command::field_list::table(body).map_err(|_| malformed())?;
     let (table, catalog) = (String::from_utf8_lossy(table), s.worker.catalog());
-    let table = sql::name_case::as_kept(&table, catalog.lower_case_names);
+    let table = sql::name_case::stored_name(&table, catalog.lower_case_names);
     let Some(db) = s.client.database.name().map(str::to_string) else {
         return Err(router::Refusal::no_database().into());
     };
-    s.client.authorize_entry(&catalog, &db)?;
+    s.client.authorize_database(&catalog, &db)?;
     if router::virtual_tables::is_own(&catalog, &db) {
         return Err(ClientError::no_such_table(&db, &table).into());
     }
@@ -30,7 +30,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
         ..Default::default()
     };
     let end = leased::relay_on(s, shard, options).await?;
-    let outcome = leased::learn(s, shard, end, router::Traits::default()).await?;
+    let outcome = leased::apply_response(s, shard, end, router::StatementFlags::default()).await?;
     Ok(Outcome {
         row_count: Some(-1),
         ..outcome

@@ -1,10 +1,10 @@
 //! COM_INIT_DB.
 
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use errors::NameError;
 
-/// Makes a database current.
-pub(super) fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Sets the current database.
+pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let name = std::str::from_utf8(body).map_err(|_| NameError::DatabaseNotUtf8)?;
     s.client.counters.questions += 1;
     s.client.counters.count(&"change_db".into());

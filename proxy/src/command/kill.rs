@@ -2,11 +2,11 @@
 
 use super::malformed::malformed;
 use crate::exec::kill::kill;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use wire::reply::OkPacket;
 
-/// Ends a session by its number.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Kills a session by its connection id.
+pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::Reader::new(body).u32("session");
     let id = id.map_err(|_| malformed())?;
     kill(s, u64::from(id), false).await?;

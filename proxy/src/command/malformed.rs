@@ -1,15 +1,15 @@
-//! Errors for commands that cannot be read.
+//! Errors for malformed commands.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use errors::{PrepareError, ProtocolError};
 
 /// ER_MALFORMED_PACKET.
-pub(crate) fn malformed() -> Stop {
+pub(crate) fn malformed() -> ExecError {
     ProtocolError::Malformed.into()
 }
 
 /// ER_WRONG_ARGUMENTS.
-pub(super) fn malformed_execute(e: wire::Malformed) -> Stop {
+pub(super) fn malformed_execute(e: wire::Malformed) -> ExecError {
     let detail = e.to_string();
     PrepareError::WrongArguments { detail }.into()
 }

@@ -1,11 +1,11 @@
-//! COM_STMT_PREPARE: a shard says which columns and parameters the statement has.
+//! COM_STMT_PREPARE: gets a statement's column and parameter definitions from a shard.
 
 use crate::command::execute::as_text;
 use crate::exec::{self, Run, columns};
 use crate::plans::CachedPlan;
 use crate::session::outcome::Conditions;
 use crate::session::statements::ClientStatement;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use router::Refusal;
 use router::parameter_types::takes_values;
 use sql::Lexed;
@@ -16,7 +16,7 @@ use wire::column::ResultColumn;
 use wire::command::prepare::Prepared;
 
 /// Prepares a statement.
-pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
+pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
     s.client.statements.forget_last();
     let mut lexed = Lexed::default();
     lexed
@@ -27,9 +27,9 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
     s.client.statements.check_room()?;
     let mut catalog = s.worker.catalog();
     let mut plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    if let Some(moving) = plan.moving.clone().filter(|m| m.is_held()) {
-        let again = exec::moving::wait_until_open(s, &moving, (text, &lexed)).await?;
-        (catalog, plan, lexed) = (again.catalog, again.plan, again.lexed);
+    if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {
+        let replanned = exec::moving::wait_for_cutover(s, &state, (text, &lexed)).await?;
+        (catalog, plan, lexed) = (replanned.catalog, replanned.plan, replanned.lexed);
     }
     let run = Run {
         text,
@@ -40,20 +40,20 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
         catalog: &catalog,
     };
     if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {
-        exec::temporary::authorize_own(s, run, refused).await?;
+        exec::temporary::authorize_temporary(s, run, refused).await?;
     }
-    exec::admission::check_databases_left(s, run)?;
-    let prepared = columns::of_statement(s, run).await?;
-    let prepared = prepared.unwrap_or_else(|| with_places(s, &plan, &lexed));
+    exec::admission::check_stale_database(s, run)?;
+    let prepared = columns::describe(s, run).await?;
+    let prepared = prepared.unwrap_or_else(|| local_metadata(s, &plan, &lexed));
     let id = s.client.statements.next_id();
-    // Results of CALL and others whose columns are not known yet always have their definitions.
-    let is_kept =
+    // CALL and other statements whose columns are not known yet always send column definitions.
+    let caches_metadata =
         s.io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0 && !prepared.columns.is_empty();
     s.client.statements.put(ClientStatement {
         id,
         text: text.into(),
         columns: prepared.columns.len(),
-        sent_columns: is_kept.then(|| SentColumns::new(&prepared.columns)),
+        sent_columns: caches_metadata.then(|| SentColumns::new(&prepared.columns)),
         params: prepared.params.len(),
         lexed,
         database: s.client.database.clone(),
@@ -61,7 +61,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
         plan: RefCell::new((catalog.epoch, plan)),
         types: RefCell::default(),
         cursor: Cell::new(None),
-        cursor_uses: Cell::new(None),
+        cursor_epoch: Cell::new(None),
     });
     let status = s.status();
     let deprecate_eof = s.client.class.deprecate_eof;
@@ -72,16 +72,16 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
     })
 }
 
-/// The definition of a statement that the proxy runs itself: it may take values, and gives no rows.
-fn with_places(s: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
-    let places = match takes_values(&plan.plan) {
-        true => as_text::places(lexed),
+/// Builds the metadata of a statement that the proxy executes itself: possibly parameters, but no columns.
+fn local_metadata(s: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
+    let count = match takes_values(&plan.plan) {
+        true => as_text::count_placeholders(lexed),
         false => 0,
     };
-    let mut place = Vec::new();
-    ResultColumn::text("?", 0).encode(&mut place, s.io.capabilities);
+    let mut definition = Vec::new();
+    ResultColumn::text("?", 0).encode(&mut definition, s.io.capabilities);
     Prepared {
-        params: vec![place; places],
+        params: vec![definition; count],
         ..Prepared::default()
     }
 }

@@ -1,8 +1,8 @@
-//! COM_QUERY: one statement, or several between semicolons.
+//! COM_QUERY: a single statement, or several separated by semicolons.
 
 use crate::exec::{self, Run};
 use crate::session::statement_end::Next;
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use crate::statement;
 use router::Refusal;
 use sql::lexer::Op;
@@ -12,31 +12,31 @@ use std::ops::Range;
 use wire::caps::SERVER_MORE_RESULTS_EXISTS;
 
 /// Runs the statements of a packet.
-pub(super) async fn run(s: &mut Session, text: &[u8]) -> Result<(), Stop> {
+pub(super) async fn run(s: &mut Session, text: &[u8]) -> Result<(), ExecError> {
     s.io.expect_results(None);
     let mut lexed = s.worker.take_lexer();
     let read = lexed.read(text, s.client.settings.mode, s.worker.flavor.get());
     let ended = match read {
         Err(e) => s.end_statement(Err(Refusal::syntax(e).into())).await,
         Ok(()) if is_one_statement(&lexed) => {
-            let done = one(s, text, &mut lexed, 0).await;
+            let done = run_statement(s, text, &mut lexed, 0).await;
             s.end_statement(done).await
         }
-        Ok(()) => Box::pin(several(s, text, &lexed)).await,
+        Ok(()) => Box::pin(run_multi_statement(s, text, &lexed)).await,
     };
     s.worker.put_lexer(lexed);
     ended.map(drop)
 }
 
-/// Statements between semicolons, one after the other, up to the first error.
-async fn several(s: &mut Session, text: &[u8], lexed: &Lexed) -> Result<Next, Stop> {
+/// Runs semicolon-separated statements in order, stopping at the first error.
+async fn run_multi_statement(s: &mut Session, text: &[u8], lexed: &Lexed) -> Result<Next, ExecError> {
     let ranges = sql::split::statements(text, &lexed.tokens);
     if ranges.is_empty() {
-        let done = one(s, text, &mut lexed.clone(), 0).await;
+        let done = run_statement(s, text, &mut lexed.clone(), 0).await;
         return s.end_statement(done).await;
     }
     if ranges.len() > 1 && !s.client.multi_statements {
-        let why = "several statements in one query need CLIENT_MULTI_STATEMENTS";
+        let why = "multiple statements in one query require CLIENT_MULTI_STATEMENTS";
         return s.end_statement(Err(Refusal::syntax(why).into())).await;
     }
     let mut left = VecDeque::from(ranges);
@@ -50,21 +50,22 @@ async fn several(s: &mut Session, text: &[u8], lexed: &Lexed) -> Result<Next, St
         let mut lexed = Lexed::default();
         let done = match lexed.read(part, mode, s.worker.flavor.get()) {
             Err(e) => Err(Refusal::syntax(e).into()),
-            Ok(()) => Box::pin(one(s, part, &mut lexed, more)).await,
+            Ok(()) => Box::pin(run_statement(s, part, &mut lexed, more)).await,
         };
         next = s.end_statement(done).await?;
         if s.client.settings.mode != mode && !left.is_empty() {
-            // Where a statement ends depends on what the last one made of quotes and backslashes.
+            // The previous statement changed how quotes and backslashes parse, and so where statements end.
             mode = s.client.settings.mode;
-            left = read_again(s, text, end);
+            left = split_remaining(s, text, end);
         }
     }
     Ok(Next::Command)
 }
 
-/// Statements behind a place in the text, as they read now. What cannot be read is one that fails; there is
-/// always one, since the last answer has SERVER_MORE_RESULTS_EXISTS.
-fn read_again(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usize>> {
+/// Splits the text after offset `from` again under the current lexer mode. Text that cannot be tokenized
+/// becomes one failing statement. The result is never empty, because the last response had
+/// SERVER_MORE_RESULTS_EXISTS.
+fn split_remaining(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usize>> {
     let rest = text.get(from..).unwrap_or_default();
     let mut lexed = Lexed::default();
     let read = lexed.read(rest, s.client.settings.mode, s.worker.flavor.get());
@@ -79,7 +80,7 @@ fn read_again(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usize>> {
     moved.collect()
 }
 
-async fn one(s: &mut Session, text: &[u8], lexed: &mut Lexed, more: u16) -> Done {
+async fn run_statement(s: &mut Session, text: &[u8], lexed: &mut Lexed, more: u16) -> ExecResult {
     s.begin_statement("Query", text);
     let catalog = s.worker.catalog();
     let plan = exec::plan(&s.worker, &s.client, &catalog, text, lexed);
@@ -94,7 +95,7 @@ async fn one(s: &mut Session, text: &[u8], lexed: &mut Lexed, more: u16) -> Done
     statement::run(s, run).await
 }
 
-/// True if no semicolon stands before the last token.
+/// Returns true if no semicolon precedes the last token.
 fn is_one_statement(lexed: &Lexed) -> bool {
     let semicolon = TokenKind::Op(Op::Semicolon);
     match lexed.tokens.split_last() {

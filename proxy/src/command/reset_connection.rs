@@ -3,7 +3,7 @@
 use crate::session::{Outcome, Session};
 use wire::reply::OkPacket;
 
-/// A session as after the login, on the same connection.
+/// Resets the session to its state after login.
 pub(super) async fn run(s: &mut Session) -> Outcome {
     s.reset().await;
     s.put_ok(OkPacket::default(), 0);

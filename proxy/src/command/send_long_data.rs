@@ -1,10 +1,10 @@
-//! COM_STMT_SEND_LONG_DATA, which has no answer: an error shows at the execution.
+//! COM_STMT_SEND_LONG_DATA. The command has no response, so errors are reported at execution.
 
 use crate::session::long_data::LongDataLimits;
 use crate::session::{Outcome, Session};
 use wire::command::send_long_data::LongDataPiece;
 
-/// Keeps a piece of a parameter. One for no statement is ignored, as by a server.
+/// Buffers a chunk of a parameter. A chunk for an unknown statement is ignored, as on a server.
 pub(super) fn run(s: &mut Session, body: &[u8]) -> Outcome {
     let statements = &mut s.client.statements;
     if let Ok(piece) = LongDataPiece::decode(body)

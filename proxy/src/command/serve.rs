@@ -1,19 +1,19 @@
-//! The loop of a session: a command is read and served, until the client goes or is ended.
+//! The session's command loop, which runs until the client disconnects or is killed.
 
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::client_io::ReadEnd;
-use crate::session::{Session, Stop, err_packet};
+use crate::session::{Session, ExecError, err_packet};
 use errors::{ClientError, ProtocolError, SessionError};
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-/// Buffers of a session that are larger than this are given back while it is idle.
+/// Session buffers larger than this are freed while the session is idle.
 const IDLE_BUFFER_BYTES: usize = 4096;
 
 impl Session {
-    /// Reads and answers commands until the client goes.
+    /// Reads and executes commands until the client disconnects.
     pub(crate) async fn run(mut self) {
         let mut buffer = Vec::new();
         while let Ok(command) = self.read_command(buffer).await {
@@ -25,22 +25,22 @@ impl Session {
         }
     }
 
-    /// Serves one command; an error ends the session.
+    /// Executes one command. An error closes the session.
     async fn serve(&mut self, command: &[u8]) -> Result<(), ()> {
-        self.io.begin_answer();
+        self.io.begin_response();
         let Some((&byte, body)) = command.split_first() else {
-            return self.last_words(ProtocolError::Malformed.into()).await;
+            return self.close_with_error(ProtocolError::Malformed.into()).await;
         };
         count(&self.worker.shared.metrics.commands);
-        if self.client.rights_of != Some(self.worker.epoch()) {
-            self.client.follow_rights(&self.worker).await;
+        if self.client.account_epoch != Some(self.worker.epoch()) {
+            self.client.refresh_account(&self.worker).await;
             let catalog = self.worker.catalog();
-            if let Err(Stop::Error(dropped)) = self.client.of_cluster(&catalog) {
-                // Nobody but the client could end its transaction.
-                return self.last_words(dropped).await;
+            if let Err(ExecError::Error(dropped)) = self.client.catalog_user(&catalog) {
+                // Close the session: otherwise only the client could end its transaction.
+                return self.close_with_error(dropped).await;
             }
             if self.branches.has_lost_locks(&catalog) {
-                return self.last_words(SessionError::LocksLost.into()).await;
+                return self.close_with_error(SessionError::SessionStateLost.into()).await;
             }
         }
         self.command(byte, body).await.map_err(|_| ())?;
@@ -66,12 +66,12 @@ impl Session {
         let mut checks = branches.idle_checks();
         let own_limit = self.client.settings.wait_timeout;
         info.set_idle_limit(own_limit);
-        // Idle sessions are found by the worker's housekeeping, so that no timer is armed here.
+        // The worker's housekeeping finds idle sessions, so no timer is needed here.
         let first = poll_fn(|cx| {
             if let Some(checks) = &mut checks {
-                branches.end_claims_in_vain(checks, cx);
+                branches.release_stale_claims(checks, cx);
                 if branches.claims.is_empty() {
-                    info.keeps_none();
+                    info.clear_blocked_job();
                 }
             }
             if !matches!(info.kill_state(), Kill::No | Kill::Query) {
@@ -93,7 +93,7 @@ impl Session {
         });
         let first = match own_limit {
             None => first.await,
-            // To the second, as it is asked for.
+            // A session's own wait_timeout is honoured to the second.
             Some(limit) => tokio::time::timeout(limit, first)
                 .await
                 .unwrap_or_else(|_| {
@@ -103,20 +103,20 @@ impl Session {
         };
         match first {
             Ok(()) => Ok(command),
-            Err(ReadEnd::Gone) => self.say_goodbye().await,
+            Err(ReadEnd::Gone) => self.report_disconnect().await,
             Err(ReadEnd::Bad(e)) => {
                 self.io.seq = 1;
-                self.last_words(e.into()).await
+                self.close_with_error(e.into()).await
             }
-            Err(ReadEnd::BadFrame(e)) => self.last_words(e.into()).await,
+            Err(ReadEnd::BadFrame(e)) => self.close_with_error(e.into()).await,
         }
     }
 
-    async fn say_goodbye<T>(&mut self) -> Result<T, ()> {
+    async fn report_disconnect<T>(&mut self) -> Result<T, ()> {
         let kill = self.client.info.kill_state();
         if kill == Kill::Idle {
             self.io.seq = 0;
-            return self.last_words(SessionError::IdleTimeout.into()).await;
+            return self.close_with_error(SessionError::IdleTimeout.into()).await;
         }
         if kill == Kill::Connection {
             let error = if self.worker.shared.registry.is_draining() {
@@ -125,12 +125,12 @@ impl Session {
                 SessionError::Killed
             };
             self.io.seq = 0;
-            return self.last_words(error.into()).await;
+            return self.close_with_error(error.into()).await;
         }
         Err(())
     }
 
-    async fn last_words<T>(&mut self, error: ClientError) -> Result<T, ()> {
+    async fn close_with_error<T>(&mut self, error: ClientError) -> Result<T, ()> {
         self.io.put_err(&err_packet(&error));
         let _ = self.io.flush().await;
         Err(())

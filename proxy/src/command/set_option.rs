@@ -1,12 +1,12 @@
-//! COM_SET_OPTION: several statements in one COM_QUERY, on or off.
+//! COM_SET_OPTION: enables or disables multi-statement queries.
 
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use errors::ProtocolError;
 use wire::command::set_option;
 use wire::reply::OkPacket;
 
-/// Switches multi-statements.
-pub(super) fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Sets the session's multi-statement option.
+pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let on = set_option::multi_statements(body);
     s.client.multi_statements = on.map_err(|_| ProtocolError::UnknownOption)?;
     let status = s.status();

@@ -2,7 +2,7 @@
 
 use crate::session::{Outcome, Session};
 
-/// A line of text, as `mysqladmin status` shows it.
+/// Sends the status line that `mysqladmin status` shows.
 pub(super) fn run(s: &mut Session) -> Outcome {
     let r = &s.worker.shared.registry;
     let text = format!("Uptime: {}  Threads: {}", r.now_ms() / 1000, r.count());

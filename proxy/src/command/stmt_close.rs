@@ -1,9 +1,9 @@
-//! COM_STMT_CLOSE, which has no answer.
+//! COM_STMT_CLOSE, which has no response.
 
 use crate::exec::cursor::close_cursor;
 use crate::session::{Outcome, Session};
 
-/// Forgets a statement.
+/// Deallocates a prepared statement and closes its cursor.
 pub(super) fn run(s: &mut Session, body: &[u8]) -> Outcome {
     let id = wire::command::execute::statement_id(body).ok();
     if let Some(statement) = id.and_then(|id| s.client.statements.remove(id)) {

@@ -2,11 +2,11 @@
 
 use super::malformed::malformed_execute;
 use crate::exec::cursor::close_cursor;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use wire::reply::OkPacket;
 
-/// Forgets long data and closes the cursor of a statement.
-pub(super) fn run(s: &mut Session, body: &[u8]) -> Done {
+/// Discards a statement's long data and closes its cursor.
+pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_reset")?;
     s.client.statements.long.forget(statement.id);

@@ -1,42 +1,42 @@
-//! CREATE USER, GRANT and their relatives: changes of the catalog's users, which every proxy knows when they
-//! answer.
+//! Account management: CREATE USER, GRANT and related statements. They change the users in the catalog and
+//! return once every proxy has the change.
 
-use super::{Change, answer};
+use super::{DdlExecutor, send_ok};
 use crate::exec::{Run, transaction};
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::user::{EVERYWHERE, VIRTUAL_DATABASE};
-use catalog::{Catalog, Command, Rejected, Right, Rights, Verifiers};
-use errors::{AdminError, ClientError, LoginError, RightsError};
+use catalog::{Catalog, Command, Rejected, Privilege, PrivilegeSet, Verifiers};
+use errors::{AdminError, ClientError, LoginError, PrivilegeError};
 use meta_client::MetaError;
-use sql::account::{AccountStatement, Granted, NamedUser, Secret};
+use sql::account::{AccountStatement, GrantedPrivileges, NamedUser, Secret};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Hosts that say as much as none: users are not kept by host.
+/// Host names that are treated as "any host": accounts are not distinguished by host.
 const HOSTS: [&str; 3] = ["%", "", "localhost"];
 
-/// Runs one, after what is open was committed.
-pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<'_>) -> Done {
+/// Commits the open transaction, then executes an account management statement.
+pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<'_>) -> ExecResult {
     if let AccountStatement::Unsupported(what) = statement {
-        return Err(AdminError::Accounts { what }.into());
+        return Err(AdminError::AccountOption { what }.into());
     }
     transaction::commit_all(s).await?;
-    let mut change = Change::of(s);
-    change.may_change(statement)?;
-    change.change_users(statement).await?;
-    let epoch = change.worker.epoch();
-    change.followed(epoch).await;
-    let Change { ok, notes, .. } = change;
-    Ok(answer(s, ok, notes, run))
+    let mut executor = DdlExecutor::of(s);
+    executor.check_may_manage(statement)?;
+    executor.change_users(statement).await?;
+    let epoch = executor.worker.epoch();
+    executor.await_propagation(epoch).await;
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
 }
 
-/// What of an operation went wrong for some users, as a server reports it.
-struct Failed {
+/// The users for which an operation failed, reported in one error as a server does.
+struct FailedUsers {
     operation: &'static str,
     users: Vec<String>,
 }
 
-impl Failed {
+impl FailedUsers {
     fn new(operation: &'static str) -> Self {
         Self {
             operation,
@@ -48,10 +48,10 @@ impl Failed {
         self.users.push(format!("'{user}'@'%'"));
     }
 
-    fn end(self) -> Result<(), Stop> {
+    fn into_result(self) -> Result<(), ExecError> {
         match self.users.is_empty() {
             true => Ok(()),
-            false => Err(RightsError::Users {
+            false => Err(PrivilegeError::UserOperationFailed {
                 operation: self.operation,
                 users: self.users.join(","),
             }
@@ -60,10 +60,10 @@ impl Failed {
     }
 }
 
-impl Change<'_> {
-    /// Users may change their own password; all else is for those who may do everything.
-    fn may_change(&self, statement: &AccountStatement) -> Result<(), Stop> {
-        let asker = self.client.of_cluster(&self.worker.catalog())?;
+impl DdlExecutor<'_> {
+    /// Users may change their own password; everything else requires a superuser.
+    fn check_may_manage(&self, statement: &AccountStatement) -> Result<(), ExecError> {
+        let current_user = self.client.catalog_user(&self.worker.catalog())?;
         let own = |user: &&NamedUser| {
             user.name
                 .as_ref()
@@ -71,14 +71,14 @@ impl Change<'_> {
         };
         let own_password = matches!(statement, AccountStatement::Password { .. })
             && statement.users().iter().all(own);
-        if own_password || asker.is_none_or(|u| u.is_admin()) {
+        if own_password || current_user.is_none_or(|u| u.is_admin()) {
             return Ok(());
         }
-        let what = "users and their rights".to_string();
-        Err(RightsError::NotAdmin { what }.into())
+        let what = "account management".to_string();
+        Err(PrivilegeError::NotAdmin { what }.into())
     }
 
-    async fn change_users(&mut self, statement: &AccountStatement) -> Result<(), Stop> {
+    async fn change_users(&mut self, statement: &AccountStatement) -> Result<(), ExecError> {
         for user in statement.users() {
             self.check_user(user)?;
         }
@@ -91,7 +91,7 @@ impl Change<'_> {
                 self.change_passwords(users, *if_exists).await
             }
             AccountStatement::Drop { users, if_exists } => self.drop_users(users, *if_exists).await,
-            AccountStatement::Rights {
+            AccountStatement::Privileges {
                 revoke,
                 granted,
                 database,
@@ -104,43 +104,44 @@ impl Change<'_> {
                         current.ok_or_else(ClientError::no_database)?.to_string()
                     }
                 };
-                self.change_rights(*revoke, *granted, &database, users)
+                self.change_privileges(*revoke, *granted, &database, users)
                     .await
             }
             AccountStatement::RevokeAll(users) => self.revoke_all(users).await,
             AccountStatement::Unsupported(_) => Ok(()),
         }?;
-        self.definitions_follow().await;
+        self.sync_definers().await;
         Ok(())
     }
 
-    /// What users have defined runs with their rights: those that are taken away are gone there too.
-    async fn definitions_follow(&mut self) {
+    /// Waits for the definer accounts to be updated, so that revoked privileges also stop applying to the
+    /// users' views and stored programs.
+    async fn sync_definers(&mut self) {
         let (shared, epoch) = (&self.worker.shared, self.worker.catalog().epoch);
-        let patience = Duration::from_millis(shared.pool.wait_ms);
+        let timeout = Duration::from_millis(shared.pool.wait_ms);
         if !shared
             .directory
             .accounts
-            .until_followed(epoch, patience)
+            .wait_definers_synced(epoch, timeout)
             .await
         {
-            let text = "views and routines of these users have the rights of before for a moment";
+            let text = "views and routines defined by these users may briefly keep their previous privileges";
             self.notes.warn("1105", text.to_string());
         }
     }
 
-    /// The host says nothing, and no configuration file names the user.
-    fn check_user(&mut self, user: &NamedUser) -> Result<(), Stop> {
+    /// Refuses accounts with a specific host, and users that are defined in a configuration file.
+    fn check_user(&mut self, user: &NamedUser) -> Result<(), ExecError> {
         let name = self.name_of(user);
         if let Some(host) = user.host.as_deref().filter(|h| !HOSTS.contains(h)) {
             let (user, host) = (name, host.to_string());
-            return Err(RightsError::UserHost { user, host }.into());
+            return Err(PrivilegeError::UserHost { user, host }.into());
         }
-        if self.worker.shared.users.is_of_file(&name) {
-            return Err(RightsError::UserOfFile { user: name }.into());
+        if self.worker.shared.users.is_config_user(&name) {
+            return Err(PrivilegeError::ConfigFileUser { user: name }.into());
         }
         if user.host.as_deref() == Some("localhost") {
-            self.notes.note(&RightsError::AnyHost { user: name }.into());
+            self.notes.note(&PrivilegeError::AnyHost { user: name }.into());
         }
         Ok(())
     }
@@ -154,8 +155,8 @@ impl Change<'_> {
         &mut self,
         users: &[(NamedUser, Secret)],
         if_not_exists: bool,
-    ) -> Result<(), Stop> {
-        let mut failed = Failed::new("CREATE USER");
+    ) -> Result<(), ExecError> {
+        let mut failed = FailedUsers::new("CREATE USER");
         for (user, secret) in users {
             let name = self.name_of(user);
             let password = verifiers(secret).await?;
@@ -163,26 +164,26 @@ impl Change<'_> {
                 name: name.clone(),
                 password,
             };
-            if let Err(e) = self.try_change(create).await? {
+            if let Err(e) = self.try_propose(create).await? {
                 match (&e, if_not_exists) {
                     (Rejected::Exists(_), true) => {
                         self.notes
-                            .note(&RightsError::UserExists { user: name }.into());
+                            .note(&PrivilegeError::UserExists { user: name }.into());
                     }
                     (Rejected::Exists(_), false) => failed.add(&name),
                     _ => return Err(MetaError::Rejected(e).into()),
                 }
             }
         }
-        failed.end()
+        failed.into_result()
     }
 
     async fn change_passwords(
         &mut self,
         users: &[(NamedUser, Secret)],
         if_exists: bool,
-    ) -> Result<(), Stop> {
-        let mut failed = Failed::new("ALTER USER");
+    ) -> Result<(), ExecError> {
+        let mut failed = FailedUsers::new("ALTER USER");
         for (user, secret) in users {
             let name = self.name_of(user);
             let password = verifiers(secret).await?;
@@ -190,36 +191,36 @@ impl Change<'_> {
                 name: name.clone(),
                 password,
             };
-            self.note_missing(set, &name, if_exists, &mut failed)
+            self.propose_for_user(set, &name, if_exists, &mut failed)
                 .await?;
         }
-        failed.end()
+        failed.into_result()
     }
 
-    async fn drop_users(&mut self, users: &[NamedUser], if_exists: bool) -> Result<(), Stop> {
-        let mut failed = Failed::new("DROP USER");
+    async fn drop_users(&mut self, users: &[NamedUser], if_exists: bool) -> Result<(), ExecError> {
+        let mut failed = FailedUsers::new("DROP USER");
         for user in users {
             let name = self.name_of(user);
             let dropped = Command::DropUser { name: name.clone() };
-            self.note_missing(dropped, &name, if_exists, &mut failed)
+            self.propose_for_user(dropped, &name, if_exists, &mut failed)
                 .await?;
         }
-        failed.end()
+        failed.into_result()
     }
 
-    async fn change_rights(
+    async fn change_privileges(
         &mut self,
         revoke: bool,
-        granted: Granted,
+        granted: GrantedPrivileges,
         database: &str,
         users: &[NamedUser],
-    ) -> Result<(), Stop> {
-        let rights = rights(granted);
+    ) -> Result<(), ExecError> {
+        let privilege_set = privileges_of(granted);
         for user in users {
             let name = self.name_of(user);
             let catalog = self.worker.catalog();
             let known = catalog.users.get(&name);
-            let known = known.ok_or_else(|| RightsError::NoSuchUser { user: name.clone() })?;
+            let known = known.ok_or_else(|| PrivilegeError::NoSuchUser { user: name.clone() })?;
             let held = known.grants.get(database).copied().unwrap_or_default();
             let exists = [EVERYWHERE, VIRTUAL_DATABASE].contains(&database)
                 || catalog.databases.contains_key(database);
@@ -228,42 +229,42 @@ impl Change<'_> {
             }
             let (name, database) = (name, database.to_string());
             let command = match revoke {
-                // USAGE is no right.
-                _ if rights.is_empty() => continue,
+                // USAGE means no privileges.
+                _ if privilege_set.is_empty() => continue,
                 false => Command::Grant {
                     name,
                     database,
-                    rights,
+                    privileges: privilege_set,
                 },
                 true if held.is_empty() => {
-                    return Err(RightsError::NoSuchGrant { user: name }.into());
+                    return Err(PrivilegeError::NoSuchGrant { user: name }.into());
                 }
                 true => Command::Revoke {
                     name,
                     database,
-                    rights,
+                    privileges: privilege_set,
                 },
             };
-            if let Err(e) = self.try_change(command).await? {
+            if let Err(e) = self.try_propose(command).await? {
                 return Err(MetaError::Rejected(e).into());
             }
         }
         Ok(())
     }
 
-    async fn revoke_all(&mut self, users: &[NamedUser]) -> Result<(), Stop> {
+    async fn revoke_all(&mut self, users: &[NamedUser]) -> Result<(), ExecError> {
         for user in users {
             let name = self.name_of(user);
             let catalog: Arc<Catalog> = self.worker.catalog();
             let known = catalog.users.get(&name);
-            let known = known.ok_or_else(|| RightsError::NoSuchUser { user: name.clone() })?;
-            for (database, rights) in known.grants.clone() {
+            let known = known.ok_or_else(|| PrivilegeError::NoSuchUser { user: name.clone() })?;
+            for (database, privilege_set) in known.grants.clone() {
                 let revoke = Command::Revoke {
                     name: name.clone(),
                     database,
-                    rights,
+                    privileges: privilege_set,
                 };
-                if let Err(e) = self.try_change(revoke).await? {
+                if let Err(e) = self.try_propose(revoke).await? {
                     return Err(MetaError::Rejected(e).into());
                 }
             }
@@ -271,11 +272,11 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Makes a change; what is against the rules of the catalog is the caller's matter.
-    async fn try_change(&mut self, command: Command) -> Result<Result<(), Rejected>, Stop> {
-        let who = &self.client.user.name;
+    /// Proposes a catalog change. A rejection by the catalog is returned as the inner error.
+    async fn try_propose(&mut self, command: Command) -> Result<Result<(), Rejected>, ExecError> {
+        let user = &self.client.user.name;
         let meta = &self.worker.shared.meta;
-        match meta.propose_as(who, command, None).await {
+        match meta.propose_as(user, command, None).await {
             Ok(catalog) => {
                 self.worker.set_catalog(catalog);
                 Ok(Ok(()))
@@ -285,20 +286,20 @@ impl Change<'_> {
         }
     }
 
-    /// Makes a change of a user that may not be there.
-    async fn note_missing(
+    /// Proposes a change to a user who may not exist: that is a note with IF EXISTS, else added to `failed`.
+    async fn propose_for_user(
         &mut self,
         command: Command,
         name: &str,
         if_exists: bool,
-        failed: &mut Failed,
-    ) -> Result<(), Stop> {
+        failed: &mut FailedUsers,
+    ) -> Result<(), ExecError> {
         let user = || name.to_string();
-        match self.try_change(command).await? {
+        match self.try_propose(command).await? {
             Ok(()) => {}
             Err(Rejected::Missing(_)) if if_exists => {
                 self.notes
-                    .note(&RightsError::UserMissing { user: user() }.into());
+                    .note(&PrivilegeError::UserMissing { user: user() }.into());
             }
             Err(Rejected::Missing(_)) => failed.add(name),
             Err(e) => return Err(MetaError::Rejected(e).into()),
@@ -307,8 +308,9 @@ impl Change<'_> {
     }
 }
 
-/// What the catalog keeps of a password. Takes milliseconds of CPU, away from the worker's thread.
-async fn verifiers(secret: &Secret) -> Result<Verifiers, Stop> {
+/// Computes the password verifiers that the catalog stores. Hashing takes milliseconds of CPU, so it runs off
+/// the worker thread.
+async fn verifiers(secret: &Secret) -> Result<Verifiers, ExecError> {
     let password = match secret {
         Secret::Hash(hash) => return Ok(Verifiers(vec![hash.clone()])),
         Secret::Password(password) => password.clone(),
@@ -320,22 +322,22 @@ async fn verifiers(secret: &Secret) -> Result<Verifiers, Stop> {
     }
 }
 
-/// The catalog's rights for what a statement names.
-fn rights(granted: Granted) -> Rights {
+/// Converts the privileges of a GRANT or REVOKE statement to the catalog's representation.
+fn privileges_of(granted: GrantedPrivileges) -> PrivilegeSet {
     match granted {
-        Granted::All => Rights::of(&Right::ALL),
-        Granted::Some { read, write, ddl } => {
+        GrantedPrivileges::All => PrivilegeSet::of(&Privilege::ALL),
+        GrantedPrivileges::Some { read, write, ddl } => {
             let all = [
-                (read, Right::Read),
-                (write, Right::Write),
-                (ddl, Right::Ddl),
+                (read, Privilege::Read),
+                (write, Privilege::Write),
+                (ddl, Privilege::Ddl),
             ];
-            let has: Vec<Right> = all
+            let has: Vec<Privilege> = all
                 .iter()
                 .filter(|(has, _)| *has)
                 .map(|(_, r)| *r)
                 .collect();
-            Rights::of(&has)
+            PrivilegeSet::of(&has)
         }
     }
 }

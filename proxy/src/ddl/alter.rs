@@ -1,11 +1,12 @@
-//! ALTER TABLE and indexes: what the sharding key allows, then a job, then a fresh look at the table.
+//! ALTER TABLE, CREATE INDEX and DROP INDEX: checks the statement against the sharding key, runs it as a job,
+//! and reloads the table definition into the catalog.
 
-use super::create::Wanted;
-use super::progress::Running;
-use super::read_again::referring;
-use super::{Change, exists};
+use super::create::TargetPlacement;
+use super::progress::ActiveJob;
+use super::read_again::child_tables;
+use super::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::job::Effect;
 use catalog::{Table, TableName};
 use errors::DdlError;
@@ -14,13 +15,13 @@ use router::plan::ddl::steps::JobStep;
 use sql::ddl::AlterAction;
 use sql::{ObjectName, Token};
 
-impl Change<'_> {
+impl DdlExecutor<'_> {
     pub(super) async fn alter_table(
         &mut self,
         table: &ObjectName,
         actions: &[AlterAction],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let (name, entry) = self.table(table)?;
         check_alter(
             &self.worker.catalog(),
@@ -35,9 +36,9 @@ impl Change<'_> {
                 AlterAction::ForeignKey(key) => {
                     self.check_foreign_key(&name, &entry.placement, key)?
                 }
-                AlterAction::Ids { column, .. } => {
-                    self.check_numbered(&entry, column).await?;
-                    self.check_ids_are_kept(&entry, column, actions, run)
+                AlterAction::MakeAutoIncrement { column, .. } => {
+                    self.check_add_auto_increment(&entry, column).await?;
+                    self.check_ids_not_truncated(&entry, column, actions, run)
                         .await?;
                 }
                 AlterAction::ExchangePartition(Some(other)) => {
@@ -53,9 +54,9 @@ impl Change<'_> {
         }
         match renamed {
             Some(to) => {
-                // The shards of the table do not see one of that name elsewhere.
+                // The table's shards cannot detect a table of that name on another shard.
                 if self.find(&to).is_some_and(|other| other.id != entry.id) {
-                    return Err(exists(&to).into());
+                    return Err(table_exists_error(&to).into());
                 }
                 let renames = vec![(name.clone(), to.clone())];
                 let placements = [(to.clone(), entry.placement.clone())];
@@ -65,21 +66,21 @@ impl Change<'_> {
                     sql: String::from_utf8_lossy(run.text).into_owned(),
                 };
                 self.rename(step, renames, &placements).await?;
-                self.renamed(vec![to]).await;
+                self.refresh_renamed(vec![to]).await;
                 Ok(())
             }
-            None => self.alter_and_look(&name, &entry, actions, run).await,
+            None => self.run_alter_job(&name, &entry, actions, run).await,
         }
     }
 
-    /// A change that only the shards' tables see (indexes).
-    pub(super) async fn alter_plain(
+    /// Runs an index change, which does not affect the table's placement.
+    pub(super) async fn alter_indexes(
         &mut self,
         table: &ObjectName,
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let (name, entry) = self.table(table)?;
-        self.alter_and_look(&name, &entry, &[], run).await
+        self.run_alter_job(&name, &entry, &[], run).await
     }
 
     pub(super) async fn create_index(
@@ -88,62 +89,62 @@ impl Change<'_> {
         unique: bool,
         columns: &[String],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let (name, entry) = self.table(table)?;
         if unique {
             check_unique(&entry, columns)?;
         }
-        self.alter_and_look(&name, &entry, &[], run).await
+        self.run_alter_job(&name, &entry, &[], run).await
     }
 
-    async fn alter_and_look(
+    async fn run_alter_job(
         &mut self,
         name: &TableName,
         entry: &Table,
         actions: &[AlterAction],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let shards = self.shards_of(entry);
         let sql = String::from_utf8_lossy(run.text).into_owned();
         let mut objects = vec![name.clone()];
         for action in actions {
-            // It gets other rows, which no log names.
+            // The other table's rows are replaced too, without row events in the binlog.
             if let AlterAction::ExchangePartition(Some(other)) = action {
                 objects.push(self.table(other)?.0);
             }
         }
         let mut job = self.start_job(&sql, objects, &shards).await?;
-        if let Err(stop) = self.end_doubts(&mut job, name, actions).await {
+        if let Err(stop) = self.resolve_in_doubt(&mut job, name, actions).await {
             self.abandon_unless_begun(&job).await?;
             return Err(stop);
         }
-        self.refusing_first(&mut job, entry, actions, run).await?;
+        self.validate_on_shards(&mut job, entry, actions, run).await?;
         let is_no_wait = |t: &Token| router::traits::is_word(run.text, *t, b"NOWAIT");
         let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
-        self.check_unused(&mut job, name, may_wait).await?;
+        self.probe_metadata_locks(&mut job, name, may_wait).await?;
         let before = self.definitions_before(&job, name, actions, run).await;
         if let Err(stop) = self.run_job(&mut job, &sql).await {
             return Err(self
-                .put_back(&mut job, name, &before)
+                .revert_alter(&mut job, name, &before)
                 .await?
                 .unwrap_or(stop));
         }
-        let now = self.finish_changed(&job, entry).await?;
-        // A column that they refer to may have another name.
-        let changed = referring(&self.worker.catalog(), std::slice::from_ref(name));
-        self.read_again(&changed).await;
-        self.raise_ids(&now, run).await
+        let now = self.finish_and_refresh(&job, entry).await?;
+        // A column that their foreign keys reference may have been renamed.
+        let children = child_tables(&self.worker.catalog(), std::slice::from_ref(name));
+        self.refresh_definitions(&children).await;
+        self.raise_auto_increment(&now, run).await
     }
 
-    /// Ends the job of a table that is changed: the catalog gets it as it is now.
-    pub(super) async fn finish_changed(
+    /// Finishes the job of an altered table, and stores the table's new definition in the catalog.
+    pub(super) async fn finish_and_refresh(
         &mut self,
-        job: &Running,
+        job: &ActiveJob,
         entry: &Table,
-    ) -> Result<Table, Stop> {
+    ) -> Result<Table, ExecError> {
         let shard = self.shards_of(entry)[0];
-        let wanted = Wanted::Like(entry.placement.clone());
-        let read = self.table_entry(&entry.name, wanted, shard, Some(entry));
+        let target = TargetPlacement::Fixed(entry.placement.clone());
+        let read = self.table_entry(&entry.name, target, shard, Some(entry));
         let now = Table {
             id: entry.id,
             ..read.await?

@@ -1,10 +1,10 @@
-//! Where a statement names no collation, servers choose by their settings and versions. Shards that chose
-//! differently would compare the rows of one table differently.
+//! Keeps collations identical on all shards. Without a COLLATE clause each server picks a default by its
+//! settings and version, so shards could compare the rows of one table differently.
 
-use super::Change;
-use super::progress::Running;
-use crate::session::Stop;
-use crate::session::waiting::unless_ended;
+use super::DdlExecutor;
+use super::progress::ActiveJob;
+use crate::session::ExecError;
+use crate::session::waiting::cancellable;
 use catalog::ShardId;
 use errors::DdlError;
 use futures_util::future::join_all;
@@ -12,53 +12,53 @@ use shard::ShardError;
 use sql::Lexed;
 use sql::cursor::Cursor;
 
-impl Change<'_> {
-    /// Gives the database of a job, which all shards have done, the default that it has on `home`. Where that
-    /// fails the job stays, and the same statement takes it up again.
-    pub(super) async fn share_default(
+impl DdlExecutor<'_> {
+    /// Copies the database's default collation from its default shard to the others, after the job has run on
+    /// all shards. On failure the job remains, and repeating the statement resumes it.
+    pub(super) async fn sync_default_collation(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         database: &str,
-        home: ShardId,
-    ) -> Result<(), Stop> {
+        default_shard: ShardId,
+    ) -> Result<(), ExecError> {
         let mut collation = None;
         let mut order = Vec::from_iter(0..job.shards.len());
-        order.sort_by_key(|n| job.shards[*n].0 != home);
+        order.sort_by_key(|n| job.shards[*n].0 != default_shard);
         for n in order {
             let work = async {
-                let mut conn = self.connect_strongest(job.shards[n].0).await?;
+                let mut conn = self.connect_privileged(job.shards[n].0).await?;
                 match collation.clone() {
                     None => collation = conn.database_collation(database).await?,
-                    Some(of_home) => conn.put_database_collation(database, &of_home).await?,
+                    Some(source) => conn.put_database_collation(database, &source).await?,
                 }
                 Ok::<_, ShardError>(())
             };
-            // What shards have done is not ended by the client's leaving.
+            // The shards have applied the DDL, so a client disconnect must not interrupt this.
             if let Err(error) = work.await {
-                let progress = job.sent(n, &format!("its default collation: {error}"));
-                self.note_progress(job, n, progress).await?;
-                return Err(self.half_done(job));
+                let progress = job.sent(n, &format!("setting the default collation failed: {error}"));
+                self.record_progress(job, n, progress).await?;
+                return Err(self.partial_failure(job));
             }
         }
         Ok(())
     }
 
-    /// Refuses a statement with a character set that does not mean the same on all these shards. One that
-    /// cannot be asked fails the job, which is checked again when it is taken up.
+    /// Refuses a statement that names a character set whose default collation differs between the shards. An
+    /// unreachable shard is skipped: it will fail the job, and the check runs again on resume.
     pub(super) async fn check_charsets(
         &self,
         statement: &str,
         shards: &[ShardId],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let (text, mode) = (statement.as_bytes(), self.client.settings.mode);
         let lexed = Lexed::new(text, mode, self.worker.flavor.get()).unwrap_or_default();
-        let charsets = named_alone(Cursor::new(text, &lexed.tokens, mode));
+        let charsets = charsets_without_collation(Cursor::new(text, &lexed.tokens, mode));
         if charsets.is_empty() || shards.len() < 2 {
             return Ok(());
         }
-        let ask = async |shard: &ShardId| {
-            let mut conn = self.connect_strongest(*shard).await?;
-            // The session may have chosen defaults of its own.
+        let query_shard = async |shard: &ShardId| {
+            let mut conn = self.connect_privileged(*shard).await?;
+            // The session may have overridden the default collations.
             conn.use_session(&self.client.settings.plain, None).await?;
             let mut collations = Vec::new();
             for charset in &charsets {
@@ -66,12 +66,12 @@ impl Change<'_> {
             }
             Ok::<_, ShardError>(collations)
         };
-        let asked = join_all(shards.iter().map(ask));
-        let answers = unless_ended(&self.worker, self.io, &self.client.info, asked).await?;
+        let queries = join_all(shards.iter().map(query_shard));
+        let results = cancellable(&self.worker, self.io, &self.client.info, queries).await?;
         for (n, charset) in charsets.iter().enumerate() {
-            let mut meant = answers.iter().flatten().filter_map(|of| of.get(n)?.clone());
-            if let Some(one) = meant.next()
-                && let Some(other) = meant.find(|c| *c != one)
+            let mut defaults = results.iter().flatten().filter_map(|of| of.get(n)?.clone());
+            if let Some(one) = defaults.next()
+                && let Some(other) = defaults.find(|c| *c != one)
             {
                 let charset = charset.clone();
                 return Err(DdlError::CollationDiffers {
@@ -86,8 +86,8 @@ impl Change<'_> {
     }
 }
 
-/// Character sets without COLLATE right behind them, each once.
-fn named_alone(mut c: Cursor<'_>) -> Vec<String> {
+/// Returns the distinct character sets that are not directly followed by COLLATE.
+fn charsets_without_collation(mut c: Cursor<'_>) -> Vec<String> {
     let mut found = Vec::new();
     while !c.at_end() {
         if !(c.eat("CHARSET") || c.eat_all(&["CHARACTER", "SET"]) || c.eat_all(&["CHAR", "SET"])) {

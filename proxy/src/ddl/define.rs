@@ -1,28 +1,28 @@
-//! Definitions that run later: views, routines, triggers, events. Each gets a definer with exactly the rights
-//! of the user who makes it, so that whatever it holds is judged by the server again whenever it runs.
+//! Definers of views, routines, triggers and events. Each object gets a definer account with exactly the
+//! privileges of the user who creates it, so the server checks its body on every execution.
 //!
-//! A server evaluates parts of a view's query and of an event's schedule while it is made, functions among
-//! them: an account with the user's own rights makes those. Where there is a binary log, only the management
-//! account may make a function or a trigger, so it stores those and procedures; they never run with its
-//! rights.
+//! The server evaluates parts of a view's query and of an event's schedule at creation, including function
+//! calls, so those are created by an account with the user's own privileges. With the binlog enabled, only
+//! the management account may create functions and triggers. It therefore stores those and procedures, but
+//! they never run with its privileges.
 
-use super::Change;
+use super::DdlExecutor;
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::ShardId;
 use errors::AvailabilityError;
 use router::plan::ddl::text::SchemaObject;
 use router::traits::is_word;
-use shard::account::{Definer, Manager};
+use shard::account::{Definer, ManagementConn};
 use sql::ObjectName;
 use sql::cursor::Cursor;
 use sql::splice::Splices;
 use sql::{Op, TokenKind};
 
-/// Errors of a server that say that a right is missing.
-const DENIALS: [u16; 5] = [1044, 1142, 1143, 1356, 1370];
-/// Kinds of objects that have a definer.
-const DEFINED: [&str; 7] = [
+/// Server error codes for a missing privilege.
+const ACCESS_DENIED_CODES: [u16; 5] = [1044, 1142, 1143, 1356, 1370];
+/// The kinds of objects that have a definer.
+const KINDS_WITH_DEFINER: [&str; 7] = [
     "VIEW",
     "PROCEDURE",
     "FUNCTION",
@@ -32,27 +32,28 @@ const DEFINED: [&str; 7] = [
     "PACKAGE",
 ];
 
-/// Those of which nothing is evaluated before they run.
-const STORED: [&str; 5] = ["PROCEDURE", "FUNCTION", "AGGREGATE", "TRIGGER", "PACKAGE"];
+/// The kinds of objects of which the server evaluates nothing at creation.
+const STORED_ONLY_KINDS: [&str; 5] = ["PROCEDURE", "FUNCTION", "AGGREGATE", "TRIGGER", "PACKAGE"];
 
-/// Where a definer stands in a CREATE or ALTER, or would.
-enum Place {
-    /// There: bytes, and the user that it names; `None` for the session's own.
+/// The position of the DEFINER clause in a CREATE or ALTER statement.
+enum DefinerClause {
+    /// The byte range of the clause's value, and the user it names (`None` for the current user).
     Named(std::ops::Range<usize>, Option<String>),
-    /// It would stand at this byte.
-    Free(usize),
+    /// There is no clause; one can be inserted at this byte offset.
+    Absent(usize),
 }
 
-impl Change<'_> {
-    /// The definer of a definition, and its text with it; `None` if it has none: it runs nothing later.
-    pub(super) fn with_definer(&self, run: Run<'_>) -> Result<Option<(Definer, Vec<u8>)>, Stop> {
+impl DdlExecutor<'_> {
+    /// Returns the definer account and the statement rewritten to name it; `None` if the statement sets no
+    /// definer.
+    pub(super) fn with_definer(&self, run: Run<'_>) -> Result<Option<(Definer, Vec<u8>)>, ExecError> {
         let mut cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
-        let Some(place) = place(&mut cursor) else {
+        let Some(clause) = find_definer_clause(&mut cursor) else {
             return Ok(None);
         };
         let mut splices = Splices::default();
-        let definer = match place {
-            Place::Named(range, named) => {
+        let definer = match clause {
+            DefinerClause::Named(range, named) => {
                 let definer = match named {
                     Some(named) => self.client.definer_named(&self.worker, &named)?,
                     None => self.client.definer(),
@@ -60,35 +61,36 @@ impl Change<'_> {
                 splices.replace(range, definer.to_string());
                 definer
             }
-            Place::Free(at) => {
+            DefinerClause::Absent(at) => {
                 let definer = self.client.definer();
                 splices.replace(at..at, format!(" DEFINER = {definer} "));
                 definer
             }
         };
-        name_scopes(run, &mut splices);
+        add_session_scopes(run, &mut splices);
         Ok(Some((definer, splices.apply(run.text))))
     }
 
-    /// True if a server does no more than store what this statement defines.
+    /// Returns true if the server only stores the object that this statement defines.
     pub(super) fn is_only_stored(&self, run: Run<'_>) -> bool {
         let mut c = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
-        if place(&mut c).is_none() {
+        if find_definer_clause(&mut c).is_none() {
             return false;
         }
         if c.eat_all(&["SQL", "SECURITY"]) {
             c.next();
         }
-        STORED.iter().any(|kind| c.is_word(kind))
+        STORED_ONLY_KINDS.iter().any(|kind| c.is_word(kind))
     }
 
-    /// DROP TRIGGER as text of our own: with a binary log a server lets only the management account do that,
-    /// and it must not reach another trigger than the one that rights were checked for.
-    pub(super) fn drops_trigger(
+    /// Returns a regenerated DROP TRIGGER; `None` for other statements. With the binlog enabled only the
+    /// management account may drop triggers, so the SQL must name exactly the trigger for which privileges
+    /// were checked.
+    pub(super) fn drop_trigger_sql(
         &self,
         name: &ObjectName,
         run: Run<'_>,
-    ) -> Result<Option<String>, Stop> {
+    ) -> Result<Option<String>, ExecError> {
         let mut c = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
         if !c.eat_all(&["DROP", "TRIGGER"]) {
             return Ok(None);
@@ -100,32 +102,33 @@ impl Change<'_> {
         }))
     }
 
-    /// Makes the account of a definer on a shard, unless it has one; its rights follow the catalog's.
-    pub(super) async fn let_define(&self, definer: &Definer, shard: ShardId) -> Result<(), Stop> {
-        let Some(manager) = self.manager_of(shard) else {
+    /// Creates the definer's account on a shard if it is missing, with the privileges from the catalog.
+    pub(super) async fn ensure_definer(&self, definer: &Definer, shard: ShardId) -> Result<(), ExecError> {
+        let Some(manager) = self.management_login(shard) else {
             return Ok(());
         };
-        let mut m = Manager::connect(&manager).await?;
+        let mut m = ManagementConn::connect(&manager).await?;
         if m.definers().await?.contains(definer) {
             return Ok(());
         }
         if !m.lock_definers().await? {
             let shard = self.worker.catalog().shard_name(shard).to_string();
-            let why = "accounts of definers are being changed; try again".to_string();
+            let why = "definer accounts are being updated; retry the statement".to_string();
             return Err(AvailabilityError::Unreachable { shard, why }.into());
         }
         let catalog = self.worker.catalog();
-        let rights = definer.rights(&catalog, catalog.databases.keys());
-        Ok(m.put_definer(definer, &rights).await?)
+        let privileges = definer.privileges(&catalog, catalog.databases.keys());
+        Ok(m.put_definer(definer, &privileges).await?)
     }
 
-    /// Lets a shard judge the query of a view by the user's own rights, as a server does when one is made.
-    pub(super) async fn may_read(
+    /// Prepares a view's query on a shard to check it against the user's own privileges, as a server does for
+    /// CREATE VIEW.
+    pub(super) async fn check_view_privileges(
         &self,
         query: usize,
         shard: ShardId,
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let text = query_of_view(query, run);
         let pool = self.worker.pool(shard)?;
         let (settings, database) = (
@@ -141,16 +144,16 @@ impl Change<'_> {
                 conn.flush().await?;
                 Ok(())
             }
-            Err(err) if DENIALS.contains(&err.code) => Err(Stop::Server(err)),
-            // What else is wrong with it, CREATE VIEW says.
+            Err(err) if ACCESS_DENIED_CODES.contains(&err.code) => Err(ExecError::Server(err)),
+            // CREATE VIEW itself will report any other error.
             Err(_) => Ok(()),
         }
     }
 }
 
-/// `SET @@x = 1` becomes `SET @@session.x = 1`, which means the same: of the first, MariaDB does not tell
-/// that it changed the session, and the next one on the connection would have it.
-fn name_scopes(run: Run<'_>, splices: &mut Splices) {
+/// Rewrites `SET @@x = 1` to the equivalent `SET @@session.x = 1`. MariaDB does not report the first form as
+/// a session state change, so the value would leak to the connection's next session.
+fn add_session_scopes(run: Run<'_>, splices: &mut Splices) {
     let (mut in_set, mut depth) = (false, 0usize);
     for (i, t) in run.lexed.tokens.iter().enumerate() {
         let before = i.checked_sub(1).and_then(|i| run.lexed.tokens.get(i));
@@ -174,7 +177,7 @@ fn name_scopes(run: Run<'_>, splices: &mut Splices) {
     }
 }
 
-/// The query of a CREATE VIEW whose first token is this one, without WITH CHECK OPTION.
+/// Returns the query of a CREATE VIEW, from token `query` on, without WITH CHECK OPTION.
 pub(super) fn query_of_view(query: usize, run: Run<'_>) -> &[u8] {
     let tokens = &run.lexed.tokens;
     let end = |t: &sql::Token| t.kind != TokenKind::Op(Op::Semicolon);
@@ -193,9 +196,9 @@ pub(super) fn query_of_view(query: usize, run: Run<'_>) -> &[u8] {
     }
 }
 
-/// Finds the definer's place in `CREATE [OR REPLACE] [ALGORITHM = x] [DEFINER = user] [SQL SECURITY x] kind`.
-/// The cursor stands behind it then.
-fn place(c: &mut Cursor<'_>) -> Option<Place> {
+/// Finds the DEFINER clause in `CREATE [OR REPLACE] [ALGORITHM = x] [DEFINER = user] [SQL SECURITY x] kind`,
+/// and advances the cursor past it.
+fn find_definer_clause(c: &mut Cursor<'_>) -> Option<DefinerClause> {
     let whole = *c;
     c.eat_one(&["CREATE", "ALTER"])?;
     let altered = whole.is_word("ALTER");
@@ -209,10 +212,10 @@ fn place(c: &mut Cursor<'_>) -> Option<Place> {
         if c.eat_all(&["SQL", "SECURITY"]) {
             c.next();
         }
-        let defined = DEFINED.iter().any(|kind| c.is_word(kind));
-        // ALTER PROCEDURE and ALTER FUNCTION leave the definer as it is.
+        let defined = KINDS_WITH_DEFINER.iter().any(|kind| c.is_word(kind));
+        // ALTER PROCEDURE and ALTER FUNCTION do not change the definer.
         let keeps = altered && !(c.is_word("VIEW") || c.is_word("EVENT"));
-        return (defined && !keeps).then_some(Place::Free(at));
+        return (defined && !keeps).then_some(DefinerClause::Absent(at));
     }
     c.eat_op(Op::Eq);
     let start = c.position();
@@ -223,5 +226,5 @@ fn place(c: &mut Cursor<'_>) -> Option<Place> {
     } else if c.peek().is_some_and(|t| t.kind == TokenKind::UserVar) {
         c.next();
     }
-    Some(Place::Named(start..c.end_of_last(), (!own).then_some(name)))
+    Some(DefinerClause::Named(start..c.end_of_last(), (!own).then_some(name)))
 }

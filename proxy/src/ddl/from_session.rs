@@ -1,13 +1,13 @@
-//! CREATE TABLE ... SELECT whose query needs the session's own connection: it reads temporary tables, or
-//! assigns user variables. That connection may make no permanent table. So the statement runs there for a
-//! temporary one, once, and the new table gets its definition and its rows.
+//! CREATE TABLE ... SELECT whose query must run on the session's own connection, because it reads temporary
+//! tables or assigns user variables. That connection may not create permanent tables, so the statement runs
+//! there once into a temporary table, whose definition and rows are then copied.
 
-use super::from_query::{create_unfilled, for_definition, is_of_one_shard, parts_of};
-use super::{Change, answer};
-use crate::exec::statement_variables::while_set;
+use super::from_query::{create_pending, definition_settings, is_single_shard, split_statement};
+use super::{DdlExecutor, send_ok};
+use crate::exec::statement_variables::run_with_variables;
 use crate::exec::{Run, leased, transaction, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::{ShardId, TableName};
 use router::plan::ddl::check::check_definition;
 use router::plan::ddl::text::NewTable;
@@ -17,28 +17,29 @@ use sql::ddl::CreateTable;
 use sql::ident::{quote_names, quote_qualified};
 use wire::reply::OkPacket;
 
-/// The temporary table.
+/// The name of the intermediate temporary table.
 const INTERIM: &str = "__shardwright_new";
 
-/// Runs it on the session's connection to `home`; `None` unless the new table and all others are there.
+/// Runs the statement on the session's connection to shard `owner`. Returns `None` unless the new table and
+/// all source tables are on that shard.
 pub(super) async fn run(
     s: &mut Session,
     t: &CreateTable,
-    home: ShardId,
+    owner: ShardId,
     run: Run<'_>,
-) -> Option<Done> {
-    let (parts, at) = parts_of(s, t, run)?;
+) -> Option<ExecResult> {
+    let (parts, at) = split_statement(s, t, run)?;
     let name = &parts.name;
-    if run.catalog.default_shard(Some(&name.database)) != Some(home)
+    if run.catalog.default_shard(Some(&name.database)) != Some(owner)
         || run.catalog.tables.contains_key(name)
-        || !is_of_one_shard(s, t, (name, at), run)
-        || run.plan.traits.of_session()
-        || run.plan.traits.named_locks
+        || !is_single_shard(s, t, (name, at), run)
+        || run.plan.flags.uses_session_values()
+        || run.plan.flags.named_locks
         || s.branches.locked().next().is_some()
     {
         return None;
     }
-    let (text, settings) = (parts.text_to_cut(run), for_definition(s, true));
+    let (text, settings) = (parts.splittable_text(run), definition_settings(s, true));
     let run = Run { text: &text, ..run };
     let interim = quote_qualified(&name.database, INTERIM);
     let new = NewTable {
@@ -46,28 +47,28 @@ pub(super) async fn run(
         ..NewTable::default()
     };
     let text = new.text(&interim, behind_name(s, run)?);
-    let made = async |s: &mut Session| {
+    let create = async |s: &mut Session| {
         check_definition(run.text, &run.lexed.tokens, false)?;
         transaction::commit_all(s).await?;
-        let ran = run_query(s, home, &text, run).await;
-        let (ok, warnings) = ran.map_err(|stop| parts.explain(stop, run))?;
-        let insert_id = s.branches.held(home)?.conn()?.last_insert_id().await?;
-        let copied = copy(s, t, (home, &interim), run).await;
+        let ran = run_query(s, owner, &text, run).await;
+        let (ok, warnings) = ran.map_err(|stop| parts.map_error(stop, run))?;
+        let insert_id = s.branches.held(owner)?.conn()?.last_insert_id().await?;
+        let copied = copy(s, t, (owner, &interim), run).await;
         s.branches
-            .held(home)?
-            .clean()?
+            .held(owner)?
+            .idle_conn()?
             .drop_temporary_tables(&[interim])
             .await?;
         transaction::commit_all(s).await?;
         copied.map(|_| Outcome {
             insert_id,
-            ..answer(s, ok, warnings, run)
+            ..send_ok(s, ok, warnings, run)
         })
     };
-    Some(while_set(s, &settings, made).await)
+    Some(run_with_variables(s, &settings, create).await)
 }
 
-/// The text behind the name of the new table.
+/// Returns the text that follows the name of the new table.
 fn behind_name<'t>(s: &Session, run: Run<'t>) -> Option<&'t str> {
     let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
     while !c.eat("TABLE") {
@@ -84,18 +85,18 @@ fn behind_name<'t>(s: &Session, run: Run<'t>) -> Option<&'t str> {
 
 async fn run_query(
     s: &mut Session,
-    home: ShardId,
+    owner: ShardId,
     text: &str,
     run: Run<'_>,
-) -> Result<(OkPacket, Diagnostics), Stop> {
-    let branch = s.branches.acquire(&s.worker, &s.client, home, true).await?;
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let branch = s.branches.acquire(&s.worker, &s.client, owner, true).await?;
     branch.pins.temporary_tables = true;
     branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
-    let ok = leased::ask(s, home, text)
+    let ok = leased::run_internal(s, owner, text)
         .await
         .map(|a| a.ok.unwrap_or_default());
-    let warnings = diagnostics::fetch(s.branches.held(home)?.clean()?).await?;
-    user_variables::take_over(s, home, &user_variables::named(run)).await?;
+    let warnings = diagnostics::fetch(s.branches.held(owner)?.idle_conn()?).await?;
+    user_variables::sync(s, owner, &user_variables::names_in(run)).await?;
     let ok = ok?;
     let ok = OkPacket {
         affected_rows: ok.affected_rows,
@@ -106,35 +107,35 @@ async fn run_query(
     Ok((ok, warnings))
 }
 
-/// Makes the new table like the temporary one, and with its rows.
+/// Creates the new table with the definition and rows of the temporary table.
 async fn copy(
     s: &mut Session,
     t: &CreateTable,
-    (home, interim): (ShardId, &str),
+    (owner, interim): (ShardId, &str),
     run: Run<'_>,
-) -> Done {
-    let made = TableName::new(Change::of(s).full_name(&t.table)?.database, INTERIM);
-    let conn = s.branches.held(home)?.conn()?;
-    let definition = schema::exact::definition(conn, &made).await?;
+) -> ExecResult {
+    let source = TableName::new(DdlExecutor::of(s).full_name(&t.table)?.database, INTERIM);
+    let conn = s.branches.held(owner)?.conn()?;
+    let definition = schema::exact::definition(conn, &source).await?;
     let table = t.table.quoted();
     let definition = schema::for_mode(
-        schema::shown::behind_name(&definition),
+        schema::shown::table_body(&definition),
         s.client.settings.mode,
     );
-    let made = create_unfilled(s, &NewTable::default().text(&table, &definition), run).await?;
-    let columns = made.table.definition.columns.iter();
+    let pending = create_pending(s, &NewTable::default().text(&table, &definition), run).await?;
+    let columns = pending.table.definition.columns.iter();
     let stored = quote_names(columns.filter(|c| c.generated.is_none()).map(|c| &c.name));
     let rows = async |s: &mut Session| {
-        let copied = leased::ask_by(s, home, async |conn| {
+        let copied = leased::run_command(s, owner, async |conn| {
             conn.copy_rows(interim, &table, &stored).await
         });
         if let Err(e) = copied.await {
-            s.check_after_error(&[home]).await;
+            s.check_after_error(&[owner]).await;
             return Err(e.into());
         }
-        // Without autocommit it has begun a transaction.
+        // With autocommit off, the copy has started a transaction.
         s.branches.release_idle();
         Ok(Outcome::nothing())
     };
-    made.fill(s, rows).await
+    pending.fill(s, rows).await
 }

@@ -1,32 +1,32 @@
-//! Stored functions without tables are on every shard: any statement can call them where its rows are. So are
-//! such procedures, for the functions that call them.
+//! Creates stored functions that use no tables on every shard, so that a statement can call them wherever its
+//! rows are. Procedures without tables are treated alike, because such functions may call them.
 
-use super::on_shard::Ends;
-use super::{Change, Defines};
+use super::on_shard::CancelOn;
+use super::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::ShardId;
 use router::plan::ddl::text::SchemaObject;
 use router::traits::is_word;
 use shard::ShardError;
 use sql::ObjectName;
 
-/// ER_SP_DOES_NOT_EXIST: an earlier version made it on one shard only.
-const MISSING: u16 = 1305;
+/// ER_SP_DOES_NOT_EXIST: an earlier version created the routine on one shard only.
+const ER_SP_DOES_NOT_EXIST: u16 = 1305;
 
-/// What a statement does to a routine.
+/// The operation that a statement performs on a routine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verb {
-    /// CREATE, of a name that nobody has.
+enum RoutineOperation {
+    /// Plain CREATE: the name is not in use.
     Create,
-    /// CREATE OR REPLACE, or IF NOT EXISTS.
-    Put,
+    /// CREATE OR REPLACE, or CREATE ... IF NOT EXISTS.
+    CreateOrReplace,
     /// ALTER or DROP.
-    Change,
+    AlterOrDrop,
 }
 
-/// With FUNCTION or PROCEDURE; `None` if the statement is about something else.
-fn verb(run: Run<'_>) -> Option<(Verb, SchemaObject)> {
+/// Returns the operation and whether it targets a FUNCTION or a PROCEDURE; `None` for other objects.
+fn verb(run: Run<'_>) -> Option<(RoutineOperation, SchemaObject)> {
     let tokens = &run.lexed.tokens;
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
     let kinds: [&[u8]; 6] = [
@@ -42,22 +42,22 @@ fn verb(run: Run<'_>) -> Option<(Verb, SchemaObject)> {
         .into_iter()
         .find(|k| is(kind, k.word().as_bytes()))?;
     let verb = match is(0, b"CREATE") {
-        true if is(1, b"OR") || is(kind + 1, b"IF") => Verb::Put,
-        true => Verb::Create,
-        false => Verb::Change,
+        true if is(1, b"OR") || is(kind + 1, b"IF") => RoutineOperation::CreateOrReplace,
+        true => RoutineOperation::Create,
+        false => RoutineOperation::AlterOrDrop,
     };
     Some((verb, routine))
 }
 
-impl Change<'_> {
-    /// Does on the other shards what was done to a routine on its database's own. One that uses tables is
-    /// there alone: the others must not keep an earlier one of its name.
+impl DdlExecutor<'_> {
+    /// Repeats on the other shards a routine statement that ran on the default shard. A routine that uses
+    /// tables stays on that shard only, so any earlier routine of its name is dropped from the others.
     pub(super) async fn on_other_shards(
         &mut self,
         name: &ObjectName,
-        (home, uses_tables): (ShardId, bool),
+        (default_shard, uses_tables): (ShardId, bool),
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let Some((verb, kind)) = verb(run) else {
             return Ok(());
         };
@@ -65,41 +65,41 @@ impl Change<'_> {
         let (database, name) = (database.map(str::to_string), name.name.clone());
         let drop = kind.drop_if_exists(&ObjectName { database, name }.quoted());
         let mut shards = self.worker.catalog().shard_ids();
-        shards.retain(|s| *s != home);
-        if uses_tables && verb != Verb::Change {
+        shards.retain(|s| *s != default_shard);
+        if uses_tables && verb != RoutineOperation::AlterOrDrop {
             for shard in shards {
-                self.run_on(shard, &drop, Ends::WithKill).await?;
+                self.run_on(shard, &drop, CancelOn::Kill).await?;
             }
             return Ok(());
         }
-        let defined = match self.manager_of(home) {
+        let defined = match self.management_login(default_shard) {
             Some(_) => self.with_definer(run)?,
             None => None,
         };
-        self.defines = match defined {
-            Some(_) => Defines::Stored,
-            None => Defines::Nothing,
+        self.definer_mode = match defined {
+            Some(_) => DefinerMode::Stored,
+            None => DefinerMode::NoDefiner,
         };
         let sql = defined.as_ref().map_or(run.text, |(_, text)| text);
         let sql = String::from_utf8_lossy(sql).into_owned();
-        let mut done = vec![home];
+        let mut done = vec![default_shard];
         for shard in shards {
             let ready = match &defined {
-                Some((definer, _)) => self.let_define(definer, shard).await,
+                Some((definer, _)) => self.ensure_definer(definer, shard).await,
                 None => Ok(()),
             };
-            let made = match ready {
+            let applied = match ready {
                 Ok(()) => self
                     .routine_on(shard, verb, &sql, &drop)
                     .await
-                    .map_err(Stop::from),
+                    .map_err(ExecError::from),
                 Err(e) => Err(e),
             };
-            if let Err(e) = made {
-                // A function that only some shards have would answer by where its rows are.
-                for shard in done.into_iter().filter(|_| verb == Verb::Create) {
-                    if let Err(error) = self.run_on(shard, &drop, Ends::WithKill).await {
-                        tracing::warn!(%error, drop, "a routine stays on some shards only");
+            if let Err(e) = applied {
+                // If only some shards had the function, results would depend on where the rows are.
+                for shard in done.into_iter().filter(|_| verb == RoutineOperation::Create) {
+                    if let Err(error) = self.run_on(shard, &drop, CancelOn::Kill).await {
+                        tracing::warn!(%error, drop, "cannot drop a routine that exists on some shards only");
                     }
                 }
                 return Err(e);
@@ -112,15 +112,15 @@ impl Change<'_> {
     async fn routine_on(
         &mut self,
         shard: ShardId,
-        verb: Verb,
+        verb: RoutineOperation,
         sql: &str,
         drop: &str,
     ) -> Result<(), ShardError> {
-        if verb == Verb::Create {
-            self.run_on(shard, drop, Ends::WithKill).await?;
+        if verb == RoutineOperation::Create {
+            self.run_on(shard, drop, CancelOn::Kill).await?;
         }
-        match self.run_on(shard, sql, Ends::WithKill).await {
-            Err(ShardError::Server { err, .. }) if verb == Verb::Change && err.code == MISSING => {
+        match self.run_on(shard, sql, CancelOn::Kill).await {
+            Err(ShardError::Server { err, .. }) if verb == RoutineOperation::AlterOrDrop && err.code == ER_SP_DOES_NOT_EXIST => {
                 Ok(())
             }
             other => other.map(|_| ()),

@@ -1,16 +1,16 @@
-//! SET GLOBAL: on the servers of all shards, which the cluster keeps so.
+//! SET GLOBAL: sets variables on all shards and stores them in the catalog, which keeps the shards in sync.
 
-use super::{Change, answer};
+use super::{DdlExecutor, send_ok};
 use crate::exec::Run;
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::{Command, ShardId};
 use errors::AdminError;
 use shard::ShardError;
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use std::collections::BTreeMap;
 
-/// Names begin like this where the work of shards together depends on them.
-const OF_CLUSTER: [&str; 22] = [
+/// Name prefixes of the variables that the cluster depends on, and that clients may not set.
+const RESERVED_PREFIXES: [&str; 22] = [
     "binlog_",
     "gtid_",
     "init_",
@@ -34,8 +34,8 @@ const OF_CLUSTER: [&str; 22] = [
     "transaction_",
     "wsrep_",
 ];
-/// Variables of sessions that change no answer: it does not matter on which connection a session notices.
-const HARMLESS: [&str; 13] = [
+/// Variables with session scope that do not affect results, so pooled connections may disagree on them.
+const RESULT_NEUTRAL_PREFIXES: [&str; 13] = [
     "join_buffer_size",
     "log_queries_not_using_indexes",
     "log_slow_",
@@ -51,8 +51,8 @@ const HARMLESS: [&str; 13] = [
     "sort_buffer_size",
 ];
 
-/// Sets them on one shard, whose server judges the values, and then on the others.
-pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Done {
+/// Sets the variables on the first shard, which validates the values, and then on the others.
+pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
     let mut names = Vec::new();
     for a in list {
         let SetTarget::Session(name) = &a.target else {
@@ -62,9 +62,9 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
         if !is_plain {
             return Err(AdminError::SetGlobal.into());
         }
-        if OF_CLUSTER.iter().any(|begin| name.starts_with(begin)) {
+        if RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
             let variable = name.clone();
-            return Err(AdminError::GlobalOfCluster { variable }.into());
+            return Err(AdminError::GlobalClusterSetting { variable }.into());
         }
         // `x = @@global.x` changes nothing, so there is nothing to refuse or to store.
         let value = run.text.get(a.value.clone()).unwrap_or_default();
@@ -72,62 +72,62 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
             names.push(name.clone());
         }
     }
-    let mut change = Change::of(s);
+    let mut executor = DdlExecutor::of(s);
     let (first, others) = match run.catalog.shard_ids().split_first() {
         Some((first, others)) => (*first, others.to_vec()),
         None => return Err(router::plan::no_shards().into()),
     };
     let text = String::from_utf8_lossy(run.text).into_owned();
-    let values = change.set_on_first(first, &names, &text).await?;
+    let values = executor.set_on_first(first, &names, &text).await?;
     // An expression is evaluated once: `x = @@global.x + 1` must not add to a value that a shard has
     // already received from the catalog.
     let is_computed = list.iter().any(|a| a.kind == SetValueKind::Expression);
     let computed = is_computed.then(|| values.clone());
     if !values.is_empty() {
-        change.propose(Command::SetGlobals { values }).await?;
+        executor.propose(Command::SetGlobals { values }).await?;
     }
     for shard in others {
-        if let Err(error) = change.set_on(shard, &text, computed.as_ref()).await {
-            // Who keeps the accounts there brings the settings too.
+        if let Err(error) = executor.set_on(shard, &text, computed.as_ref()).await {
+            // The account synchronization task applies the stored values later.
             let shard = run.catalog.shard_name(shard);
-            let text = format!("{shard} gets it when it answers: {error}");
-            change.notes.warn(SET_LATER, text);
+            let text = format!("shard {shard} will get the setting when it is reachable again: {error}");
+            executor.notes.warn(DEFERRED_WARNING_CODE, text);
         }
     }
-    let Change { ok, notes, .. } = change;
-    Ok(answer(s, ok, notes, run))
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
 }
 
-/// ER_UNKNOWN_ERROR: no server has a warning for it.
-const SET_LATER: &str = "1105";
+/// ER_UNKNOWN_ERROR: servers have no warning code for a deferred setting.
+const DEFERRED_WARNING_CODE: &str = "1105";
 
-impl Change<'_> {
+impl DdlExecutor<'_> {
     async fn set_on(
         &self,
         shard: ShardId,
         text: &str,
         computed: Option<&BTreeMap<String, String>>,
     ) -> Result<(), ShardError> {
-        let mut conn = self.connect_strongest(shard).await?;
+        let mut conn = self.connect_privileged(shard).await?;
         match computed {
-            Some(values) => conn.bring_globals(values).await,
+            Some(values) => conn.sync_globals(values).await,
             None => conn.run(text).await.map(drop),
         }
     }
 
-    /// What the server has made of the values.
+    /// Runs the statement on the first shard and returns the resulting values by variable name.
     async fn set_on_first(
         &self,
         shard: ShardId,
         names: &[String],
         text: &str,
-    ) -> Result<BTreeMap<String, String>, Stop> {
-        let mut conn = self.connect_strongest(shard).await?;
+    ) -> Result<BTreeMap<String, String>, ExecError> {
+        let mut conn = self.connect_privileged(shard).await?;
         for name in names {
-            let is_harmless = HARMLESS.iter().any(|begin| name.starts_with(begin));
-            if !is_harmless && conn.is_of_sessions(name).await? {
+            let is_harmless = RESULT_NEUTRAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+            if !is_harmless && conn.has_session_scope(name).await? {
                 let variable = name.clone();
-                return Err(AdminError::GlobalOfSessions { variable }.into());
+                return Err(AdminError::GlobalSessionDefault { variable }.into());
             }
         }
         conn.run(text).await?;

@@ -1,11 +1,11 @@
-//! What takes rows away for good, or gives a name to another table, begins on no shard before every shard has
-//! given up the tables. A transaction that uses them would else find one shard changed and another not.
+//! Locks tables on all shards before DROP, TRUNCATE or RENAME starts on any of them. Otherwise a transaction
+//! that uses the tables could see one shard changed and another unchanged.
 
-use super::on_shard::{Answer, Ends};
-use super::progress::Running;
-use super::{Change, Held};
-use crate::session::waiting::Ending;
-use crate::session::{Stop, err_packet};
+use super::on_shard::{ShardResponse, CancelOn};
+use super::progress::ActiveJob;
+use super::{DdlExecutor, LockedTables};
+use crate::session::waiting::StatementCanceller;
+use crate::session::{ExecError, err_packet};
 use catalog::job::Effect;
 use catalog::{ShardId, TableName};
 use errors::DdlError;
@@ -16,30 +16,30 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Errors of a wait that has come to its end. After others the change goes on without locks: the user may not
-/// lock, or the table is gone there, or damaged.
-const ENDED: [u16; 5] = [1205, 1213, 1317, 1969, 3024];
+/// Error codes of a lock wait that timed out or was interrupted. After any other error the DDL proceeds
+/// without the lock: the user may lack the privilege, or the table is missing or corrupt on that shard.
+const WAIT_ABORTED_CODES: [u16; 5] = [1205, 1213, 1317, 1969, 3024];
 /// ER_LOCK_WAIT_TIMEOUT.
-const TIMEOUT: u16 = 1205;
-/// How long the first attempt takes, while shards that are locked keep others waiting: who has the table on
-/// one may wait for another.
+const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
+/// The timeout of the first locking attempt. Attempts are short because shards that are already locked block
+/// other sessions, and a transaction that uses the table on one shard may be waiting on another.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
-/// The same of the longest.
+/// The maximum timeout of a locking attempt.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// How long a change looks for transactions in its way before it begins.
-const LOOK_MAX: Duration = Duration::from_secs(3);
-/// Between two attempts.
+/// How long DDL probes for blocking transactions before it starts.
+const PROBE_MAX: Duration = Duration::from_secs(3);
+/// The pause between locking attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How often a change looks whether it is next in the line for its tables.
-const LOOK: Duration = Duration::from_millis(2);
+/// How often to poll whether the DDL statement is queued for the metadata lock.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// How long a RENAME may wait for its tables on the first shard, when they were let go for it.
+/// How long a RENAME may wait for its tables on the first shard after they were unlocked for it.
 const RENAME_WAIT_S: u32 = 3;
 
-impl Change<'_> {
-    /// TRUNCATE TABLE or DROP TABLE of one table.
-    pub(super) async fn step_on_held(&mut self, step: JobStep, effect: Effect) -> Result<(), Stop> {
+impl DdlExecutor<'_> {
+    /// Runs TRUNCATE TABLE or DROP TABLE for one table, with the table locked on all its shards.
+    pub(super) async fn step_with_locks(&mut self, step: JobStep, effect: Effect) -> Result<(), ExecError> {
         let JobStep {
             objects,
             shards,
@@ -47,72 +47,72 @@ impl Change<'_> {
         } = step;
         let tables = objects.clone();
         let mut job = self.start_job(&sql, objects, &shards).await?;
-        self.hold(&job, &tables, (&shards, false)).await?;
+        self.lock_for_job(&job, &tables, (&shards, false)).await?;
         let done = self.run_job(&mut job, &sql).await;
-        self.held.clear();
+        self.table_locks.clear();
         done?;
         self.finish_job(&job, effect).await
     }
 
-    /// Waits until no statement is at work on a table on these shards.
+    /// Waits until no statement is using the table on these shards.
     pub(super) async fn wait_until_unused(
         &mut self,
         table: &TableName,
         shards: &[ShardId],
     ) -> Result<(), ShardError> {
-        // The session's own locks say so already.
+        // The session's own LOCK TABLES already guarantees that.
         if self.is_under_locks() {
             return Ok(());
         }
         let (groups, limit) = ([vec![table.clone()]], self.lock_wait_timeout());
-        let locked = self.hold_in_time(&groups, (shards, false), limit).await;
-        self.held.clear();
+        let locked = self.lock_with_retries(&groups, (shards, false), limit).await;
+        self.table_locks.clear();
         locked
     }
 
-    async fn not_held(&mut self, job: &Running, why: ShardError) -> Stop {
-        self.held.clear();
+    async fn abandon_after_lock_error(&mut self, job: &ActiveJob, why: ShardError) -> ExecError {
+        self.table_locks.clear();
         let ended = self.abandon_unless_begun(job).await;
         ended.err().unwrap_or(why.into())
     }
 
-    /// Locks the tables of a job on all shards, or gives the job up. One `beside` locks does not run under
-    /// them.
-    pub(super) async fn hold(
+    /// Locks the job's tables on all shards, or abandons the job. With `separate`, the DDL will run on
+    /// another connection than the locks.
+    pub(super) async fn lock_for_job(
         &mut self,
-        job: &Running,
+        job: &ActiveJob,
         tables: &[TableName],
-        (shards, beside): (&[ShardId], bool),
-    ) -> Result<(), Stop> {
-        // The session's own locks would be waited for.
+        (shards, separate): (&[ShardId], bool),
+    ) -> Result<(), ExecError> {
+        // This would wait for the session's own locks.
         if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
         }
-        // A server locks those that foreign keys connect together, whoever asks for one of them.
+        // The server locks tables that are related by foreign keys together, whichever one is requested.
         let has_keys = |t: &TableName| {
             let known = self.find(t);
             known.is_some_and(|t| !t.definition.foreign_keys.is_empty())
         };
-        let groups: Vec<Vec<TableName>> = match beside && !tables.iter().any(has_keys) {
+        let groups: Vec<Vec<TableName>> = match separate && !tables.iter().any(has_keys) {
             true => tables.iter().map(|t| vec![t.clone()]).collect(),
             false => vec![tables.to_vec()],
         };
-        let patience = self.lock_wait_timeout();
-        match self.hold_in_time(&groups, (shards, beside), patience).await {
+        let timeout = self.lock_wait_timeout();
+        match self.lock_with_retries(&groups, (shards, separate), timeout).await {
             Ok(()) => Ok(()),
-            Err(why) => Err(self.not_held(job, why).await),
+            Err(why) => Err(self.abandon_after_lock_error(job, why).await),
         }
     }
 
-    /// Looks for a transaction that has the table on one shard: a change would come to a stop there, with
-    /// others done. The table is let go at once, since a change may take its time and mostly lets others
-    /// work.
-    pub(super) async fn check_unused(
+    /// Probes for a transaction that uses the table on some shard, where the DDL would block after other
+    /// shards have applied it. The lock is released at once, because ALTER TABLE can take long and usually
+    /// allows concurrent DML.
+    pub(super) async fn probe_metadata_locks(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         table: &TableName,
         may_wait: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let shards = job.pending();
         if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
@@ -122,52 +122,51 @@ impl Change<'_> {
             false => Duration::ZERO,
         };
         let groups = [vec![table.clone()]];
-        let found = self.hold_in_time(&groups, (&shards, false), limit.min(LOOK_MAX));
+        let found = self.lock_with_retries(&groups, (&shards, false), limit.min(PROBE_MAX));
         let found = found.await;
-        self.held.clear();
+        self.table_locks.clear();
         match found {
-            // The change waits there first, for as long as the session says, before anything is done.
-            Err(ShardError::Server { shard, err }) if err.code == TIMEOUT && limit > LOOK_MAX => {
+            // Start on that shard: the DDL waits there for `lock_wait_timeout` with nothing applied.
+            Err(ShardError::Server { shard, err }) if err.code == ER_LOCK_WAIT_TIMEOUT && limit > PROBE_MAX => {
                 let catalog = self.worker.catalog();
-                if let Some(keeps) = catalog.shard_named(&shard) {
-                    job.put_first(keeps.id);
+                if let Some(blocked) = catalog.shard_named(&shard) {
+                    job.put_first(blocked.id);
                 }
                 Ok(())
             }
-            Err(why) => Err(self.not_held(job, why).await),
+            Err(why) => Err(self.abandon_after_lock_error(job, why).await),
             Ok(()) => Ok(()),
         }
     }
 
-    async fn hold_in_time(
+    async fn lock_with_retries(
         &mut self,
         groups: &[Vec<TableName>],
         shards: (&[ShardId], bool),
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(), ShardError> {
-        let until = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let mut wait = FIRST_WAIT;
         loop {
-            match self.hold_all(groups, shards, wait).await? {
+            match self.try_lock_all(groups, shards, wait).await? {
                 None => return Ok(()),
-                Some(shard) if Instant::now() >= until => {
+                Some(shard) if Instant::now() >= deadline => {
                     let shard = self.worker.catalog().shard_name(shard).to_string();
-                    let err = err_packet(&DdlError::StillLocked.into());
+                    let err = err_packet(&DdlError::MetadataLockTimeout.into());
                     return Err(ShardError::Server { shard, err });
                 }
-                // Longer each time, for transactions that are.
+                // Back off, so that longer transactions can finish.
                 Some(_) => wait = (wait * 2).min(WAIT_MAX),
             }
             tokio::time::sleep(PAUSE).await;
         }
     }
 
-    /// Locks the tables on all shards at once; gives a shard on which that took too long, and then holds
-    /// none.
-    async fn hold_all(
+    /// Locks the tables on all shards concurrently. If a shard times out, releases all locks and returns it.
+    async fn try_lock_all(
         &mut self,
         groups: &[Vec<TableName>],
-        (shards, is_beside): (&[ShardId], bool),
+        (shards, runs_separately): (&[ShardId], bool),
         wait: Duration,
     ) -> Result<Option<ShardId>, ShardError> {
         let mut all = Vec::new();
@@ -175,99 +174,99 @@ impl Change<'_> {
             .iter()
             .flat_map(|s| groups.iter().map(move |g| (s, g)))
         {
-            if let Some(login) = self.login_of_change(*shard) {
+            if let Some(login) = self.statement_login(*shard) {
                 let login = login?;
-                all.push(Held {
+                all.push(LockedTables {
                     shard: *shard,
-                    conn: self.connect_for_change(&login).await?,
+                    conn: self.connect_for_ddl(&login).await?,
                     login,
                     tables: tables.clone(),
-                    is_beside,
+                    runs_separately,
                 });
             }
         }
-        let locking = all.into_iter().map(async |mut held| {
-            let (login, thread_id) = (held.login.clone(), held.conn.thread_id);
-            let ending = Ending::with_client(login.clone(), thread_id);
-            let locked = ending.waits(
+        let locking = all.into_iter().map(async |mut lock| {
+            let (login, thread_id) = (lock.login.clone(), lock.conn.thread_id);
+            let ending = StatementCanceller::with_client(login.clone(), thread_id);
+            let locked = ending.wait(
                 self.io,
                 &self.client.info,
-                held.conn.lock_tables(&held.tables),
+                lock.conn.lock_tables(&lock.tables),
             );
             match tokio::time::timeout(wait, locked).await {
-                Ok(locked) => (held, Some(locked)),
+                Ok(locked) => (lock, Some(locked)),
                 Err(_) => {
-                    // The server would go on to wait for a connection that is gone.
+                    // Otherwise the server keeps waiting on behalf of the closed connection.
                     let _ = shard::kill_query(&login, thread_id).await;
-                    (held, None)
+                    (lock, None)
                 }
             }
         });
-        let (mut locked, mut late) = (Vec::new(), None);
-        for (held, done) in join_all(locking).await {
+        let (mut locked, mut timed_out) = (Vec::new(), None);
+        for (lock, done) in join_all(locking).await {
             match done {
-                Some(Ok(_)) => locked.push(held),
-                Some(Err(ShardError::Server { err, .. })) if err.code == TIMEOUT => {
-                    late = Some(held.shard);
+                Some(Ok(_)) => locked.push(lock),
+                Some(Err(ShardError::Server { err, .. })) if err.code == ER_LOCK_WAIT_TIMEOUT => {
+                    timed_out = Some(lock.shard);
                 }
-                Some(Err(ShardError::Server { err, .. })) if !ENDED.contains(&err.code) => {}
+                Some(Err(ShardError::Server { err, .. })) if !WAIT_ABORTED_CODES.contains(&err.code) => {}
                 Some(Err(e)) => return Err(e),
-                None => late = Some(held.shard),
+                None => timed_out = Some(lock.shard),
             }
         }
-        if late.is_none() {
-            self.held = locked;
+        if timed_out.is_none() {
+            self.table_locks = locked;
         }
-        Ok(late)
+        Ok(timed_out)
     }
 
-    /// Runs a statement that servers allow under no locks. Each table is let go once the statement is the
-    /// next in its line, in the order in which servers ask for them: no other statement comes in between.
-    pub(super) async fn run_beside(&mut self, first: Held, sql: &str, ends: Ends) -> Answer {
+    /// Runs a statement that is not allowed under LOCK TABLES. Each table is unlocked once the statement is
+    /// queued for it, in the server's locking order, so that no other statement can get in between.
+    pub(super) async fn run_with_lock_handover(&mut self, first: LockedTables, sql: &str, cancel_on: CancelOn) -> ShardResponse {
         let (shard, login) = (first.shard, first.login.clone());
-        let mut held = vec![first];
-        while let Some(more) = self.take_held(shard) {
-            held.push(more);
+        let mut locks = vec![first];
+        while let Some(more) = self.take_table_lock(shard) {
+            locks.push(more);
         }
-        held.sort_by(|a, b| a.tables.cmp(&b.tables));
-        let mut conn = self.connect_for_change(&login).await?;
+        locks.sort_by(|a, b| a.tables.cmp(&b.tables));
+        let mut conn = self.connect_for_ddl(&login).await?;
         let thread_id = conn.thread_id;
-        if matches!(ends, Ends::WithClient) {
-            // Nothing is done yet, and its server alone can say whether it has given up.
+        if matches!(cancel_on, CancelOn::DisconnectOrKill) {
+            // Nothing is applied yet, and only the server can tell for sure that the statement gave up.
             let limit = format!("lock_wait_timeout = {RENAME_WAIT_S}");
             conn.set_session(&limit).await?;
         }
-        let mut change = pin!(self.change_over(&mut conn, &login, sql, ends));
-        let let_go = async {
-            for mut held in held {
-                until_next_in_line(&mut held.conn, thread_id).await;
-                // One that is lost has let go, too.
-                let _ = held.conn.unlock_tables().await;
+        let mut ddl = pin!(self.run_on_connection(&mut conn, &login, sql, cancel_on));
+        let unlock = async {
+            for mut lock in locks {
+                wait_until_queued(&mut lock.conn, thread_id).await;
+                // A lost connection has released its locks too.
+                let _ = lock.conn.unlock_tables().await;
             }
         };
         tokio::select! {
             biased;
-            answer = change.as_mut() => answer,
-            () = let_go => change.await,
+            response = ddl.as_mut() => response,
+            () = unlock => ddl.await,
         }
     }
 
-    pub(super) fn holds_tables(&self) -> bool {
-        !self.held.is_empty()
+    pub(super) fn has_table_locks(&self) -> bool {
+        !self.table_locks.is_empty()
     }
 
-    pub(super) fn take_held(&mut self, shard: ShardId) -> Option<Held> {
-        let at = self.held.iter().position(|h| h.shard == shard)?;
-        Some(self.held.swap_remove(at))
+    pub(super) fn take_table_lock(&mut self, shard: ShardId) -> Option<LockedTables> {
+        let at = self.table_locks.iter().position(|h| h.shard == shard)?;
+        Some(self.table_locks.swap_remove(at))
     }
 }
 
-/// Waits until a statement waits for a table, for a moment.
-async fn until_next_in_line(conn: &mut ServerConn, thread_id: u32) {
-    let until = Instant::now() + FIRST_WAIT;
-    while Instant::now() < until {
-        // Behind the last one that was let go, too: it may not have noticed yet.
-        tokio::time::sleep(LOOK).await;
+/// Waits briefly until the connection `thread_id` is waiting for a metadata lock.
+async fn wait_until_queued(conn: &mut ServerConn, thread_id: u32) {
+    let deadline = Instant::now() + FIRST_WAIT;
+    while Instant::now() < deadline {
+        // Sleep first: the statement may not have noticed the previous unlock yet.
+        tokio::time::sleep(POLL_INTERVAL).await;
         if conn.waits_for_table(thread_id).await.unwrap_or(true) {
             return;
         }

@@ -1,16 +1,16 @@
-//! Whether a shard has done an ALTER TABLE whose answer was lost. Sending it again does not show that: names
-//! would be exchanged back, a partition added twice, and a statement that never was valid taken for done.
+//! Determines whether a shard applied an ALTER TABLE whose response was lost. Resending it cannot tell: names
+//! would be swapped back, a partition added twice, or an invalid statement mistaken for applied.
 
-use super::Change;
-use super::progress::Running;
-use crate::session::Stop;
-use crate::session::waiting::unless_ended;
+use super::DdlExecutor;
+use super::progress::ActiveJob;
+use crate::session::ExecError;
+use crate::session::waiting::cancellable;
 use catalog::{ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
 use sql::ddl::AlterAction;
 
-/// Of SHOW CREATE TABLE, without what rows change of it.
+/// The checksum of a SHOW CREATE TABLE result, ignoring the AUTO_INCREMENT counter.
 fn checksum(definition: &str) -> u32 {
     let mut sum = crc32fast::Hasher::new();
     for word in definition
@@ -22,15 +22,15 @@ fn checksum(definition: &str) -> u32 {
     sum.finalize()
 }
 
-impl Change<'_> {
-    /// Ends the doubts that an earlier run has left, and takes down what the table is on the shards that
-    /// are to get the statement, for a later one.
-    pub(super) async fn end_doubts(
+impl DdlExecutor<'_> {
+    /// Resolves the shards that an earlier attempt left in doubt, and records the table's checksum on the
+    /// remaining shards for a later attempt.
+    pub(super) async fn resolve_in_doubt(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         name: &TableName,
         actions: &[AlterAction],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let in_doubt = job.in_doubt();
         if let Some(&n) = in_doubt.first() {
             if actions
@@ -39,36 +39,36 @@ impl Change<'_> {
             {
                 return Err(self.exchange_in_doubt(job, n));
             }
-            // The statement may still be at work there.
+            // The statement may still be running there.
             let shards: Vec<_> = in_doubt.iter().map(|n| job.shards[*n].0).collect();
             self.wait_until_unused(name, &shards).await?;
         }
-        let left = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
+        let remaining = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
         let read = async |(shard, _): &(ShardId, ShardProgress)| {
             Some((*shard, checksum(&self.definition_on(*shard, name).await?)))
         };
-        let read = join_all(left.map(read));
-        let now = unless_ended(&self.worker, self.io, &self.client.info, read).await?;
+        let read = join_all(remaining.map(read));
+        let now = cancellable(&self.worker, self.io, &self.client.info, read).await?;
         let now: Vec<_> = now.into_iter().flatten().collect();
         for n in in_doubt {
             let shard = job.shards[n].0;
             let Some(before) = job.before.get(&shard) else {
                 continue;
             };
-            // One that leaves the definition as it is does no harm a second time.
+            // A statement that leaves the definition unchanged is safe to repeat.
             let progress = match now.iter().find(|(s, _)| *s == shard) {
                 Some((_, now)) if now == before => ShardProgress::Pending,
                 Some(_) => ShardProgress::Done,
-                None => return Err(self.half_done(job)),
+                None => return Err(self.partial_failure(job)),
             };
-            self.note_progress(job, n, progress).await?;
+            self.record_progress(job, n, progress).await?;
         }
         job.before.extend(now);
         Ok(())
     }
 
-    /// The refusal to exchange something again on shard number `n` of a job.
-    pub(super) fn exchange_in_doubt(&self, job: &Running, n: usize) -> Stop {
+    /// The error that refuses to repeat a swap on the job's shard at index `n`.
+    pub(super) fn exchange_in_doubt(&self, job: &ActiveJob, n: usize) -> ExecError {
         let shard = self
             .worker
             .catalog()

@@ -1,11 +1,11 @@
-//! Runs a job: the statement on each shard in turn, noted before and after.
+//! Runs a DDL job: executes the statement on each shard, and records progress before and after.
 
-use super::Change;
-use super::on_shard::{Answer, Ends};
-use super::progress::{Running, progress_of};
+use super::DdlExecutor;
+use super::on_shard::{ShardResponse, CancelOn};
+use super::progress::{ActiveJob, progress_of};
 use crate::exec::row_numbers;
 use crate::exec::write::add_info;
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Placement;
 use catalog::job::Effect;
@@ -15,24 +15,24 @@ use catalog::{
 };
 use errors::DdlError;
 use futures_util::future::join_all;
-use meta_client::{MetaError, Premise};
+use meta_client::{MetaError, Precondition};
 use router::plan::ddl::steps::JobStep;
-use router::plan::ddl::steps::shard_of_referring;
+use router::plan::ddl::steps::referencing_table_shard;
 use router::traits::is_word;
 use shard::ShardError;
 use sql::Lexed;
 use std::sync::Arc;
 use wire::reply::OkPacket;
 
-/// Shards with the same progress that an error names one by one.
+/// The maximum number of shards in the same state that an error lists by name.
 const NAMED_MAX: usize = 8;
 
-/// Warnings of a value: that it was changed, or did not fit.
-pub(super) const OF_VALUES: [&str; 9] = [
+/// Codes of warnings about a value that was truncated, converted or out of range.
+pub(super) const DATA_WARNING_CODES: [&str; 9] = [
     "1048", "1264", "1265", "1292", "1366", "1406", "1411", "1425", "1526",
 ];
 
-/// `Records: 2  Duplicates: 0  Warnings: 1` with another last number.
+/// Replaces the warning count in an info string such as `Records: 2  Duplicates: 0  Warnings: 1`.
 fn with_warnings(info: &[u8], count: usize) -> Vec<u8> {
     let text = String::from_utf8_lossy(info);
     match text.split_once("Warnings: ") {
@@ -41,9 +41,9 @@ fn with_warnings(info: &[u8], count: usize) -> Vec<u8> {
     }
 }
 
-impl Change<'_> {
-    /// Changes the catalog. This worker plans by it from now on, others soon.
-    pub(super) async fn propose(&mut self, command: Command) -> Result<Arc<Catalog>, Stop> {
+impl DdlExecutor<'_> {
+    /// Proposes a catalog change. This worker uses the new catalog at once; others follow asynchronously.
+    pub(super) async fn propose(&mut self, command: Command) -> Result<Arc<Catalog>, ExecError> {
         let catalog = self
             .worker
             .shared
@@ -55,18 +55,18 @@ impl Change<'_> {
         Ok(catalog)
     }
 
-    /// Starts a job, or takes up the one that the same statement began.
+    /// Starts a job, or resumes the one that the same statement started earlier.
     pub(super) async fn start_job(
         &mut self,
         statement: &str,
         objects: Vec<TableName>,
         shards: &[ShardId],
-    ) -> Result<Running, Stop> {
-        // A database gets the default of one shard instead.
+    ) -> Result<ActiveJob, ExecError> {
+        // A database instead copies the default collation of one shard.
         if objects.iter().any(|o| !o.table.is_empty()) {
             Box::pin(self.check_charsets(statement, shards)).await?;
         }
-        let turn = self.take_turn(&objects, shards.first()).await?;
+        let ddl_lock = self.acquire_ddl_lock(&objects, shards.first()).await?;
         let catalog = self.worker.catalog();
         let same = catalog.jobs.values().find_map(|j| match &j.kind {
             JobKind::Ddl(d) if d.statement == statement && j.objects == objects => Some((j.id, d)),
@@ -80,26 +80,26 @@ impl Change<'_> {
                 (id, pending.collect())
             }
         };
-        let mut job = Running::new(id, progress, objects, turn);
-        if let Some(shard) = shard_of_referring(&catalog, &job.objects).filter(|_| !job.resumed) {
+        let mut job = ActiveJob::new(id, progress, objects, ddl_lock);
+        if let Some(shard) = referencing_table_shard(&catalog, &job.objects).filter(|_| !job.resumed) {
             job.put_first(shard);
         }
         let is_truncate = self.is_truncate(statement);
         for n in 0..job.shards.len() {
             if is_truncate && job.shards[n].1 == ShardProgress::Done {
-                job.shards[n].1 = job.sent(n, "rows may have come since");
+                job.shards[n].1 = job.sent(n, "rows may have been inserted since");
             }
         }
-        // Who does not know of the job may plan against the old structure while it changes.
+        // A proxy that has not seen the job could plan against the old schema while it changes.
         let mut ready = match job.resumed {
             true => Ok(()),
             false => {
-                self.settled(self.worker.catalog().epoch, &job.objects)
+                self.await_epoch(self.worker.catalog().epoch, &job.objects)
                     .await
             }
         };
         if ready.is_ok() {
-            ready = self.keep_no_images(&job.objects, &job.shards).await;
+            ready = self.disable_undo_logs(&job.objects, &job.shards).await;
         }
         if let Err(why) = ready {
             self.abandon_unless_begun(&job).await?;
@@ -113,7 +113,7 @@ impl Change<'_> {
         statement: &str,
         objects: &[TableName],
         shards: &[ShardId],
-    ) -> Result<JobId, Stop> {
+    ) -> Result<JobId, ExecError> {
         let command = Command::StartJob(NewJob {
             database: self.client.database.name().map(str::to_string),
             objects: objects.to_vec(),
@@ -121,23 +121,23 @@ impl Change<'_> {
             kind: NewJobKind::Ddl(statement.to_string()),
         });
         let catalog = self.propose_job(command, (objects, shards.first())).await?;
-        // The catalog may have gone on since: the job is known by what it locks, not by its number.
+        // The catalog may have advanced since, so identify the job by its objects, not by its id.
         let ours = catalog.jobs.values().find(|j| j.objects == objects);
         Ok(ours.ok_or(DdlError::JobCancelled)?.id)
     }
 
-    /// Enters a job into the catalog, when none of another session is in its way.
+    /// Registers a job in the catalog, waiting for a conflicting job of another session where possible.
     async fn propose_job(
         &mut self,
         command: Command,
         own: (&[TableName], Option<&ShardId>),
-    ) -> Result<Arc<Catalog>, Stop> {
+    ) -> Result<Arc<Catalog>, ExecError> {
         loop {
             let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
             let proposed = meta.propose_as(user, command.clone(), None).await;
             if let Err(MetaError::Rejected(Rejected::Busy(job, ..))) = &proposed {
-                self.note_worker(JobId(*job), own).await;
-                if self.has_waited(own.0).await? {
+                self.record_conflict(JobId(*job), own).await;
+                if self.wait_for_blocking_job(own.0).await? {
                     continue;
                 }
             }
@@ -147,42 +147,41 @@ impl Change<'_> {
         }
     }
 
-    /// Runs the statement on every shard that has not done it. On the first failure with nothing done
-    /// anywhere the job is given up and the shard's own error returned; else the error tells how far
-    /// each shard is, and the same statement takes the job up again.
-    pub(super) async fn run_job(&mut self, job: &mut Running, sql: &str) -> Result<(), Stop> {
+    /// Runs the statement on every shard that has not applied it. If it fails with nothing applied, the job
+    /// is abandoned and the shard's error is returned. Otherwise the error lists the state of each shard, and
+    /// repeating the statement resumes the job.
+    pub(super) async fn run_job(&mut self, job: &mut ActiveJob, sql: &str) -> Result<(), ExecError> {
         self.run_job_or_undo(job, sql, None).await
     }
 
-    /// The same; what takes the statement back, if anything does, runs where it was done before another shard
-    /// refused it.
+    /// Like [`Self::run_job`], but if a shard rejects the statement, runs `undo` on those that applied it.
     pub(super) async fn run_job_or_undo(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         sql: &str,
         undo: Option<&str>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         job.failures.clear();
         for i in 0..job.shards.len() {
             if job.shards[i].1 == ShardProgress::Done {
                 continue;
             }
             let begun = job.has_begun();
-            if begun && let Some(answers) = self.run_on_rest(job, i, sql).await? {
-                // Once a shard has taken it, the others do it at once: it may take long.
-                for (i, answer) in answers {
-                    self.note_answer(job, i, (answer, sql)).await?;
+            if begun && let Some(responses) = self.run_on_remaining(job, i, sql).await? {
+                // Once one shard has accepted the statement, the rest run it in parallel: it may take long.
+                for (i, response) in responses {
+                    self.record_response(job, i, (response, sql)).await?;
                 }
                 break;
             }
-            // A statement that is done on a shard is not ended by the client's leaving.
-            let ends = match begun || job.resumed {
-                true => Ends::WithKill,
-                false => Ends::WithClient,
+            // Once any shard has applied the statement, a client disconnect must not cancel it.
+            let cancel_on = match begun || job.resumed {
+                true => CancelOn::Kill,
+                false => CancelOn::DisconnectOrKill,
             };
-            self.note_sent(job, i).await?;
-            let answer = self.run_on(job.shards[i].0, sql, ends).await;
-            self.note_answer(job, i, (answer, sql)).await?;
+            self.record_sent(job, i).await?;
+            let response = self.run_on(job.shards[i].0, sql, cancel_on).await;
+            self.record_response(job, i, (response, sql)).await?;
             if !job.failures.is_empty() && (undo.is_some() || !job.has_begun()) {
                 break;
             }
@@ -202,79 +201,79 @@ impl Change<'_> {
             self.abandon_job(job).await?;
             return Err(first.into());
         }
-        Err(self.half_done(job))
+        Err(self.partial_failure(job))
     }
 
-    /// Runs it on all shards from number `from` on that have not done it; `None` where that needs
-    /// connections of the session.
-    async fn run_on_rest(
+    /// Runs the statement in parallel on the unfinished shards from index `from` on. Returns `None` if it has
+    /// to run on locking or pooled connections instead.
+    async fn run_on_remaining(
         &mut self,
-        job: &Running,
+        job: &ActiveJob,
         from: usize,
         sql: &str,
-    ) -> Result<Option<Vec<(usize, Answer)>>, Stop> {
-        if self.holds_tables() || self.is_under_locks() {
+    ) -> Result<Option<Vec<(usize, ShardResponse)>>, ExecError> {
+        if self.has_table_locks() || self.is_under_locks() {
             return Ok(None);
         }
         let rest = job.shards.iter().enumerate().skip(from);
         let rest = rest.filter(|(_, (_, progress))| *progress != ShardProgress::Done);
         let mut logins = Vec::new();
         for (i, (shard, _)) in rest {
-            let Some(login) = self.login_of_change(*shard) else {
+            let Some(login) = self.statement_login(*shard) else {
                 return Ok(None);
             };
             logins.push((i, login));
         }
         for (i, _) in &logins {
-            self.note_sent(job, *i).await?;
+            self.record_sent(job, *i).await?;
         }
         let run = logins.iter().map(async |(i, login)| {
-            let answer = match login {
-                Ok(login) => self.run_as(login, sql, Ends::WithKill).await,
+            let response = match login {
+                Ok(login) => self.run_as(login, sql, CancelOn::Kill).await,
                 Err(e) => Err(e.clone()),
             };
-            (*i, answer)
+            (*i, response)
         });
         Ok(Some(join_all(run).await))
     }
 
-    /// Notes in the catalog alone that shard number `i` is about to get a statement.
-    pub(super) async fn note_sent(&mut self, job: &Running, i: usize) -> Result<(), Stop> {
+    /// Records, in the catalog only, that the statement is about to be sent to the shard at index `i`.
+    pub(super) async fn record_sent(&mut self, job: &ActiveJob, i: usize) -> Result<(), ExecError> {
         let note = Command::Progress {
             job: job.id,
             shard: job.shards[i].0,
-            progress: job.sent(i, "no answer yet"),
+            progress: job.sent(i, "no response yet"),
         };
         self.propose(note).await.map(drop)
     }
 
-    /// Notes what a shard said.
-    async fn note_answer(
+    /// Records a shard's response.
+    async fn record_response(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         i: usize,
-        (mut answer, sql): (Answer, &str),
-    ) -> Result<(), Stop> {
+        (mut response, sql): (ShardResponse, &str),
+    ) -> Result<(), ExecError> {
         let shard = job.shards[i].0;
-        self.name_shard_of_rows(job, shard, &mut answer);
-        if let Ok(said) = &mut answer {
+        self.qualify_row_numbers(job, shard, &mut response);
+        if let Ok(success) = &mut response {
             let on_database = job.objects.iter().any(|o| o.table.is_empty());
             let is_reference = |o| {
                 self.find(o)
                     .is_some_and(|t| t.placement == Placement::Reference)
             };
             let once = on_database || job.objects.iter().all(is_reference);
-            self.note_ddl_ok(said, (once, job.has_begun()), sql);
+            self.add_to_totals(success, (once, job.has_begun()), sql);
         }
-        let progress = progress_of(job, i, &answer);
+        let progress = progress_of(job, i, &response);
         if progress != ShardProgress::Done {
-            job.failures.extend(answer.err());
+            job.failures.extend(response.err());
         }
-        self.note_progress(job, i, progress).await
+        self.record_progress(job, i, progress).await
     }
 
-    /// "at row 2" is one server's number only where a shard has all rows.
-    fn name_shard_of_rows(&self, job: &Running, shard: ShardId, answer: &mut Answer) {
+    /// Adds the shard's name to messages like "at row 2", since row numbers of a sharded table are per shard.
+    fn qualify_row_numbers(&self, job: &ActiveJob, shard: ShardId, response: &mut ShardResponse) {
         let catalog = self.worker.catalog();
         let mut tables = job
             .objects
@@ -284,16 +283,17 @@ impl Change<'_> {
             return;
         }
         let name = catalog.shard_name(shard);
-        match answer {
-            Ok((_, warnings)) => row_numbers::name_in_warnings(warnings, name),
-            Err(ShardError::Server { err, .. }) => row_numbers::name_in_error(err, name),
+        match response {
+            Ok((_, warnings)) => row_numbers::add_shard_to_warnings(warnings, name),
+            Err(ShardError::Server { err, .. }) => row_numbers::add_shard_to_error(err, name),
             Err(_) => {}
         }
     }
 
-    /// Rows and texts of the shards add up, but a database or a reference table is one object on however many
-    /// shards. All warn of the same; of names that are not there the job knows itself.
-    fn note_ddl_ok(
+    /// Adds a shard's OK packet and warnings to the totals. With `once` (a database or a reference table)
+    /// only one shard counts. Warnings that all shards repeat are kept once; the job reports missing names
+    /// itself.
+    fn add_to_totals(
         &mut self,
         (ok, warnings): &mut (OkPacket, Diagnostics),
         (once, begun): (bool, bool),
@@ -301,12 +301,12 @@ impl Change<'_> {
     ) {
         let mut warnings = std::mem::take(warnings);
         if begun {
-            // What is said of the table is said once, what is said of its rows for all of them.
+            // Keep warnings about the table from the first shard, and warnings about rows from all.
             warnings
                 .conditions
-                .retain(|(_, code, _)| OF_VALUES.contains(&&**code));
+                .retain(|(_, code, _)| DATA_WARNING_CODES.contains(&&**code));
         }
-        let of_rows = warnings.conditions.len();
+        let row_warnings = warnings.conditions.len();
         if !["DROP", "RENAME"].iter().any(|w| sql.starts_with(w)) {
             self.notes.add(warnings);
         }
@@ -317,7 +317,7 @@ impl Change<'_> {
         sum.affected_rows = sum.affected_rows.saturating_add(ok.affected_rows);
         sum.info = match begun {
             false => add_info(&sum.info, &ok.info),
-            true => add_info(&sum.info, &with_warnings(&ok.info, of_rows)),
+            true => add_info(&sum.info, &with_warnings(&ok.info, row_warnings)),
         };
     }
 
@@ -328,7 +328,7 @@ impl Change<'_> {
         first.is_some_and(|t| is_word(statement.as_bytes(), *t, b"TRUNCATE"))
     }
 
-    pub(super) fn half_done(&self, job: &Running) -> Stop {
+    pub(super) fn partial_failure(&self, job: &ActiveJob) -> ExecError {
         let catalog = self.worker.catalog();
         let (mut failed, mut pending, mut done) = (Vec::new(), Vec::new(), Vec::new());
         for (shard, progress) in &job.shards {
@@ -336,33 +336,33 @@ impl Change<'_> {
             match progress {
                 ShardProgress::Failed(why) => failed.push(format!("{name}: {why}")),
                 ShardProgress::Sent { last, .. } => {
-                    failed.push(format!("{name}: perhaps done, {last}"))
+                    failed.push(format!("{name}: outcome unknown, {last}"))
                 }
-                ShardProgress::Pending => pending.push(format!("{name}: not tried")),
+                ShardProgress::Pending => pending.push(format!("{name}: not started")),
                 ShardProgress::Done => done.push(format!("{name}: done")),
             }
         }
-        // Clients get 512 bytes: what went wrong comes first, and many shards are counted.
+        // Clients show at most 512 bytes, so list failures first and summarize long lists.
         let count = |names: Vec<String>, what| match names.len() {
             0..=NAMED_MAX => names,
             n => vec![format!("{n} shards: {what}")],
         };
-        failed.extend(count(pending, "not tried"));
+        failed.extend(count(pending, "not started"));
         failed.extend(count(done, "done"));
-        DdlError::JobHalfDone {
+        DdlError::JobPartiallyApplied {
             job: job.id.0,
             progress: failed.join("; "),
         }
         .into()
     }
 
-    /// Notes how far shard number `i` of the job is.
-    pub(super) async fn note_progress(
+    /// Records the progress of the job's shard at index `i`.
+    pub(super) async fn record_progress(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         i: usize,
         progress: ShardProgress,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         job.shards[i].1 = progress.clone();
         let (job, shard) = (job.id, job.shards[i].0);
         self.propose(Command::Progress {
@@ -374,72 +374,71 @@ impl Change<'_> {
         .map(drop)
     }
 
-    /// Ends a job whose statement is done everywhere.
-    pub(super) async fn finish_job(&mut self, job: &Running, effect: Effect) -> Result<(), Stop> {
+    /// Finishes a job that all shards have applied, and applies `effect` to the catalog.
+    pub(super) async fn finish_job(&mut self, job: &ActiveJob, effect: Effect) -> Result<(), ExecError> {
         let catalog = self
             .propose(Command::FinishJob {
                 job: job.id,
                 effect,
             })
             .await?;
-        self.followed(catalog.epoch).await;
+        self.await_propagation(catalog.epoch).await;
         self.client
-            .turns
+            .ddl
             .changed
             .extend(job.objects.iter().cloned());
-        job.turn.end().await;
+        job.ddl_lock.release().await;
         Ok(())
     }
 
-    /// Gives a job up; what it did on the shards must have been undone.
-    pub(super) async fn abandon_job(&mut self, job: &Running) -> Result<(), Stop> {
-        // Bound to an epoch: if it arrives late, the statement may have been repeated by then.
-        let premise = Premise {
+    /// Abandons a job. Its changes on the shards must already be undone.
+    pub(super) async fn abandon_job(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
+        // Tie it to an epoch: if the proposal is delayed, the job may have been resumed by then.
+        let precondition = Precondition {
             epoch: self.worker.catalog().epoch,
             holds: |_: &Catalog| true,
-            patience: self.patience(),
+            timeout: self.ddl_timeout(),
         };
         let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
         let abandon = Command::AbandonJob { job: job.id };
-        let catalog = premise.propose(&**meta, user, abandon).await?;
+        let catalog = precondition.propose(&**meta, user, abandon).await?;
         self.worker.set_catalog(catalog.clone());
-        // Who comes next must not take it for one that was left.
-        self.followed(catalog.epoch).await;
-        job.turn.end().await;
+        // The next session must not mistake the job for an interrupted one.
+        self.await_propagation(catalog.epoch).await;
+        job.ddl_lock.release().await;
         Ok(())
     }
 
-    /// The same before anything is sent. One that was taken up stays until it is done on all shards.
-    pub(super) async fn abandon_unless_begun(&mut self, job: &Running) -> Result<(), Stop> {
+    /// Abandons a job before anything is sent. A resumed job is kept until all shards have applied it.
+    pub(super) async fn abandon_unless_begun(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
         match job.resumed {
             true => Ok(()),
             false => self.abandon_job(job).await,
         }
     }
 
-    /// Undoes what a job did, where it did it; false if a shard did not let it, which the operator's log
-    /// shows.
-    pub(super) async fn undo_job(&mut self, job: &mut Running, sql: &str) -> bool {
+    /// Runs `sql` to undo the job on the shards that applied it. Returns false if that fails on any shard.
+    pub(super) async fn undo_job(&mut self, job: &mut ActiveJob, sql: &str) -> bool {
         let mut undone = true;
         for i in 0..job.shards.len() {
             if job.shards[i].1 != ShardProgress::Done {
                 continue;
             }
-            // If this proxy dies now, who repeats the statement must not leave the shard out.
-            let undoing = job.sent(i, "it was to be undone");
-            if self.note_progress(job, i, undoing).await.is_err() {
+            // If this proxy crashes now, a retry of the statement must not skip this shard.
+            let undoing = job.sent(i, "undo was started");
+            if self.record_progress(job, i, undoing).await.is_err() {
                 return false;
             }
-            if let Err(e) = self.run_on(job.shards[i].0, sql, Ends::WithKill).await {
-                tracing::warn!(error = %e, sql, "what was done could not be undone");
+            if let Err(e) = self.run_on(job.shards[i].0, sql, CancelOn::Kill).await {
+                tracing::warn!(error = %e, sql, "cannot undo a DDL statement on a shard");
                 undone = false;
             }
         }
         undone
     }
 
-    /// A whole job without anything special.
-    pub(super) async fn step(&mut self, step: JobStep, effect: Effect) -> Result<(), Stop> {
+    /// Starts, runs and finishes a job that needs no special handling.
+    pub(super) async fn step(&mut self, step: JobStep, effect: Effect) -> Result<(), ExecError> {
         let JobStep {
             objects,
             shards,

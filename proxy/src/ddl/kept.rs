@@ -1,48 +1,48 @@
-//! Before a table changes: no shard keeps images of its rows any more (mode `compensating`).
+//! Disables undo logging for a table before its schema changes (transaction mode `compensating`).
 
-use super::Change;
-use crate::session::Stop;
+use super::DdlExecutor;
+use crate::session::ExecError;
 use catalog::{ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
-use txn::undo::driver::settle;
-use txn::undo::setup::{Kept, has_undo_tables, keep_no_images};
+use txn::undo::driver::init_session;
+use txn::undo::setup::{UndoSetup, has_undo_tables, disable_undo_log};
 
-/// Between two attempts.
-const TRY_AGAIN: Duration = Duration::from_millis(50);
+/// The pause between attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-impl Change<'_> {
-    /// Ends the keeping of images of these tables, or of all of a database, on shards that the change is
-    /// for. The next transaction that needs them begins it again, for the new definition.
-    pub(super) async fn keep_no_images(
+impl DdlExecutor<'_> {
+    /// Disables undo logging on the job's shards for these tables, or for all tables of a database. The next
+    /// transaction that needs it enables it again for the new definition.
+    pub(super) async fn disable_undo_logs(
         &self,
         objects: &[TableName],
         shards: &[(ShardId, ShardProgress)],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
-        let concerned = |t: &&TableName| objects.iter().any(|o| o.covers(t));
-        let tables: Vec<&TableName> = catalog.tables.keys().filter(concerned).collect();
+        let is_affected = |t: &&TableName| objects.iter().any(|o| o.covers(t));
+        let tables: Vec<&TableName> = catalog.tables.keys().filter(is_affected).collect();
         if tables.is_empty() {
             return Ok(());
         }
         for (shard, _) in shards {
             let name = catalog.shard_name(*shard);
-            let Some((table, why)) = self.end_on(name, &tables).await? else {
+            let Some((table, why)) = self.disable_undo_logs_on(name, &tables).await? else {
                 continue;
             };
             if self.is_under_locks() {
-                // The session's own locks are in the way, however often it tries.
-                return Err(DdlError::UnderLocks.into());
+                // The session's own locks block this, so retrying would not help.
+                return Err(DdlError::DdlUnderLockTables.into());
             }
             let (table, shard) = (table.to_string(), name.to_string());
-            return Err(DdlError::ImagesNeeded { table, shard, why }.into());
+            return Err(DdlError::UndoLogInUse { table, shard, why }.into());
         }
         Ok(())
     }
 
-    async fn end_on<'t>(
+    async fn disable_undo_logs_on<'t>(
         &self,
         shard: &str,
         tables: &[&'t TableName],
@@ -52,23 +52,23 @@ impl Change<'_> {
             return Ok(None);
         };
         let class = ConnClass::default();
-        let mut conn = ServerConn::connect(handle.strongest(), class, Rc::default(), 1).await?;
+        let mut conn = ServerConn::connect(handle.privileged_login(), class, Rc::default(), 1).await?;
         if !has_undo_tables(&mut conn).await? {
             return Ok(None);
         }
-        settle(&mut conn).await?;
-        let until = Instant::now() + self.patience();
+        init_session(&mut conn).await?;
+        let deadline = Instant::now() + self.ddl_timeout();
         for table in tables {
             loop {
-                let why = match keep_no_images(&mut conn, table).await? {
-                    Kept::Busy(why) => why,
-                    Kept::Refused(why) => return Ok(Some((table, why))),
+                let why = match disable_undo_log(&mut conn, table).await? {
+                    UndoSetup::Busy(why) => why,
+                    UndoSetup::Refused(why) => return Ok(Some((table, why))),
                     _ => break,
                 };
-                if Instant::now() > until {
+                if Instant::now() > deadline {
                     return Ok(Some((table, why)));
                 }
-                tokio::time::sleep(TRY_AGAIN).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
         Ok(None)

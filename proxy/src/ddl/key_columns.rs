@@ -1,13 +1,13 @@
-//! MODIFY of a column of the sharding key: a server says what the column would be, and that must leave every
-//! row where it is.
+//! Validates MODIFY of a sharding key column. A server derives the new column definition, which must keep
+//! every row on its current shard.
 
-use super::Change;
+use super::DdlExecutor;
 use crate::exec::Run;
-use crate::session::Stop;
-use crate::session::waiting::unless_ended;
+use crate::session::ExecError;
+use crate::session::waiting::cancellable;
 use catalog::{KeyColumn, KeyType, ShardId, Table};
 use errors::DdlError;
-use router::plan::ddl::alter::check_unused;
+use router::plan::ddl::alter::check_not_used_by_triggers;
 use router::traits::is_word;
 use shard::verbs::rehearsal::ShownColumn;
 use shard::{ServerConn, ShardError};
@@ -15,27 +15,27 @@ use sql::TokenRange;
 use sql::ddl::AlterAction;
 use sql::splice::excerpt;
 
-impl Change<'_> {
-    /// Refuses actions after which a key would be stored, or compared, otherwise than it was placed.
+impl DdlExecutor<'_> {
+    /// Refuses ALTER actions that would change how sharding key values are stored or compared.
     pub(super) async fn check_key_columns(
         &self,
         table: &Table,
         actions: &[AlterAction],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let Some(sharding) = table.sharding() else {
             return Ok(());
         };
         let refusal = |key: &KeyColumn| {
             let (table, column) = (table.name.to_string(), key.name.clone());
-            Stop::from(DdlError::KeyColumn { table, column })
+            ExecError::from(DdlError::AlterShardingKey { table, column })
         };
         let has = |word: &[u8]| run.lexed.tokens.iter().any(|t| is_word(run.text, *t, word));
         for action in actions {
             match action {
-                // It makes 0 of NULL where that is no error.
+                // Adding a primary key converts NULL to 0 in non-strict mode or with IGNORE.
                 AlterAction::UniqueKey(_)
-                    if has(b"PRIMARY") && (self.client.settings.mode.lenient || has(b"IGNORE")) =>
+                    if has(b"PRIMARY") && (self.client.settings.mode.non_strict || has(b"IGNORE")) =>
                 {
                     let may_be_null = |k: &&KeyColumn| {
                         table.definition.column(&k.name).is_some_and(|c| c.nullable)
@@ -48,14 +48,14 @@ impl Change<'_> {
                     let Some(key) = sharding.key_index(column).map(|n| &sharding.key[n]) else {
                         continue;
                     };
-                    let may_count = matches!(key.kind, KeyType::Integer { .. });
-                    let asked = self.redefined((table, &key.name, may_count), *tokens, run);
-                    let (old, new) = asked.await?.ok_or_else(|| refusal(key))?;
+                    let is_integer = matches!(key.kind, KeyType::Integer { .. });
+                    let query = self.redefined((table, &key.name, is_integer), *tokens, run);
+                    let (old, new) = query.await?.ok_or_else(|| refusal(key))?;
                     let kind =
-                        schema::key::redefined(key, &old, &new).ok_or_else(|| refusal(key))?;
+                        schema::key::altered_key_type(key, &old, &new).ok_or_else(|| refusal(key))?;
                     if kind != key.kind {
-                        // They pass keys on between columns of one type.
-                        check_unused(&self.worker.catalog(), &table.name, &[])?;
+                        // Triggers copy key values between columns, which must have the same type.
+                        check_not_used_by_triggers(&self.worker.catalog(), &table.name, &[])?;
                         if !table.definition.triggers.is_empty() {
                             return Err(refusal(key));
                         }
@@ -67,22 +67,22 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// A column as it is, and as the action with these tokens would make it, which may be AUTO_INCREMENT if
-    /// the flag says so. `None` where no server can be asked.
+    /// Returns a column's definition before and after the ALTER action in `tokens`. The flag in `column`
+    /// allows it to be AUTO_INCREMENT. Returns `None` if no server can be queried.
     pub(super) async fn redefined(
         &self,
         column: (&Table, &str, bool),
         tokens: TokenRange,
         run: Run<'_>,
-    ) -> Result<Option<(ShownColumn, ShownColumn)>, Stop> {
+    ) -> Result<Option<(ShownColumn, ShownColumn)>, ExecError> {
         let shards = column.0.sharding().map_or(&[][..], |s| s.shards());
-        // The session's own locks would be waited for.
+        // This would wait for the session's own locks.
         let Some(&shard) = shards.first().filter(|_| !self.is_under_locks()) else {
             return Ok(None);
         };
-        let asked = self.redefined_on(shard, column, tokens, run);
+        let query = self.redefined_on(shard, column, tokens, run);
         Ok(Some(
-            unless_ended(&self.worker, self.io, &self.client.info, asked).await??,
+            cancellable(&self.worker, self.io, &self.client.info, query).await??,
         ))
     }
 
@@ -93,8 +93,8 @@ impl Change<'_> {
         tokens: TokenRange,
         run: Run<'_>,
     ) -> Result<(ShownColumn, ShownColumn), ShardError> {
-        // The client's own text runs with its user's rights alone.
-        let login = match self.login_of_change(shard) {
+        // SQL from the client runs only with the user's own privileges.
+        let login = match self.statement_login(shard) {
             Some(login) => login?,
             None => self.worker.pool(shard)?.login.clone(),
         };

@@ -1,31 +1,31 @@
-//! CREATE TABLE ... LIKE a table that is not on all shards of the new one: they get its definition as text.
+//! CREATE TABLE ... LIKE where the source table is missing on some of the target shards: the statement is
+//! expanded to the full table definition.
 
-use super::Change;
-use crate::session::Stop;
+use super::DdlExecutor;
+use crate::session::ExecError;
 use catalog::{ShardId, TableName};
 use router::plan::ddl::text::NewTable;
 use schema::shown;
 use sql::ddl::CreateTable;
 
-impl Change<'_> {
-    /// The statement that makes the new table; `None` if LIKE works on each shard, or nothing like it is
-    /// asked.
-    pub(super) async fn spelled_out(
+impl DdlExecutor<'_> {
+    /// Returns the expanded CREATE TABLE; `None` if there is no LIKE clause or it works on every shard.
+    pub(super) async fn expand_like(
         &self,
         t: &CreateTable,
         name: &TableName,
         shards: &[ShardId],
-    ) -> Result<Option<String>, Stop> {
+    ) -> Result<Option<String>, ExecError> {
         let Some(like) = &t.like else { return Ok(None) };
-        let (like, model) = self.table(like)?;
-        let there = self.shards_of(&model);
-        let Some(from) = there
+        let (like, source) = self.table(like)?;
+        let source_shards = self.shards_of(&source);
+        let Some(from) = source_shards
             .first()
-            .filter(|_| shards.iter().any(|s| !there.contains(s)))
+            .filter(|_| shards.iter().any(|s| !source_shards.contains(s)))
         else {
             return Ok(None);
         };
-        let mut conn = self.connect_strongest(*from).await?;
+        let mut conn = self.connect_privileged(*from).await?;
         let create = schema::exact::definition(&mut conn, &like).await?;
         let definition = shown::like(&create, &like.table, self.worker.flavor.get().mariadb);
         let new = NewTable {

@@ -1,18 +1,18 @@
-//! A statement that changes structure, on one shard: with whose account, and over which connection.
+//! Executes a DDL statement on one shard: chooses the account and the connection.
 
-use super::{Change, Defines};
+use super::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::diagnostics::{self, Diagnostics};
-use crate::session::waiting::Ending;
+use crate::session::waiting::StatementCanceller;
 use catalog::ShardId;
 use errors::AvailabilityError;
 use shard::{Login, ServerConn, ShardError};
 use sql::ObjectName;
 use wire::reply::OkPacket;
 
-/// An OK packet with what it warns of.
-async fn warned(
+/// Pairs an OK packet with its warnings, fetching them if there are any.
+async fn attach_warnings(
     conn: &mut ServerConn,
     ok: OkPacket,
 ) -> Result<(OkPacket, Diagnostics), ShardError> {
@@ -23,41 +23,41 @@ async fn warned(
     Ok((ok, warnings))
 }
 
-/// What a shard says of a change, with what it warned of.
-pub(super) type Answer = Result<(OkPacket, Diagnostics), ShardError>;
+/// A shard's response to a DDL statement, with its warnings.
+pub(super) type ShardResponse = Result<(OkPacket, Diagnostics), ShardError>;
 
-/// What ends a statement on a shard before it is done.
+/// The events that cancel a statement running on a shard.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Ends {
-    /// The client's leaving, and KILL.
-    WithClient,
-    /// KILL alone.
-    WithKill,
+pub(super) enum CancelOn {
+    /// A client disconnect or KILL.
+    DisconnectOrKill,
+    /// KILL only.
+    Kill,
 }
 
-impl Ends {
-    fn on(self, login: Login, thread_id: u32) -> Ending {
+impl CancelOn {
+    fn on(self, login: Login, thread_id: u32) -> StatementCanceller {
         match self {
-            Ends::WithClient => Ending::with_client(login, thread_id),
-            Ends::WithKill => Ending::with_kill(login, thread_id),
+            CancelOn::DisconnectOrKill => StatementCanceller::with_client(login, thread_id),
+            CancelOn::Kill => StatementCanceller::with_kill(login, thread_id),
         }
     }
 }
 
-impl Change<'_> {
-    /// Runs a statement with an account that may change structure; also what it warned of.
+impl DdlExecutor<'_> {
+    /// Runs a statement on a new connection with this login; returns the OK packet and the warnings.
     pub(super) async fn run_as(
         &self,
         login: &Login,
         sql: &str,
-        ends: Ends,
+        cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
-        let mut conn = self.connect_for_change(login).await?;
-        self.change_over(&mut conn, login, sql, ends).await
+        let mut conn = self.connect_for_ddl(login).await?;
+        self.run_on_connection(&mut conn, login, sql, cancel_on).await
     }
 
-    /// A connection with the session's settings.
-    pub(super) async fn connect_for_change(&self, login: &Login) -> Result<ServerConn, ShardError> {
+    /// Opens a connection with the session's settings and current database.
+    pub(super) async fn connect_for_ddl(&self, login: &Login) -> Result<ServerConn, ShardError> {
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(login, self.client.class, fresh, 1).await?;
         let (settings, database) = (
@@ -65,25 +65,25 @@ impl Change<'_> {
             self.client.database.on_servers(),
         );
         match conn.use_session(&settings, database).await {
-            // The current database is the one that is being made: run without it.
+            // The current database is the one being created: run without it.
             Err(ShardError::Server { err, .. }) if err.code == 1049 => Ok(conn),
             done => done.map(|()| conn),
         }
     }
 
-    pub(super) async fn change_over(
+    pub(super) async fn run_on_connection(
         &self,
         conn: &mut ServerConn,
         login: &Login,
         sql: &str,
-        ends: Ends,
+        cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
         self.plan_clock(conn);
-        let ending = ends.on(login.clone(), conn.thread_id);
-        let answer = ending
-            .waits(self.io, &self.client.info, conn.run(sql))
+        let ending = cancel_on.on(login.clone(), conn.thread_id);
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run(sql))
             .await;
-        warned(conn, answer?.ok.unwrap_or_default()).await
+        attach_warnings(conn, response?.ok.unwrap_or_default()).await
     }
 
     fn plan_clock(&self, conn: &mut ServerConn) {
@@ -92,67 +92,69 @@ impl Change<'_> {
         }
     }
 
-    /// Makes, changes or drops what runs later.
+    /// Creates, alters or drops a stored program on one shard.
     pub(super) async fn define(
         &self,
         manager: &Login,
         shard: ShardId,
         name: &ObjectName,
         run: Run<'_>,
-    ) -> Result<(OkPacket, Diagnostics), Stop> {
-        if let Some(sql) = self.drops_trigger(name, run)? {
-            return Ok(self.run_as(manager, &sql, Ends::WithClient).await?);
+    ) -> Result<(OkPacket, Diagnostics), ExecError> {
+        if let Some(sql) = self.drop_trigger_sql(name, run)? {
+            return Ok(self.run_as(manager, &sql, CancelOn::DisconnectOrKill).await?);
         }
         if let Some((definer, text)) = self.with_definer(run)? {
-            self.let_define(&definer, shard).await?;
+            self.ensure_definer(&definer, shard).await?;
             let text = String::from_utf8_lossy(&text);
             let login = match self.is_only_stored(run) {
                 true => manager.clone(),
                 false => self.definitions_login(shard)?,
             };
-            return Ok(self.run_as(&login, &text, Ends::WithClient).await?);
+            return Ok(self.run_as(&login, &text, CancelOn::DisconnectOrKill).await?);
         }
         let text = String::from_utf8_lossy(run.text);
-        let login = self.structure_login(shard)?;
-        Ok(self.run_as(&login, &text, Ends::WithClient).await?)
+        let login = self.ddl_login(shard)?;
+        Ok(self.run_as(&login, &text, CancelOn::DisconnectOrKill).await?)
     }
 
-    /// How the user's changes of structure log in to a shard: with those rights and no others.
-    fn structure_login(&self, shard: ShardId) -> Result<Login, ShardError> {
+    /// The login for the user's DDL on a shard, which has no privileges beyond the user's.
+    fn ddl_login(&self, shard: ShardId) -> Result<Login, ShardError> {
         let pool = self.worker.pool(shard)?;
         Ok(pool
             .login
-            .with_account(self.client.class.account.structure()))
+            .with_account(self.client.class.account.ddl()))
     }
 
-    /// How what servers evaluate while it is made gets a definer: with the user's rights, too.
+    /// The login that creates objects which the server evaluates at creation. It may set a definer, and
+    /// otherwise has the user's privileges.
     fn definitions_login(&self, shard: ShardId) -> Result<Login, ShardError> {
         let pool = self.worker.pool(shard)?;
         let account = self.client.class.account.definitions();
         Ok(pool.login.with_account(account))
     }
 
-    /// Whose connection changes a shard's structure; `None` if there is one account for everything.
-    pub(super) fn login_of_change(&self, shard: ShardId) -> Option<Result<Login, ShardError>> {
-        let manager = self.manager_of(shard)?;
-        Some(match self.defines {
-            Defines::Nothing => self.structure_login(shard),
-            Defines::Evaluated => self.definitions_login(shard),
-            Defines::Stored => Ok(manager),
+    /// The login that runs this statement on a shard; `None` if the shard has a single account for
+    /// everything.
+    pub(super) fn statement_login(&self, shard: ShardId) -> Option<Result<Login, ShardError>> {
+        let manager = self.management_login(shard)?;
+        Some(match self.definer_mode {
+            DefinerMode::NoDefiner => self.ddl_login(shard),
+            DefinerMode::Evaluated => self.definitions_login(shard),
+            DefinerMode::Stored => Ok(manager),
         })
     }
 
-    /// A connection of the management account, or of the only one that there is.
-    pub(super) async fn connect_strongest(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
-        let login = match self.manager_of(shard) {
+    /// Connects with the management account, or with the shard's only account.
+    pub(super) async fn connect_privileged(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
+        let login = match self.management_login(shard) {
             Some(manager) => manager,
             None => self.worker.pool(shard)?.login.clone(),
         };
         ServerConn::connect(&login, self.client.class, self.worker.fresh.clone(), 1).await
     }
 
-    /// The management account of a shard, if there is one.
-    pub(super) fn manager_of(&self, shard: ShardId) -> Option<Login> {
+    /// The login of a shard's management account, if it has one.
+    pub(super) fn management_login(&self, shard: ShardId) -> Option<Login> {
         let catalog = self.worker.catalog();
         let shards = self.worker.shared.shards();
         shards.get(catalog.shard_name(shard))?.manager.clone()
@@ -162,25 +164,25 @@ impl Change<'_> {
         &mut self,
         shard: ShardId,
         sql: &str,
-        ends: Ends,
+        cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
-        if let Some(mut held) = self.take_held(shard) {
-            return match held.is_beside {
-                true => self.run_beside(held, sql, ends).await,
+        if let Some(mut lock) = self.take_table_lock(shard) {
+            return match lock.runs_separately {
+                true => self.run_with_lock_handover(lock, sql, cancel_on).await,
                 false => {
-                    let (login, conn) = (&held.login, &mut held.conn);
-                    self.change_over(conn, login, sql, ends).await
+                    let (login, conn) = (&lock.login, &mut lock.conn);
+                    self.run_on_connection(conn, login, sql, cancel_on).await
                 }
             };
         }
         if self.branches.locked().any(|s| s == shard) {
-            return self.run_under_locks(shard, sql, ends).await;
+            return self.run_under_locks(shard, sql, cancel_on).await;
         }
-        if let Some(login) = self.login_of_change(shard) {
+        if let Some(login) = self.statement_login(shard) {
             let login = login?;
-            let mut conn = self.connect_for_change(&login).await?;
-            let done = self.change_over(&mut conn, &login, sql, ends).await;
-            self.take_variables(&mut conn).await;
+            let mut conn = self.connect_for_ddl(&login).await?;
+            let done = self.run_on_connection(&mut conn, &login, sql, cancel_on).await;
+            self.sync_user_variables(&mut conn).await;
             return done;
         }
         let pool = self.worker.pool(shard)?;
@@ -198,44 +200,45 @@ impl Change<'_> {
             .await
         {
             Ok(()) => {}
-            // The current database is the one that is being made: run without it.
+            // The current database is the one being created: run without it.
             Err(ShardError::Server { err, .. }) if err.code == 1049 => {}
             Err(e) => return Err(e),
         }
         self.plan_clock(conn);
-        let ending = ends.on(pool.login.with_account(conn.class.account), conn.thread_id);
-        let answer = ending
-            .waits(self.io, &self.client.info, conn.run(sql))
+        let ending = cancel_on.on(pool.login.with_account(conn.class.account), conn.thread_id);
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run(sql))
             .await;
-        // DROP DATABASE may have taken the current database away.
-        conn.dirty |= answer.is_err();
-        let done = warned(conn, answer?.ok.unwrap_or_default()).await;
-        self.take_variables(conn).await;
+        // DROP DATABASE may have dropped the current database.
+        conn.dirty |= response.is_err();
+        let done = attach_warnings(conn, response?.ok.unwrap_or_default()).await;
+        self.sync_user_variables(conn).await;
         conn.dirty |= self.has_query;
         done
     }
 
-    /// The session gets what a query has assigned. The change is made by now, whatever becomes of this.
-    async fn take_variables(&mut self, conn: &mut ServerConn) {
+    /// Copies the user variables that the query assigned to the session. Errors are ignored, because the DDL
+    /// has already been applied.
+    async fn sync_user_variables(&mut self, conn: &mut ServerConn) {
         if !self.has_query || conn.dirty {
             return;
         }
         let mariadb = self.worker.flavor.get().mariadb;
         let taken = async {
             let names = conn.user_variable_names(mariadb).await?.unwrap_or_default();
-            crate::exec::user_variables::take_from((&self.worker, self.client), conn, &names).await
+            crate::exec::user_variables::sync_from((&self.worker, self.client), conn, &names).await
         };
         if taken.await.is_err() {
-            tracing::debug!("user variables were not read behind CREATE TABLE ... SELECT");
+            tracing::debug!("cannot read user variables after CREATE TABLE ... SELECT");
         }
     }
 
-    /// On the session's own connection, which holds the locks: another would wait for them.
+    /// Runs the statement on the session's connection that holds LOCK TABLES; any other would block.
     async fn run_under_locks(
         &mut self,
         shard: ShardId,
         sql: &str,
-        ends: Ends,
+        cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
         let (settings, database) = (&self.client.settings.all, self.client.database.on_servers());
         let lost = || ShardError::from(AvailabilityError::Disconnected);
@@ -246,10 +249,10 @@ impl Change<'_> {
         if let Some(time) = &self.clock {
             conn.plan_clock(time);
         }
-        let ending = ends.on(login, conn.thread_id);
-        let answer = ending
-            .waits(self.io, &self.client.info, conn.run(sql))
+        let ending = cancel_on.on(login, conn.thread_id);
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run(sql))
             .await;
-        warned(conn, answer?.ok.unwrap_or_default()).await
+        attach_warnings(conn, response?.ok.unwrap_or_default()).await
     }
 }

@@ -1,42 +1,42 @@
-//! How far a job is on each shard, and what a repeated statement may conclude from that.
+//! The progress of a DDL job on each shard, and what a retry may infer from it.
 //!
-//! A shard is noted as [`ShardProgress::Sent`] before it gets the statement, so one that is pending has
-//! certainly not done it. Of one that was sent the statement, "it is there already" means that it is done.
+//! A shard is recorded as [`ShardProgress::Sent`] before it receives the statement, so a pending shard has
+//! certainly not applied it. On a shard marked as sent, an error such as "already exists" means that it has.
 
-use super::turn::Turn;
+use super::turn::DdlLock;
 use catalog::{JobId, ShardId, ShardProgress, TableName};
 use errors::AvailabilityError;
 use shard::ShardError;
 use std::collections::BTreeMap;
 use wire::reply::ErrPacket;
 
-/// Errors that say "it is done already", when a job is taken up again.
-const DONE_ALREADY: [u16; 12] = [
+/// Error codes that, when a job is resumed, mean that the statement was already applied.
+const ALREADY_APPLIED_CODES: [u16; 12] = [
     1007, 1008, 1050, 1051, 1060, 1061, 1091, 1146, 1017, 1359, 1360, 1826,
 ];
 
-/// A job that was started or taken up.
-pub(super) struct Running {
+/// A DDL job that this session has started or resumed.
+pub(super) struct ActiveJob {
     pub id: JobId,
     pub shards: Vec<(ShardId, ShardProgress)>,
-    /// Why shards have not done it in this run.
+    /// The shard errors of this attempt.
     pub failures: Vec<ShardError>,
-    /// Checksums of what it changes, from before shards got it.
+    /// Checksums of the table definition, taken before the statement was sent to each shard.
     pub before: BTreeMap<ShardId, u32>,
-    /// An earlier run has changed a shard, or may have.
+    /// An earlier attempt has changed a shard, or may have.
     pub resumed: bool,
-    /// What it changes.
+    /// The tables or databases that the job changes.
     pub objects: Vec<TableName>,
-    /// No other session works on them.
-    pub turn: Turn,
+    /// Keeps other sessions from running DDL on `objects`.
+    pub ddl_lock: DdlLock,
 }
 
-impl Running {
+impl ActiveJob {
     pub(super) fn new(
         id: JobId,
         shards: Vec<(ShardId, ShardProgress)>,
         objects: Vec<TableName>,
-        turn: Turn,
+        ddl_lock: DdlLock,
     ) -> Self {
         let before = shards
             .iter()
@@ -44,20 +44,20 @@ impl Running {
                 ShardProgress::Sent { before, .. } => Some((*shard, (*before)?)),
                 _ => None,
             });
-        let mut job = Running {
+        let mut job = ActiveJob {
             id,
             before: before.collect(),
             shards,
             failures: Vec::new(),
             resumed: false,
             objects,
-            turn,
+            ddl_lock,
         };
         job.resumed = job.may_have_begun();
         job
     }
 
-    /// Shards that have not begun, in the order in which they will; none if others have done it already.
+    /// Returns all shards in execution order, or none if the job was resumed.
     pub(super) fn pending(&self) -> Vec<ShardId> {
         match self.resumed {
             true => Vec::new(),
@@ -65,12 +65,12 @@ impl Running {
         }
     }
 
-    /// This shard goes first.
+    /// Moves a shard to the front of the execution order.
     pub(super) fn put_first(&mut self, shard: ShardId) {
         self.shards.sort_by_key(|(s, _)| *s != shard);
     }
 
-    /// That shard number `n` may have done it, with the last that is known.
+    /// The in-doubt state for the shard at index `n`; `last` describes the last known event.
     pub(super) fn sent(&self, n: usize, last: &str) -> ShardProgress {
         let (last, before) = (
             last.to_string(),
@@ -79,48 +79,48 @@ impl Running {
         ShardProgress::Sent { last, before }
     }
 
-    /// True if a shard has done it.
+    /// Returns true if any shard has applied the statement.
     pub(super) fn has_begun(&self) -> bool {
         self.shards.iter().any(|(_, p)| *p == ShardProgress::Done)
     }
 
-    /// The numbers of those shards of which it is not known whether they have.
+    /// Returns the indexes of the shards whose outcome is unknown.
     pub(super) fn in_doubt(&self) -> Vec<usize> {
         let is_sent = |n: &usize| matches!(self.shards[*n].1, ShardProgress::Sent { .. });
         (0..self.shards.len()).filter(is_sent).collect()
     }
 
-    /// False if nothing would be left of it on any shard.
+    /// Returns false if it is certain that no shard has applied the statement.
     pub(super) fn may_have_begun(&self) -> bool {
         self.has_begun() || !self.in_doubt().is_empty()
     }
 }
 
-/// True for an error that a server gives for a row: duplicates, NULLs, values that do not fit, failed
-/// conditions.
-pub(super) fn is_of_rows(err: &ErrPacket) -> bool {
-    /// Those without a class of their own.
+/// Returns true for a server error caused by row data: duplicates, NULLs, values out of range, or failed
+/// constraints.
+pub(super) fn is_data_error(err: &ErrPacket) -> bool {
+    /// Such errors without a specific SQLSTATE class.
     const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
 }
 
-/// How far shard number `n` of a job is, by what it said and how far it was before.
+/// Derives the progress of the shard at index `n` from its response and its previous progress.
 pub(super) fn progress_of<T>(
-    job: &Running,
+    job: &ActiveJob,
     n: usize,
-    said: &Result<T, ShardError>,
+    response: &Result<T, ShardError>,
 ) -> ShardProgress {
     use AvailabilityError::{AccountRefused, Down, Unreachable};
-    let Err(error) = said else {
+    let Err(error) = response else {
         return ShardProgress::Done;
     };
     let was_sent = matches!(job.shards[n].1, ShardProgress::Sent { .. });
     let is_in_doubt = match error {
-        ShardError::Server { err, .. } if was_sent && DONE_ALREADY.contains(&err.code) => {
+        ShardError::Server { err, .. } if was_sent && ALREADY_APPLIED_CODES.contains(&err.code) => {
             return ShardProgress::Done;
         }
-        // Rows that forbid it did so before; a lock that is not free says nothing of then.
-        ShardError::Server { err, .. } => was_sent && !is_of_rows(err),
+        // A data error would have failed the earlier attempt too; a lock timeout says nothing about it.
+        ShardError::Server { err, .. } => was_sent && !is_data_error(err),
         ShardError::Unusable(Unreachable { .. } | AccountRefused { .. } | Down { .. }) => was_sent,
         ShardError::Unusable(_) => was_sent || !error.is_exhaustion(),
     };
@@ -130,9 +130,9 @@ pub(super) fn progress_of<T>(
     }
 }
 
-/// True if the same names are taken after these renames as before, so that a server would do them again.
+/// Returns true if the same names exist before and after these renames, so that a server would repeat them.
 pub(super) fn exchanges_names(renames: &[(TableName, TableName)]) -> bool {
-    // Whether a name is taken before the first of them, and by now.
+    // For each name: whether it exists before the first rename, and whether it exists now.
     let mut taken = BTreeMap::new();
     for (from, to) in renames {
         taken.entry(from).or_insert((true, true)).1 = false;

@@ -1,12 +1,12 @@
-//! An ALTER TABLE that the rows of one shard forbid after others have done it: these get their old definition
-//! again, where that loses nothing, and the client gets the server's error.
+//! Reverts an ALTER TABLE that failed on one shard's data after other shards applied it. Those shards get
+//! their old definition back if no data is lost that way, and the client gets the server's error.
 
-use super::Change;
-use super::job::OF_VALUES;
-use super::on_shard::{Answer, Ends};
-use super::progress::{Running, is_of_rows};
+use super::DdlExecutor;
+use super::job::DATA_WARNING_CODES;
+use super::on_shard::{ShardResponse, CancelOn};
+use super::progress::{ActiveJob, is_data_error};
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::{ShardId, ShardProgress, TableName};
 use futures_util::future::join_all;
 use router::plan::ddl::text::alter_table;
@@ -15,12 +15,12 @@ use schema::reverse::reverse;
 use shard::ShardError;
 use sql::ddl::AlterAction;
 
-/// Words of changes that take rows away, of which a definition shows nothing.
-const TAKE_ROWS: [&str; 5] = ["IGNORE", "TRUNCATE", "DISCARD", "IMPORT", "EXCHANGE"];
+/// Keywords of changes that remove rows, which is not visible in the table definition.
+const ROW_REMOVING_KEYWORDS: [&str; 5] = ["IGNORE", "TRUNCATE", "DISCARD", "IMPORT", "EXCHANGE"];
 
-/// True if definitions before and after show all that the statement does: no rows go, and no column takes the
-/// name of another.
-fn shows_in_definition(actions: &[AlterAction], run: Run<'_>) -> bool {
+/// Returns true if the definitions before and after capture the statement's whole effect: no rows are
+/// removed, and no column takes over another's name.
+fn is_revertible(actions: &[AlterAction], run: Run<'_>) -> bool {
     let has = |word: &str| {
         run.lexed
             .tokens
@@ -32,20 +32,21 @@ fn shows_in_definition(actions: &[AlterAction], run: Run<'_>) -> bool {
         .filter(|a| matches!(a, AlterAction::Column(_)))
         .count();
     let frees_name = columns > 0 && ["DROP", "CHANGE", "RENAME"].into_iter().any(has);
-    !(TAKE_ROWS.into_iter().any(has) || frees_name && (columns > 1 || has("ADD")))
+    !(ROW_REMOVING_KEYWORDS.into_iter().any(has) || frees_name && (columns > 1 || has("ADD")))
 }
 
-impl Change<'_> {
-    /// The table as each shard has it, which need not be alike; nothing if it could not be put back.
+impl DdlExecutor<'_> {
+    /// Reads the table's definition from each shard (they may differ); empty if the change cannot be
+    /// reverted.
     pub(super) async fn definitions_before(
         &self,
-        job: &Running,
+        job: &ActiveJob,
         name: &TableName,
         actions: &[AlterAction],
         run: Run<'_>,
     ) -> Vec<(ShardId, String)> {
         let shards = job.pending();
-        if shards.len() < 2 || !shows_in_definition(actions, run) {
+        if shards.len() < 2 || !is_revertible(actions, run) {
             return Vec::new();
         }
         let read = async |shard| Some((shard, self.definition_on(shard, name).await?));
@@ -58,66 +59,66 @@ impl Change<'_> {
 
     pub(super) async fn definition_on(&self, shard: ShardId, name: &TableName) -> Option<String> {
         let read = async {
-            let mut conn = self.connect_strongest(shard).await?;
+            let mut conn = self.connect_privileged(shard).await?;
             schema::exact::definition(&mut conn, name).await
         };
-        let read = tokio::time::timeout(self.patience(), read).await.ok()?;
+        let read = tokio::time::timeout(self.ddl_timeout(), read).await.ok()?;
         read.ok()
     }
 
-    /// After a job that is done on some shards: what the client gets instead of the error that says so, if
-    /// anything was put back.
-    pub(super) async fn put_back(
+    /// Tries to revert a partially applied job. Returns the error that replaces the "partially applied"
+    /// error, or `None` if nothing was reverted.
+    pub(super) async fn revert_alter(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         name: &TableName,
         before: &[(ShardId, String)],
-    ) -> Result<Option<Stop>, Stop> {
+    ) -> Result<Option<ExecError>, ExecError> {
         let Some(refusal) = job
             .failures
             .first()
-            .filter(|_| self.may_put_back(job))
+            .filter(|_| self.may_revert(job))
             .cloned()
         else {
             return Ok(None);
         };
-        let mut ways = Vec::new();
+        let mut reverts = Vec::new();
         for (i, (shard, progress)) in job.shards.iter().enumerate() {
             if *progress == ShardProgress::Done {
-                match self.way_back(*shard, name, before).await {
-                    Some(clauses) => ways.push((i, clauses)),
+                match self.revert_clauses(*shard, name, before).await {
+                    Some(clauses) => reverts.push((i, clauses)),
                     None => return Ok(None),
                 }
             }
         }
-        if ways.is_empty() {
+        if reverts.is_empty() {
             return Ok(None);
         }
-        for (i, clauses) in ways {
+        for (i, clauses) in reverts {
             let shard = job.shards[i].0;
-            // If this proxy dies now, who repeats the statement must not leave the shard out.
-            let undoing = job.sent(i, "it was to be put back");
-            self.note_progress(job, i, undoing).await?;
+            // If this proxy crashes now, a retry of the statement must not skip this shard.
+            let undoing = job.sent(i, "revert was started");
+            self.record_progress(job, i, undoing).await?;
             let sql = alter_table(&name.quoted(), &clauses);
-            let done = self.run_strictly(shard, &sql).await;
+            let done = self.run_in_strict_mode(shard, &sql).await;
             if matches!(done, Err(ShardError::Server { .. })) {
-                self.note_progress(job, i, ShardProgress::Done).await?;
+                self.record_progress(job, i, ShardProgress::Done).await?;
             }
-            let left = self.way_back(shard, name, before).await;
-            if done.is_err() || left.is_none_or(|clauses| !clauses.is_empty()) {
-                tracing::warn!(table = %name, error = ?done.err(), "a change could not be put back");
-                return Ok(Some(self.half_done(job)));
+            let remaining = self.revert_clauses(shard, name, before).await;
+            if done.is_err() || remaining.is_none_or(|clauses| !clauses.is_empty()) {
+                tracing::warn!(table = %name, error = ?done.err(), "cannot revert ALTER TABLE");
+                return Ok(Some(self.partial_failure(job)));
             }
         }
         self.abandon_job(job).await?;
         Ok(Some(refusal.into()))
     }
 
-    /// True if every shard has answered, rows alone were in the way, and no value was cut.
-    fn may_put_back(&self, job: &Running) -> bool {
-        let by_rows =
-            |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_of_rows(err));
-        let has_answered = |(_, p): &(ShardId, ShardProgress)| {
+    /// Returns true if every shard responded, all failures are data errors, and no value was truncated.
+    fn may_revert(&self, job: &ActiveJob) -> bool {
+        let is_caused_by_data =
+            |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_data_error(err));
+        let has_responded = |(_, p): &(ShardId, ShardProgress)| {
             matches!(p, ShardProgress::Done | ShardProgress::Failed(_))
         };
         let settings = &self.client.settings.all;
@@ -125,25 +126,26 @@ impl Change<'_> {
             .iter()
             .all(|v| settings.get(v) != Some("0"));
         let mut codes = self.notes.conditions.iter().map(|(_, code, _)| &**code);
-        let cut_values = codes.any(|code| OF_VALUES.contains(&code));
-        job.failures.iter().all(by_rows)
-            && job.shards.iter().all(has_answered)
+        let truncated = codes.any(|code| DATA_WARNING_CODES.contains(&code));
+        job.failures.iter().all(is_caused_by_data)
+            && job.shards.iter().all(has_responded)
             && sees_warnings
-            && !cut_values
+            && !truncated
     }
 
-    /// Whatever the session's sql_mode: a value that others have stored since must not be cut.
-    async fn run_strictly(&mut self, shard: ShardId, sql: &str) -> Answer {
+    /// Runs `sql` in strict mode, so that values written since the ALTER TABLE are never truncated.
+    async fn run_in_strict_mode(&mut self, shard: ShardId, sql: &str) -> ShardResponse {
         let mut strict = (*self.client.settings.all).clone();
         strict.set("sql_mode", "'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO'");
-        let own = std::mem::replace(&mut self.client.settings.all, self.worker.intern(strict));
-        let done = self.run_on(shard, sql, Ends::WithKill).await;
-        self.client.settings.all = own;
+        let original = std::mem::replace(&mut self.client.settings.all, self.worker.intern(strict));
+        let done = self.run_on(shard, sql, CancelOn::Kill).await;
+        self.client.settings.all = original;
         done
     }
 
-    /// The clauses that make a shard's table what it was, unless the session's character set changes them.
-    async fn way_back(
+    /// Returns the ALTER TABLE clauses that restore a shard's table; `None` if there are none, or if the
+    /// session's character set would corrupt them.
+    async fn revert_clauses(
         &self,
         shard: ShardId,
         name: &TableName,

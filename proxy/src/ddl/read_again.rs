@@ -1,21 +1,21 @@
-//! Tables whose definition changes with a statement that names something else: a trigger, or the table that
-//! their foreign keys refer to.
+//! Refreshes the catalog's definitions of tables that a statement changes indirectly: through a trigger, or
+//! through the parent table of a foreign key.
 
-use super::Change;
-use super::settled::BEHIND_CODE;
+use super::DdlExecutor;
+use super::settled::WARNING_CODE;
 use crate::exec::Run;
-use catalog::{Catalog, Command, Redefined, Rejected, Table, TableName};
-use meta_client::{MetaError, Premise};
-use schema::{is_current, redefined};
+use catalog::{Catalog, Command, DefinitionUpdate, Rejected, Table, TableName};
+use meta_client::{MetaError, Precondition};
+use schema::{is_current, definition_update};
 use sql::ObjectName;
 use sql::cursor::Cursor;
 use std::sync::Arc;
 
-/// How often it is tried while others change the same tables.
+/// The maximum number of attempts while other sessions change the same tables.
 const TRIES_MAX: u32 = 5;
 
-/// Tables that refer to these by foreign keys.
-pub(super) fn referring(catalog: &Catalog, names: &[TableName]) -> Vec<TableName> {
+/// Returns the other tables that reference any of `names` by a foreign key.
+pub(super) fn child_tables(catalog: &Catalog, names: &[TableName]) -> Vec<TableName> {
     let refers = |t: &&Arc<Table>| {
         let mut keys = t.definition.foreign_keys.iter();
         !names.contains(&t.name) && keys.any(|k| names.contains(&k.table))
@@ -24,9 +24,9 @@ pub(super) fn referring(catalog: &Catalog, names: &[TableName]) -> Vec<TableName
     tables.filter(refers).map(|t| t.name.clone()).collect()
 }
 
-impl Change<'_> {
-    /// Tables that a statement about a trigger of this name changes.
-    pub(super) fn with_trigger(&self, trigger: &ObjectName, run: Run<'_>) -> Vec<TableName> {
+impl DdlExecutor<'_> {
+    /// Returns the tables affected by a statement on the named trigger.
+    pub(super) fn tables_of_trigger(&self, trigger: &ObjectName, run: Run<'_>) -> Vec<TableName> {
         let Ok(name) = self.full_name(trigger) else {
             return Vec::new();
         };
@@ -40,31 +40,31 @@ impl Change<'_> {
         let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
         let head = sql::ddl::trigger(cursor);
         out.extend(head.map(|h| TableName {
-            // A trigger is in the database of its table.
+            // A trigger and its table are in the same database.
             database: h.table.database.unwrap_or_else(|| name.database.clone()),
             table: h.table.name,
         }));
         out
     }
 
-    /// Reads tables from their shards again for the catalog. What they are read for is done already, so a
-    /// failure is a warning.
-    pub(super) async fn read_again(&mut self, names: &[TableName]) {
-        if let Err(why) = self.put_definitions(names).await {
-            tracing::warn!(why, "the catalog has an old definition");
+    /// Reloads table definitions from the shards into the catalog. The DDL has already been applied, so a
+    /// failure is only a warning.
+    pub(super) async fn refresh_definitions(&mut self, names: &[TableName]) {
+        if let Err(why) = self.try_refresh_definitions(names).await {
+            tracing::warn!(why, "cannot refresh a table definition in the catalog");
             let text = format!(
-                "the change is made, but the catalog needs `shardctl table refresh`: {why}"
+                "the DDL was applied, but the catalog is outdated; run `shardctl table refresh`: {why}"
             );
-            self.notes.warn(BEHIND_CODE, text);
+            self.notes.warn(WARNING_CODE, text);
         }
     }
 
-    async fn put_definitions(&mut self, names: &[TableName]) -> Result<(), String> {
+    async fn try_refresh_definitions(&mut self, names: &[TableName]) -> Result<(), String> {
         for _ in 0..TRIES_MAX {
             let catalog = self.worker.catalog();
             let (mut tables, mut read) = (Vec::new(), Ok(()));
             for name in names {
-                match self.as_it_is(&catalog, name).await {
+                match self.definition_update(&catalog, name).await {
                     Ok(new) => tables.extend(new),
                     Err(why) => read = Err(format!("{name}: {why}")),
                 }
@@ -73,50 +73,50 @@ impl Change<'_> {
                 return read;
             }
             let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
-            let premise = Premise {
+            let precondition = Precondition {
                 epoch: catalog.epoch,
                 holds: |now: &Catalog| tables.iter().all(|t| is_current(t, &catalog, now)),
-                patience: self.patience(),
+                timeout: self.ddl_timeout(),
             };
             let tables = tables.clone();
             let command = Command::SetDefinitions { tables };
-            match premise.propose(&**meta, user, command).await {
+            match precondition.propose(&**meta, user, command).await {
                 Ok(now) => {
                     self.worker.set_catalog(now);
                     return read;
                 }
-                Err(MetaError::Rejected(Rejected::Epoch { now, .. })) => self.catch_up(now).await,
+                Err(MetaError::Rejected(Rejected::Epoch { now, .. })) => self.wait_for_catalog(now).await,
                 Err(error) => return Err(error.to_string()),
             }
         }
-        Err("others keep changing the table".to_string())
+        Err("other sessions keep changing the table".to_string())
     }
 
-    /// Waits for the catalog of an epoch to come here.
-    async fn catch_up(&self, epoch: u64) {
-        let mut news = self.worker.shared.meta.watch();
+    /// Waits until this proxy has received the catalog of `epoch`.
+    async fn wait_for_catalog(&self, epoch: u64) {
+        let mut updates = self.worker.shared.meta.watch();
         let known =
-            tokio::time::timeout(self.patience(), news.wait_for(|c| c.epoch >= epoch)).await;
+            tokio::time::timeout(self.ddl_timeout(), updates.wait_for(|c| c.epoch >= epoch)).await;
         if let Ok(Ok(catalog)) = known {
             self.worker.set_catalog(catalog.clone());
         }
     }
 
-    /// `None` if the catalog knows it as it is.
-    async fn as_it_is(
+    /// Reads a table's definition from its shard; `None` if the catalog is already up to date.
+    async fn definition_update(
         &mut self,
         catalog: &Catalog,
         name: &TableName,
-    ) -> Result<Option<Redefined>, String> {
+    ) -> Result<Option<DefinitionUpdate>, String> {
         let Some(table) = catalog.tables.get(name) else {
             return Ok(None);
         };
         let Some(shard) = self.shards_of(table).first().copied() else {
             return Ok(None);
         };
-        let read = self.info_of(name, shard).await;
-        let found = read.map_err(|_| "its shard does not answer".to_string())?;
-        let new = redefined(catalog, table, &[(catalog.shard_name(shard), &found)])?;
+        let read = self.read_definition(name, shard).await;
+        let found = read.map_err(|_| "its shard does not respond".to_string())?;
+        let new = definition_update(catalog, table, &[(catalog.shard_name(shard), &found)])?;
         Ok((new.definition != table.definition).then_some(new))
     }
 }

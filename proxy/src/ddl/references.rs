@@ -1,9 +1,9 @@
-//! Foreign keys of new and changed tables: they must find their rows on the shard of the row, and must not
-//! let a server change a sharding key.
+//! Validates the foreign keys of new and altered tables. Parent and child rows must be on the same shard, and
+//! no referential action may change a sharding key.
 
-use super::Change;
-use super::create::Wanted;
-use crate::session::Stop;
+use super::DdlExecutor;
+use super::create::TargetPlacement;
+use crate::session::ExecError;
 use crate::session::settings::is_on;
 use catalog::definition::{Action, ForeignKey};
 use catalog::{Placement, Rejected, Reshard, Table, TableName};
@@ -22,78 +22,78 @@ fn action(a: ReferenceAction) -> Action {
     }
 }
 
-fn crossing(name: &TableName, other: &TableName) -> Stop {
+fn cross_shard_error(name: &TableName, other: &TableName) -> ExecError {
     let (table, other) = (name.to_string(), other.to_string());
-    DdlError::ForeignKey { table, other }.into()
+    DdlError::CrossShardForeignKey { table, other }.into()
 }
 
-impl Change<'_> {
-    /// A foreign key of a table that is not there yet, as far as it can be judged: a shard that does not have
-    /// the other table would refuse its part of the new one.
+impl DdlExecutor<'_> {
+    /// Checks a foreign key as far as possible before its table is created, since a shard without the parent
+    /// table would reject the CREATE TABLE.
     pub(super) fn check_new_reference(
         &self,
         name: &TableName,
-        wanted: &Wanted,
+        requested: &TargetPlacement,
         fk: &ForeignKeyClause,
-    ) -> Result<(), Stop> {
-        match wanted {
-            Wanted::Like(placement) => self.check_foreign_key(name, placement, fk),
-            Wanted::Rule(_) => {
-                let target = self.target(name, fk)?;
+    ) -> Result<(), ExecError> {
+        match requested {
+            TargetPlacement::Fixed(placement) => self.check_foreign_key(name, placement, fk),
+            TargetPlacement::Rule(_) => {
+                let target = self.parent_table(name, fk)?;
                 match self.find(&target).map(|t| t.placement.clone()) {
-                    Some(Placement::Single(_) | Placement::View(_)) => Err(crossing(name, &target)),
-                    None if target != *name => self.missing_target(&target),
+                    Some(Placement::Single(_) | Placement::View(_)) => Err(cross_shard_error(name, &target)),
+                    None if target != *name => self.check_missing_parent(&target),
                     _ => Ok(()),
                 }
             }
         }
     }
 
-    /// A foreign key that ALTER TABLE adds.
+    /// Checks a foreign key of a table whose placement is known, such as one that ALTER TABLE adds.
     pub(super) fn check_foreign_key(
         &self,
         name: &TableName,
         placement: &Placement,
         fk: &ForeignKeyClause,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let key = ForeignKey {
             name: String::new(),
             columns: fk.columns.clone(),
-            table: self.target(name, fk)?,
+            table: self.parent_table(name, fk)?,
             referred: fk.referred.clone(),
             on_update: action(fk.on_update),
             on_delete: action(fk.on_delete),
         };
         if key.table != *name && self.find(&key.table).is_none() {
-            return self.missing_target(&key.table);
+            return self.check_missing_parent(&key.table);
         }
         self.check_reference(name, placement, &key)
     }
 
-    fn target(&self, name: &TableName, fk: &ForeignKeyClause) -> Result<TableName, Stop> {
+    fn parent_table(&self, name: &TableName, fk: &ForeignKeyClause) -> Result<TableName, ExecError> {
         let database = fk.table.database.clone();
         let target = self.full_name(&sql::ObjectName {
             database: database.or_else(|| Some(name.database.clone())),
             name: fk.table.name.clone(),
         })?;
         let catalog = self.worker.catalog();
-        // The key would go on to refer to the copy that does not serve after the switch.
-        let goes = |r: &Reshard| {
-            let mut tables = r.asked.tables.iter();
+        // After the cutover, the key would still reference the retired table.
+        let moves_parent = |r: &Reshard| {
+            let mut tables = r.spec.tables.iter();
             tables.any(|t| t.name == target && t.before != t.after)
         };
-        match catalog.reshards.iter().find(|(_, r)| goes(r)) {
+        match catalog.reshards.iter().find(|(_, r)| moves_parent(r)) {
             Some((id, r)) => {
-                let (object, text) = (target.to_string(), r.asked.text.clone());
-                Err(MetaError::from(Rejected::Moving(id.0, object, text)).into())
+                let (object, text) = (target.to_string(), r.spec.text.clone());
+                Err(MetaError::from(Rejected::Resharding(id.0, object, text)).into())
             }
             None => Ok(target),
         }
     }
 
-    /// A dump makes tables in the order of their names; whether the key stays on one shard is judged when
-    /// the other table comes.
-    fn missing_target(&self, target: &TableName) -> Result<(), Stop> {
+    /// Allows a missing parent table if `foreign_key_checks` is off. Dumps create tables in name order, so
+    /// the key is checked when the parent is created.
+    fn check_missing_parent(&self, target: &TableName) -> Result<(), ExecError> {
         let checks = self.client.settings.all.get("foreign_key_checks");
         match checks.is_none_or(is_on) {
             true => Err(ClientError::no_such_table(&target.database, &target.table).into()),
@@ -101,8 +101,8 @@ impl Change<'_> {
         }
     }
 
-    /// A new table: its own foreign keys, and those of others that have waited for a table of its name.
-    pub(super) fn check_references(&self, table: &Table) -> Result<(), Stop> {
+    /// Checks a new table's own foreign keys, and existing foreign keys that reference its name.
+    pub(super) fn check_references(&self, table: &Table) -> Result<(), ExecError> {
         for key in &table.definition.foreign_keys {
             if key.table == table.name || self.find(&key.table).is_some() {
                 self.check_reference(&table.name, &table.placement, key)?;
@@ -117,7 +117,7 @@ impl Change<'_> {
                     || stays_on_one_shard(&catalog, &other.name, &other.placement, k)
             };
             if !keys.all(stays) {
-                return Err(crossing(&other.name, &table.name));
+                return Err(cross_shard_error(&other.name, &table.name));
             }
         }
         Ok(())
@@ -128,15 +128,15 @@ impl Change<'_> {
         name: &TableName,
         placement: &Placement,
         key: &ForeignKey,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
         if !stays_on_one_shard(&catalog, name, placement, key) {
-            return Err(crossing(name, &key.table));
+            return Err(cross_shard_error(name, &key.table));
         }
         if let Placement::Sharded(s) = placement {
             let checked = server_changes::check_foreign_key(&catalog, name, s, key);
             let table = name.to_string();
-            checked.map_err(|why| DdlError::ServerChangesKey { table, why })?;
+            checked.map_err(|why| DdlError::CascadeChangesKey { table, why })?;
         }
         Ok(())
     }

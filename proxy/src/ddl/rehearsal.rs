@@ -1,26 +1,26 @@
-//! A change that rows of one shard may forbid (a narrower type, a unique key, a CHECK, a foreign key) is
-//! tried on copies first. The shard that refuses there goes first in earnest: it gives the server's own
-//! error, and nothing has been done anywhere.
+//! Validates an ALTER TABLE that existing rows may violate (a narrower type, a unique key, a CHECK, a foreign
+//! key) on temporary copies of the table. The shard that fails validation runs the real statement first, so
+//! the client gets the server's own error and no shard is changed.
 
-use super::Change;
-use super::progress::{Running, is_of_rows};
+use super::DdlExecutor;
+use super::progress::{ActiveJob, is_data_error};
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::settings::is_on;
-use crate::session::waiting::unless_ended;
+use crate::session::waiting::cancellable;
 use catalog::{SameName, ShardId, Table, TableName};
 use errors::DdlError;
-use router::plan::ddl::rehearsal::for_copy;
+use router::plan::ddl::rehearsal::for_validation_table;
 use router::traits::is_word;
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
 use sql::{Op, Token, TokenKind};
 
-/// Larger tables are not copied for it: what shards have done is put back then (`put_back.rs`).
+/// Larger tables are not copied for validation; a partially applied change is reverted instead.
 const COPY_BYTES_MAX: u64 = 1 << 30;
 
-/// Words of changes that rows can forbid.
-const OF_ROWS: [&str; 9] = [
+/// Keywords of changes that existing rows can violate.
+const DATA_DEPENDENT_KEYWORDS: [&str; 9] = [
     "MODIFY",
     "CHANGE",
     "UNIQUE",
@@ -43,49 +43,50 @@ pub(super) fn depends_on_rows(table: &Table, actions: &[AlterAction], run: Run<'
     let opens = |t: &Token| t.kind == TokenKind::Op(Op::LParen);
     let computes =
         |w: &[Token]| opens(&w[1]) && (opens(&w[0]) || is_word(run.text, w[0], b"DEFAULT"));
-    // A unique key that loses a column stays one of the others.
+    // A unique key that loses a column remains unique over its other columns.
     let keys = &table.definition.unique_keys;
     let is_part = |a: &AlterAction| match a {
         AlterAction::Column(c) => keys.iter().any(|k| k.has(c) || !k.partial.is_empty()),
         _ => false,
     };
-    OF_ROWS.into_iter().any(has)
+    DATA_DEPENDENT_KEYWORDS.into_iter().any(has)
         || run.lexed.tokens.windows(2).any(computes)
         || has("DROP") && actions.iter().any(is_part)
 }
 
-impl Change<'_> {
-    /// Refuses to make a column AUTO_INCREMENT where each shard would number rows by itself.
-    pub(super) async fn check_numbered(&self, table: &Table, column: &str) -> Result<(), Stop> {
+impl DdlExecutor<'_> {
+    /// Refuses to make a column AUTO_INCREMENT if each shard would number existing rows independently.
+    pub(super) async fn check_add_auto_increment(&self, table: &Table, column: &str) -> Result<(), ExecError> {
         let shards = self.shards_of(table);
         let known = table.definition.column(column);
-        // The rows of such a column keep their values; of one that is not there, a server has the error.
+        // An AUTO_INCREMENT column keeps its values; for an unknown column the server reports the error.
         if shards.len() < 2 || known.is_none_or(|c| c.auto_increment) {
             return Ok(());
         }
         for shard in shards {
-            let asked = async {
-                let mut conn = self.connect_strongest(shard).await?;
+            let query = async {
+                let mut conn = self.connect_privileged(shard).await?;
                 let zero_is_value = self.client.settings.zero_is_value;
-                conn.has_unnumbered((&table.name, column), zero_is_value)
+                conn.has_rows_without_id((&table.name, column), zero_is_value)
                     .await
             };
-            if unless_ended(&self.worker, self.io, &self.client.info, asked).await?? {
+            if cancellable(&self.worker, self.io, &self.client.info, query).await?? {
                 let table = table.name.to_string();
-                return Err(DdlError::NewIds { table }.into());
+                return Err(DdlError::AddAutoIncrement { table }.into());
             }
         }
         Ok(())
     }
 
-    /// Refuses to change ids that no shard can check for duplicates, where values that do not fit are cut.
-    pub(super) async fn check_ids_are_kept(
+    /// Refuses to redefine an id column if values could be truncated, because no shard could detect the
+    /// resulting duplicates.
+    pub(super) async fn check_ids_not_truncated(
         &self,
         table: &Table,
         column: &str,
         actions: &[AlterAction],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
         let Some(&shard) = self.shards_of(table).first().filter(|_| is_id) else {
             return Ok(());
@@ -93,7 +94,7 @@ impl Change<'_> {
         let mode = match self.client.settings.all.get("sql_mode") {
             Some(mode) => mode.to_string(),
             None => {
-                let mut conn = self.connect_strongest(shard).await?;
+                let mut conn = self.connect_privileged(shard).await?;
                 conn.global_variable("sql_mode").await?
             }
         };
@@ -106,24 +107,24 @@ impl Change<'_> {
         });
         if let (Some(tokens), None) = (redefining.next(), redefining.next())
             && let Some((old, new)) = self.redefined((table, column, true), tokens, run).await?
-            && schema::key::keeps_integers(&old, &new)
+            && schema::key::preserves_integer_range(&old, &new)
         {
             return Ok(());
         }
         let (table, column) = (table.name.to_string(), column.to_string());
-        Err(DdlError::IdsMayBeCut { table, column }.into())
+        Err(DdlError::IdsMayBeTruncated { table, column }.into())
     }
 
-    /// Puts the first shard whose rows forbid the statement in front of the others.
-    pub(super) async fn refusing_first(
+    /// Moves the first shard whose rows violate the statement to the front of the job.
+    pub(super) async fn validate_on_shards(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         table: &Table,
         actions: &[AlterAction],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let shards = job.pending();
-        // The session's own locks would be waited for.
+        // This would wait for the session's own locks.
         if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
         }
@@ -135,16 +136,16 @@ impl Change<'_> {
             })
             .collect();
         for shard in shards {
-            let tried = self.refuses(shard, table, (&keys, actions), run);
-            match unless_ended(&self.worker, self.io, &self.client.info, tried).await {
+            let validation = self.fails_validation(shard, table, (&keys, actions), run);
+            match cancellable(&self.worker, self.io, &self.client.info, validation).await {
                 Ok(Ok(true)) => {
                     job.put_first(shard);
                     return Ok(());
                 }
                 Ok(Ok(false)) => {}
-                // The statement itself will show what is wrong there.
+                // The real statement will report the problem.
                 Ok(Err(error)) => {
-                    tracing::debug!(%error, table = %table.name, "not tried on a copy");
+                    tracing::debug!(%error, table = %table.name, "cannot validate ALTER TABLE");
                 }
                 Err(ended) => {
                     self.abandon_job(job).await?;
@@ -155,7 +156,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    async fn refuses(
+    async fn fails_validation(
         &self,
         shard: ShardId,
         table: &Table,
@@ -164,7 +165,7 @@ impl Change<'_> {
     ) -> Result<bool, ShardError> {
         let checked = self.client.settings.all.get("foreign_key_checks");
         if !keys.is_empty() && checked.is_none_or(is_on) {
-            let mut conn = self.connect_strongest(shard).await?;
+            let mut conn = self.connect_privileged(shard).await?;
             for key in keys {
                 let database = key.table.database.as_deref();
                 let database = database.unwrap_or(&table.name.database);
@@ -179,14 +180,14 @@ impl Change<'_> {
         if !depends_on_rows(table, actions, run) {
             return Ok(false);
         }
-        // The client's own text runs with its user's rights alone.
-        let login = match self.login_of_change(shard) {
+        // SQL from the client runs only with the user's own privileges.
+        let login = match self.statement_login(shard) {
             Some(login) => login?,
             None => self.worker.pool(shard)?.login.clone(),
         };
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
-        if !conn.hide_by_copy(table, COPY_BYTES_MAX).await? {
+        if !conn.shadow_with_copy(table, COPY_BYTES_MAX).await? {
             return Ok(false);
         }
         let (settings, database) = (
@@ -194,9 +195,9 @@ impl Change<'_> {
             self.client.database.on_servers(),
         );
         conn.use_session(settings, database).await?;
-        let text = for_copy(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let text = for_validation_table(run.text, &run.lexed.tokens, self.client.settings.mode);
         match conn.run(&String::from_utf8_lossy(&text)).await {
-            Err(ShardError::Server { err, .. }) => Ok(is_of_rows(&err)),
+            Err(ShardError::Server { err, .. }) => Ok(is_data_error(&err)),
             other => other.map(|_| false),
         }
     }

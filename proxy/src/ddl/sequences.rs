@@ -1,27 +1,28 @@
-//! To MariaDB a sequence is a table. The catalog knows none: they are on their database's default shard.
+//! DROP TABLE and RENAME TABLE of MariaDB sequences, which the server treats as tables. Sequences are not in
+//! the catalog; they live on their database's default shard.
 
-use super::Change;
+use super::DdlExecutor;
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::TableName;
 use catalog::job::Effect;
 use router::plan::ddl::steps::JobStep;
 use router::plan::ddl::text::SchemaObject;
 use sql::ObjectName;
 
-impl Change<'_> {
-    /// DROP TABLE of a sequence; false if there is none of this name.
-    pub(super) async fn drop_sequence(&mut self, name: &TableName) -> Result<bool, Stop> {
+impl DdlExecutor<'_> {
+    /// Drops a sequence named in DROP TABLE. Returns false if there is no such sequence.
+    pub(super) async fn drop_sequence(&mut self, name: &TableName) -> Result<bool, ExecError> {
         let sql = SchemaObject::Sequence.drop_if_exists(&name.quoted());
         self.change_sequence(vec![name.clone()], sql).await
     }
 
-    /// RENAME TABLE of a sequence in its database; false if it is none.
+    /// Renames a sequence within its database. Returns false if the source is not a sequence.
     pub(super) async fn rename_sequence(
         &mut self,
         (from, to): &(ObjectName, ObjectName),
         run: Run<'_>,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, ExecError> {
         let (from, to) = (self.full_name(from)?, self.full_name(to)?);
         if self.find(&from).is_some() || self.find(&to).is_some() || from.database != to.database {
             return Ok(false);
@@ -30,27 +31,27 @@ impl Change<'_> {
         self.change_sequence(vec![from, to], sql).await
     }
 
-    /// Runs the statement if the first of its objects is a sequence.
+    /// Runs the statement if its first object is a sequence, and returns whether it is.
     async fn change_sequence(
         &mut self,
         objects: Vec<TableName>,
         sql: String,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, ExecError> {
         let name = &objects[0];
-        let home = self
-            .began
+        let default_shard = self
+            .initial_catalog
             .databases
             .get(&name.database)
             .map(|d| d.default_shard);
-        let Some(home) = home.filter(|_| self.worker.flavor.get().mariadb) else {
+        let Some(default_shard) = default_shard.filter(|_| self.worker.flavor.get().mariadb) else {
             return Ok(false);
         };
         let branch = self
             .branches
-            .acquire_to_read(&self.worker, self.client, home, false);
-        let is_there = branch.await?.conn()?.has_sequence(name).await?;
-        if is_there {
-            let shards = vec![home];
+            .acquire_to_read(&self.worker, self.client, default_shard, false);
+        let exists = branch.await?.conn()?.has_sequence(name).await?;
+        if exists {
+            let shards = vec![default_shard];
             self.step(
                 JobStep {
                     objects,
@@ -61,6 +62,6 @@ impl Change<'_> {
             )
             .await?;
         }
-        Ok(is_there)
+        Ok(exists)
     }
 }

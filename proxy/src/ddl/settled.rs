@@ -1,38 +1,38 @@
-//! Before and after a change of structure: who still plans by the catalog before it.
+//! The epoch barrier before and after a schema change: waits until no proxy plans with an older catalog.
 
-use super::Change;
-use crate::session::Stop;
-use crate::session::waiting::unless_ended;
+use super::DdlExecutor;
+use crate::session::ExecError;
+use crate::session::waiting::cancellable;
 use catalog::{Placement, TableName};
 use errors::{ClientError, DdlError};
-use peers::{NotReached, Wanted};
+use peers::{BarrierError, BarrierTarget};
 use std::time::Duration;
 
-/// lock_wait_timeout of a session that has not set it, as MariaDB's.
+/// The `lock_wait_timeout` of a session that has not set it, in seconds; MariaDB's default.
 const LOCK_WAIT_S: u64 = 86_400;
-/// ER_UNKNOWN_ERROR: there is none for a proxy that does not follow.
-pub(super) const BEHIND_CODE: &str = "1105";
+/// ER_UNKNOWN_ERROR: servers have no warning code for a lagging proxy.
+pub(super) const WARNING_CODE: &str = "1105";
 
-impl Change<'_> {
-    /// Waits until every proxy plans by this epoch and no statement on the objects uses an older one, or says
-    /// who stands in the way.
-    pub(super) async fn settled(&mut self, epoch: u64, objects: &[TableName]) -> Result<(), Stop> {
-        let is_single = |name| {
+impl DdlExecutor<'_> {
+    /// Waits until every proxy plans with this epoch and no statement on `objects` uses an older one. The
+    /// error names the blocking proxy or session.
+    pub(super) async fn await_epoch(&mut self, epoch: u64, objects: &[TableName]) -> Result<(), ExecError> {
+        let is_unsharded = |name| {
             self.find(name)
                 .is_some_and(|t| matches!(t.placement, Placement::Single(_)))
         };
         let limit = self.lock_wait_timeout();
-        // Statements that wait for the session's own locks do not end before it lets go. The way of those on
-        // a single table does not depend on its structure.
+        // Statements blocked by this session's LOCK TABLES cannot finish until it unlocks. The routing of an
+        // unsharded table does not depend on its schema, so its statements need not be awaited.
         let reached = match self.is_under_locks() {
-            true if objects.iter().all(is_single) => self.wait(epoch, &[], limit),
-            true => self.wait(epoch, objects, limit.min(self.patience())),
-            false => self.wait(epoch, objects, limit),
+            true if objects.iter().all(is_unsharded) => self.run_barrier(epoch, &[], limit),
+            true => self.run_barrier(epoch, objects, limit.min(self.ddl_timeout())),
+            false => self.run_barrier(epoch, objects, limit),
         };
         let refused: ClientError = match reached.await? {
             Ok(()) => return Ok(()),
-            Err(NotReached::InUse { proxy, statement }) => DdlError::StillUsed {
-                objects: objects.iter().map(shown).collect(),
+            Err(BarrierError::InUse { proxy, statement }) => DdlError::ObjectInUse {
+                objects: objects.iter().map(display_name).collect(),
                 proxy,
                 session: statement.session,
                 seconds: statement.for_ms / 1_000,
@@ -45,36 +45,36 @@ impl Change<'_> {
         Err(refused.into())
     }
 
-    /// Waits until every proxy plans by this epoch, so that the next statement of any session sees the
-    /// change. It is made already: who does not follow is a warning.
-    pub(super) async fn followed(&mut self, epoch: u64) {
-        // KILL comes too late.
-        let Ok(Err(why)) = self.wait(epoch, &[], Duration::ZERO).await else {
+    /// Waits until every proxy plans with this epoch, so that any session's next statement sees the change.
+    /// The change is already committed, so a lagging proxy is only a warning.
+    pub(super) async fn await_propagation(&mut self, epoch: u64) {
+        // It is too late for KILL to have an effect.
+        let Ok(Err(why)) = self.run_barrier(epoch, &[], Duration::ZERO).await else {
             return;
         };
-        tracing::warn!(%why, epoch, "a proxy has not taken a change of structure over");
-        let text = format!("the change is made, but not everybody knows it yet: {why}");
-        self.notes.warn(BEHIND_CODE, text);
+        tracing::warn!(%why, epoch, "a proxy has not received a schema change");
+        let text = format!("the change was applied, but not all proxies have received it yet: {why}");
+        self.notes.warn(WARNING_CODE, text);
     }
 
-    async fn wait(
+    async fn run_barrier(
         &self,
         epoch: u64,
         objects: &[TableName],
         statements: Duration,
-    ) -> Result<Result<(), NotReached>, Stop> {
+    ) -> Result<Result<(), BarrierError>, ExecError> {
         let peers = &self.worker.shared.peers;
-        let wanted = Wanted {
+        let wanted = BarrierTarget {
             epoch,
             tables: objects.to_vec(),
             except: Some(self.client.info.id),
         };
-        let reached = peers.wait_for_epoch(&wanted, peers.patience(statements));
-        unless_ended(&self.worker, self.io, &self.client.info, reached).await
+        let reached = peers.wait_for_epoch(&wanted, peers.timeouts(statements));
+        cancellable(&self.worker, self.io, &self.client.info, reached).await
     }
 
-    /// How long it waits for what is no lock.
-    pub(super) fn patience(&self) -> Duration {
+    /// The timeout for waits other than lock waits (`ddl_wait_ms`).
+    pub(super) fn ddl_timeout(&self) -> Duration {
         Duration::from_millis(self.worker.shared.config.ddl_wait_ms)
     }
 
@@ -85,8 +85,8 @@ impl Change<'_> {
     }
 }
 
-/// A table, or a database.
-fn shown(object: &TableName) -> String {
+/// The name of a table or database for messages.
+fn display_name(object: &TableName) -> String {
     match object.table.is_empty() {
         true => object.database.clone(),
         false => object.to_string(),

@@ -1,18 +1,18 @@
-//! The way of a statement that changes structure: to one connection, or to a job.
+//! Dispatches a DDL statement, either to a single connection or to a job.
 
 use super::{
-    Change, answer, forced, from_query, from_session, maintain, routine, temporary, turn,
+    DdlExecutor, send_ok, forced, from_query, from_session, maintain, routine, temporary, turn,
     under_locks,
 };
-use crate::exec::statement_variables::while_set;
+use crate::exec::statement_variables::run_with_variables;
 use crate::exec::{self, Run, default_shard, leased, transaction};
-use crate::session::turns::Turns;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::turns::DdlState;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::{Placement, ShardId, Table};
 use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
 use router::analyze::unknown_call::stored_calls;
-use router::names::{Common, named};
+use router::names::{CommonPlacement, referenced_tables};
 use router::plan::Pin;
 use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
@@ -20,68 +20,68 @@ use sql::splice::Splices;
 use tokio::time::Instant;
 use wire::reply::OkPacket;
 
-/// Runs a DDL statement, when no other session works on its objects.
-pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
+/// Runs a DDL statement once no other session is running DDL on its objects.
+pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     let cursor = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
     let Some(seconds) = sql::ddl::lock_wait_seconds(cursor) else {
         return run_with_retries(s, ddl, run).await;
     };
     // The timeout also bounds the wait for other proxies, which is never zero.
     let timeout = [("lock_wait_timeout".to_string(), seconds.max(1).to_string())];
-    while_set(s, &timeout.into(), async |s| {
+    run_with_variables(s, &timeout.into(), async |s| {
         run_with_retries(s, ddl, run).await
     })
     .await
 }
 
 /// Runs the statement, and plans it again whenever it had to wait for a DDL lock.
-async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
-    let until = Instant::now() + turn::patience(s);
-    s.client.turns = Turns::default();
-    let mut done = in_turn(s, ddl, run).await;
-    Box::pin(forced::end_way_back(s, (ddl, run), &done, until)).await?;
+async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
+    let deadline = Instant::now() + turn::wait_timeout(s);
+    s.client.ddl = DdlState::default();
+    let mut done = run_attempt(s, ddl, run).await;
+    Box::pin(forced::close_rollback_window(s, (ddl, run), &done, deadline)).await?;
     while done.is_err()
-        && let Some(met) = s.client.turns.met.take()
+        && let Some(conflict) = s.client.ddl.conflict.take()
     {
-        Box::pin(turn::wait(s, &met, until)).await?;
+        Box::pin(turn::wait(s, &conflict, deadline)).await?;
         let catalog = s.worker.catalog();
-        let (plan, lexed) = exec::plan_again(&s.worker, &s.client, &catalog, run.text, run.lexed);
+        let (plan, lexed) = exec::replan(&s.worker, &s.client, &catalog, run.text, run.lexed);
         s.client.authorize(&catalog, &plan.privileges)?;
         let Plan::Ddl(planned) = &plan.plan else {
             return done;
         };
-        let again = Run {
+        let retry = Run {
             lexed: &lexed,
             plan: &plan,
             catalog: &catalog,
             ..run
         };
-        s.client.turns = Turns::default();
-        done = Box::pin(in_turn(s, &planned.ddl, again)).await;
+        s.client.ddl = DdlState::default();
+        done = Box::pin(run_attempt(s, &planned.ddl, retry)).await;
     }
     done
 }
 
-/// Runs it once; the session's `turns` say why it has to begin anew, if it has.
-async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
+/// Makes one attempt. If the statement must be retried, the reason is left in the session's DDL state.
+async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     check_sources(s, ddl, run)?;
     if let Some(done) = temporary::run(s, ddl, run).await {
         return done;
     }
-    // It may have been admitted as a statement about temporary tables.
+    // The statement may have been admitted on the assumption that it targets temporary tables.
     s.client.authorize(run.catalog, &run.plan.privileges)?;
     if std::str::from_utf8(run.text).is_err() {
-        return Err(DdlError::TextNotUtf8.into());
+        return Err(DdlError::DdlNotUtf8.into());
     }
     check_syntax(s, ddl, run).await?;
-    if s.branches.locked().next().is_some() && under_locks::stands_still(s, ddl, run)? {
+    if s.branches.locked().next().is_some() && under_locks::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);
         return Ok(Outcome::nothing());
     }
-    if let Some(done) = on_one_shard(s, ddl, run).await {
+    if let Some(done) = run_special(s, ddl, run).await {
         return done;
     }
-    // DDL commits what is open, before it starts.
+    // DDL causes an implicit commit.
     transaction::commit_all(s).await?;
     s.branches.close_handlers();
     if let Ddl::CreateTable(t) = ddl
@@ -90,29 +90,29 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
         return done;
     }
     if let Ddl::CreateTable(t) = ddl
-        && run.plan.traits.writes_user_variables
+        && run.plan.flags.writes_user_variables
     {
-        let home = run
+        let owner = run
             .catalog
             .default_shard(t.table.database.as_deref().or(s.client.database.name()));
-        let home = home.ok_or_else(router::plan::no_shards)?;
-        let made = Box::pin(from_session::run(s, t, home, run)).await;
-        return made.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
+        let owner = owner.ok_or_else(router::plan::no_shards)?;
+        let created = Box::pin(from_session::run(s, t, owner, run)).await;
+        return created.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
     }
     let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
     if has_query {
-        check_reach(s, run)?;
+        check_indirect_access(s, run)?;
     }
-    let mut change = Change::of(s);
-    change.has_query = has_query;
-    change.run(ddl, run).await?;
-    let Change { ok, notes, .. } = change;
-    Ok(answer(s, ok, notes, run))
+    let mut executor = DdlExecutor::of(s);
+    executor.has_query = has_query;
+    executor.run(ddl, run).await?;
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
 }
 
-/// A shard would let a query read a table that is still being made.
-fn check_sources(s: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {
-    let (made, query) = match ddl {
+/// Refuses a query that reads a table that is still being created, which the shard itself would allow.
+fn check_sources(s: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
+    let (target, query) = match ddl {
         Ddl::CreateTable(t) => (&t.table, t.query),
         Ddl::CreateView { view, query, .. } => (view, Some(*query)),
         _ => return Ok(()),
@@ -120,34 +120,34 @@ fn check_sources(s: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {
     let tokens = query
         .and_then(|at| run.lexed.tokens.get(at..))
         .unwrap_or_default();
-    match named(run.catalog, s.client.database.name(), run.text, tokens).pending {
-        // The statement may take up its own job.
-        Some(t) if t.table != made.name => {
+    match referenced_tables(run.catalog, s.client.database.name(), run.text, tokens).pending {
+        // The statement may be resuming its own job.
+        Some(t) if t.table != target.name => {
             Err(ClientError::no_such_table(&t.database, &t.table).into())
         }
         _ => Ok(()),
     }
 }
 
-/// The query of CREATE TABLE ... SELECT runs with the account for structure, which has the rows wherever its
-/// user has `ddl`. Through a view or a function it could reach some that the user has no right to.
-fn check_reach(s: &Session, run: Run<'_>) -> Result<(), Stop> {
+/// Prevents privilege escalation in CREATE TABLE ... SELECT. The query runs with the DDL account, which can
+/// access rows wherever the user has `ddl`, so a view or function could reach rows that the user may not.
+fn check_indirect_access(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
     let database = s.client.database.name();
-    let names = named(run.catalog, database, run.text, &run.lexed.tokens);
+    let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
     let mut calls = stored_calls(run.text, &run.lexed.tokens, s.worker.flavor.get());
     let is_indirect = calls.next().is_some() || names.tables.iter().any(|t| t.is_view());
-    match is_indirect && !s.client.rights(run.catalog).has_rows_of_its_structure() {
-        true => Err(DdlError::SelectBeyondRights.into()),
+    match is_indirect && !s.client.privileges(run.catalog).ddl_implies_row_access() {
+        true => Err(DdlError::SelectNeedsPrivileges.into()),
         false => Ok(()),
     }
 }
 
-/// Errors of a server that cannot read a statement, also for a name that is there twice, and for a character
-/// set or (on MariaDB) a type that it does not know.
-const UNREADABLE: [u16; 5] = [1064, 1149, 1066, 1115, 4161];
+/// Error codes with which the server's parser rejects a statement: syntax errors, a duplicate name, an
+/// unknown character set, or (on MariaDB) an unknown type.
+const PARSE_ERROR_CODES: [u16; 5] = [1064, 1149, 1066, 1115, 4161];
 
-/// What a server cannot read ends no transaction: if one is open, it is asked before that.
-async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {
+/// Checks the syntax on a shard if a transaction is open: a parse error must not cause an implicit commit.
+async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
     let Some(shard) = s.branches.iter().find(|b| b.open).map(|b| b.shard) else {
         return Ok(());
     };
@@ -165,14 +165,14 @@ async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), St
     let conn = branch.await?.conn()?;
     match conn.prepare(&text).await? {
         Ok(prepared) => conn.queue_close(prepared.id),
-        Err(err) if UNREADABLE.contains(&err.code) => return Err(Stop::Server(err)),
+        Err(err) if PARSE_ERROR_CODES.contains(&err.code) => return Err(ExecError::Server(err)),
         Err(_) => {}
     }
     Ok(())
 }
 
-/// DDL that one shard alone answers; `None` if it is a job.
-async fn on_one_shard(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done> {
+/// Runs the kinds of DDL that have their own execution path; `None` if the statement runs as a regular job.
+async fn run_special(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<ExecResult> {
     match ddl {
         Ddl::CreateTable(t) if t.temporary => Some(temporary_table(s, t, run).await),
         Ddl::DropTable {
@@ -184,30 +184,30 @@ async fn on_one_shard(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done> 
     }
 }
 
-async fn on_database_shard(s: &mut Session, run: Run<'_>) -> Done {
+async fn on_database_shard(s: &mut Session, run: Run<'_>) -> ExecResult {
     let shard = default_shard(s, run.catalog)?;
     leased::run(s, shard, None, run).await
 }
 
-/// A temporary table lives on one connection, which stays with the session.
-async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Done {
+/// Creates a temporary table, which pins its connection to the session.
+async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> ExecResult {
     let database = s.client.database.name();
-    let names = named(run.catalog, database, run.text, &run.lexed.tokens);
-    let home = default_shard(s, run.catalog)?;
+    let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
+    let owner = default_shard(s, run.catalog)?;
     router::stored_locks::check_temporary(run.catalog, database, (run.text, &run.lexed.tokens))?;
-    match names.common() {
-        Common::Nothing | Common::Reference => {}
-        Common::OneShard(shard) if shard == home => {}
-        // Every shard knows what the table looks like.
-        _ if t.like.is_some() && names.tables.iter().all(|t| is_on(t, home)) => {}
+    match names.common_placement() {
+        CommonPlacement::NoTables | CommonPlacement::Reference => {}
+        CommonPlacement::OneShard(shard) if shard == owner => {}
+        // The source table's definition is available on this shard.
+        _ if t.like.is_some() && names.tables.iter().all(|t| is_on(t, owner)) => {}
         _ => {
-            temporary::check_name(s, t, home)?;
-            let made = Box::pin(from_query::run_temporary(s, t, home, run)).await;
-            return made.unwrap_or_else(|| Err(DdlError::TemporaryApart.into()));
+            temporary::check_name(s, t, owner)?;
+            let created = Box::pin(from_query::run_temporary(s, t, owner, run)).await;
+            return created.unwrap_or_else(|| Err(DdlError::TemporaryTableShard.into()));
         }
     }
-    temporary::check_name(s, t, home)?;
-    leased::run(s, home, Some(Pin::TemporaryTables), run).await
+    temporary::check_name(s, t, owner)?;
+    leased::run(s, owner, Some(Pin::TemporaryTables), run).await
 }
 
 fn is_on(table: &Table, shard: ShardId) -> bool {

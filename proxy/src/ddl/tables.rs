@@ -1,76 +1,76 @@
-//! Dropping, renaming and emptying tables; databases.
+//! DROP, RENAME and TRUNCATE TABLE, and CREATE, ALTER and DROP DATABASE.
 
-use super::Change;
+use super::DdlExecutor;
 use super::progress::exchanges_names;
-use super::read_again::referring;
+use super::read_again::child_tables;
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, TableName};
-use errors::{ClientError, DdlError, NameError, RightsError};
-use router::plan::ddl::alter::check_unused;
+use errors::{ClientError, DdlError, NameError, PrivilegeError};
+use router::plan::ddl::alter::check_not_used_by_triggers;
 use router::plan::ddl::rename::Renames;
 use router::plan::ddl::steps::{self, JobStep};
-use schema::users::Spread;
-use shard::account::Manager;
+use schema::users::TableDistribution;
+use shard::account::ManagementConn;
 use sql::ObjectName;
 use sql::splice::Splices;
 use std::ops::Range;
 
-/// A table goes behind those whose triggers use it: a DROP can stop midway, and no trigger must stay with a
-/// name that anything could get.
-fn in_order_of_dropping(
+/// Orders tables so that each is dropped after the tables whose triggers use it. A DROP can stop midway, and
+/// must not leave a trigger that refers to a name another table could take.
+fn order_by_triggers(
     catalog: &catalog::Catalog,
-    mut left: Vec<TableName>,
-) -> Result<Vec<TableName>, Stop> {
+    mut remaining: Vec<TableName>,
+) -> Result<Vec<TableName>, ExecError> {
     let mut order = Vec::new();
-    while let Some(first) = left.first() {
+    while let Some(first) = remaining.first() {
         let unused = |name: &TableName| {
             let gone = [&order[..], std::slice::from_ref(name)].concat();
-            check_unused(catalog, name, &gone)
+            check_not_used_by_triggers(catalog, name, &gone)
         };
-        let next = left.iter().position(|name| unused(name).is_ok());
+        let next = remaining.iter().position(|name| unused(name).is_ok());
         if next.is_none() {
             unused(first)?;
         }
-        order.push(left.remove(next.unwrap_or(0)));
+        order.push(remaining.remove(next.unwrap_or(0)));
     }
     Ok(order)
 }
 
-/// MySQL drops all tables or none, in whatever order they refer to each other. So one that a table which
-/// stays refers to is tried first, and the others go behind those that refer to them.
-fn refused_first(catalog: &catalog::Catalog, mut left: Vec<TableName>) -> Vec<TableName> {
-    let children = |name: &TableName| referring(catalog, std::slice::from_ref(name));
-    let is_held = |name: &TableName| children(name).iter().any(|c| !left.contains(c));
-    let mut order: Vec<TableName> = left.iter().filter(|n| is_held(n)).cloned().collect();
-    left.retain(|name| !order.contains(name));
-    while !left.is_empty() {
+/// Orders tables to imitate MySQL, which drops all or none regardless of foreign keys among them. Tables
+/// referenced by a table that stays come first, so they fail early; then children precede their parents.
+fn order_by_foreign_keys(catalog: &catalog::Catalog, mut remaining: Vec<TableName>) -> Vec<TableName> {
+    let children = |name: &TableName| child_tables(catalog, std::slice::from_ref(name));
+    let is_referenced = |name: &TableName| children(name).iter().any(|c| !remaining.contains(c));
+    let mut order: Vec<TableName> = remaining.iter().filter(|n| is_referenced(n)).cloned().collect();
+    remaining.retain(|name| !order.contains(name));
+    while !remaining.is_empty() {
         let is_free = |name: &TableName| {
             children(name)
                 .iter()
-                .all(|c| c == name || !left.contains(c))
+                .all(|c| c == name || !remaining.contains(c))
         };
-        let next = left.iter().position(is_free).unwrap_or(0);
-        order.push(left.remove(next));
+        let next = remaining.iter().position(is_free).unwrap_or(0);
+        order.push(remaining.remove(next));
     }
     order
 }
 
-impl Change<'_> {
-    /// The names of a DROP of tables or `views`. No server drops anything if one is there twice, nor MySQL
-    /// if one is missing.
-    pub(super) fn to_drop(
+impl DdlExecutor<'_> {
+    /// Resolves the names in DROP TABLE or (with `views`) DROP VIEW. Like the server, fails before dropping
+    /// anything if a name is repeated or, on MySQL, missing.
+    pub(super) fn names_to_drop(
         &self,
         objects: &[ObjectName],
         views: bool,
         if_exists: bool,
-    ) -> Result<Vec<TableName>, Stop> {
+    ) -> Result<Vec<TableName>, ExecError> {
         let mut names = Vec::new();
         for object in objects {
             let name = self.full_name(object)?;
             if names.contains(&name) {
-                return Err(NameError::NamedTwice { table: name.table }.into());
+                return Err(NameError::DuplicateTableName { table: name.table }.into());
             }
             names.push(name);
         }
@@ -87,14 +87,14 @@ impl Change<'_> {
         &mut self,
         tables: &[ObjectName],
         if_exists: bool,
-    ) -> Result<(), Stop> {
-        let mut names = self.to_drop(tables, false, if_exists)?;
+    ) -> Result<(), ExecError> {
+        let mut names = self.names_to_drop(tables, false, if_exists)?;
         let mariadb = self.worker.flavor.get().mariadb;
         if !mariadb {
-            names = refused_first(&self.worker.catalog(), names);
+            names = order_by_foreign_keys(&self.worker.catalog(), names);
         }
         let (mut missing, mut views) = (Vec::new(), Vec::new());
-        for name in in_order_of_dropping(&self.worker.catalog(), names)? {
+        for name in order_by_triggers(&self.worker.catalog(), names)? {
             let Some(entry) = self.find(&name) else {
                 if !self.drop_sequence(&name).await? {
                     missing.push(name);
@@ -109,22 +109,22 @@ impl Change<'_> {
                 continue;
             }
             let step = steps::drop_table(&self.worker.catalog(), &entry);
-            self.step_on_held(step, Effect::DropTables(vec![name]))
+            self.step_with_locks(step, Effect::DropTables(vec![name]))
                 .await?;
         }
-        self.missing(&views, if_exists, |view| NameError::IsView { view })?;
-        self.missing(&missing, if_exists, |tables| NameError::UnknownTables {
+        self.report_missing(&views, if_exists, |view| NameError::IsView { view })?;
+        self.report_missing(&missing, if_exists, |tables| NameError::UnknownTables {
             tables,
         })
     }
 
-    /// The error of names that are not there, or a note of each under IF EXISTS.
-    pub(super) fn missing(
+    /// Fails if any names are missing or, with IF EXISTS, adds a note for each.
+    pub(super) fn report_missing(
         &mut self,
         missing: &[TableName],
         if_exists: bool,
         error: impl Fn(String) -> NameError,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         if missing.is_empty() {
             return Ok(());
         }
@@ -136,10 +136,10 @@ impl Change<'_> {
         Err(error(names.collect::<Vec<_>>().join(",")).into())
     }
 
-    pub(super) async fn truncate(&mut self, table: &ObjectName) -> Result<(), Stop> {
+    pub(super) async fn truncate(&mut self, table: &ObjectName) -> Result<(), ExecError> {
         let (_, entry) = self.table(table)?;
         let step = steps::truncate(&self.worker.catalog(), &entry);
-        self.step_on_held(step, Effect::Nothing).await
+        self.step_with_locks(step, Effect::Nothing).await
     }
 
     pub(super) async fn rename_tables(
@@ -147,7 +147,7 @@ impl Change<'_> {
         pairs: &[(ObjectName, ObjectName)],
         if_exists: bool,
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         if let [pair] = pairs
             && self.rename_sequence(pair, run).await?
         {
@@ -156,7 +156,7 @@ impl Change<'_> {
         let named = pairs
             .iter()
             .map(|(from, to)| Ok((self.full_name(from)?, self.full_name(to)?)));
-        let named = named.collect::<Result<_, Stop>>()?;
+        let named = named.collect::<Result<_, ExecError>>()?;
         let Renames {
             pairs: renames,
             placements,
@@ -179,17 +179,18 @@ impl Change<'_> {
             sql,
         };
         self.rename(step, renames, &placements).await?;
-        self.renamed(names).await;
+        self.refresh_renamed(names).await;
         Ok(())
     }
 
-    /// Runs a RENAME. No view or routine may have waited for one of the new names.
+    /// Runs a RENAME job. Fails if an existing view or stored program would be broken by one of the new
+    /// names.
     pub(super) async fn rename(
         &mut self,
         step: JobStep,
         renames: Vec<(TableName, TableName)>,
         placements: &[(TableName, Placement)],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let mut job = self
             .start_job(&step.sql, step.objects, &step.shards)
             .await?;
@@ -197,29 +198,29 @@ impl Change<'_> {
             return Err(self.exchange_in_doubt(&job, n));
         }
         for (name, placement) in placements {
-            let spread = Spread::of(placement);
-            self.check_users(&job, name, spread, &step.shards).await?;
+            let spread = TableDistribution::of(placement);
+            self.check_dependents(&job, name, spread, &step.shards).await?;
         }
         let tables = renames.iter().map(|(from, _)| from).filter(|t| {
             let known = self.find(t);
             known.is_some_and(|t| !t.is_view())
         });
         let tables: Vec<_> = tables.cloned().collect();
-        // Who says NOWAIT is not made to wait by us either.
+        // With NOWAIT, the proxy must not wait for locks either.
         let waits = !step.sql.to_ascii_uppercase().contains("NOWAIT");
         if waits && !tables.is_empty() {
-            self.hold(&job, &tables, (&step.shards, true)).await?;
+            self.lock_for_job(&job, &tables, (&step.shards, true)).await?;
         }
         let done = self.run_job(&mut job, &step.sql).await;
-        self.held.clear();
+        self.table_locks.clear();
         done?;
         self.finish_job(&job, Effect::Rename(renames)).await
     }
 
-    /// A server gives foreign keys that it named itself other names with their table.
-    pub(super) async fn renamed(&mut self, mut names: Vec<TableName>) {
-        names.extend(referring(&self.worker.catalog(), &names));
-        self.read_again(&names).await;
+    /// Refreshes renamed tables and their children: the server also renames auto-named foreign keys.
+    pub(super) async fn refresh_renamed(&mut self, mut names: Vec<TableName>) {
+        names.extend(child_tables(&self.worker.catalog(), &names));
+        self.refresh_definitions(&names).await;
     }
 
     pub(super) async fn create_database(
@@ -228,16 +229,16 @@ impl Change<'_> {
         if_not_exists: bool,
         shard: Option<&(Range<usize>, String)>,
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
         let is_own =
-            router::scope::is_of_shards(name) || router::virtual_tables::is_own(&catalog, name);
+            router::scope::is_reserved_database(name) || router::virtual_tables::is_own(&catalog, name);
         if is_own || catalog.databases.contains_key(name) {
             let database = name.to_string();
             let exists = NameError::DatabaseExists { database };
             if if_not_exists {
                 self.notes.note(&exists.into());
-                // MySQL counts the database, MariaDB does not.
+                // MySQL reports one affected row here, MariaDB none.
                 self.ok.affected_rows = u64::from(!self.worker.flavor.get().mariadb);
                 return Ok(());
             }
@@ -263,44 +264,44 @@ impl Change<'_> {
         let objects = vec![TableName::new(name, "")];
         let shards = catalog.shard_ids();
         let mut job = self.start_job(&sql, objects, &shards).await?;
-        // A proxy that starts now finds the job in the catalog and counts the database as there.
-        if let Err(e) = self.open_to_accounts(&shards, name).await {
+        // A proxy that starts now sees the job in the catalog and treats the database as existing.
+        if let Err(e) = self.grant_to_accounts(&shards, name).await {
             self.abandon_unless_begun(&job).await?;
             return Err(e);
         }
         self.run_job(&mut job, &sql).await?;
-        self.share_default(&mut job, name, default_shard).await?;
+        self.sync_default_collation(&mut job, name, default_shard).await?;
         self.finish_job(&job, effect).await
     }
 
-    /// Lets the accounts of all proxies into a database.
-    async fn open_to_accounts(&self, shards: &[ShardId], database: &str) -> Result<(), Stop> {
+    /// Grants the shard accounts of all proxies access to a database.
+    async fn grant_to_accounts(&self, shards: &[ShardId], database: &str) -> Result<(), ExecError> {
         for shard in shards {
-            if let Some(login) = self.manager_of(*shard) {
-                Manager::connect(&login).await?.grant_all(database).await?;
+            if let Some(login) = self.management_login(*shard) {
+                ManagementConn::connect(&login).await?.grant_all(database).await?;
             }
         }
         Ok(())
     }
 
-    /// Takes the rights in a dropped database away. One that stays is no danger, only untidy.
-    async fn close_to_accounts(&self, shards: &[ShardId], database: &str) {
+    /// Revokes the privileges on a dropped database. Failures are only logged: leftover grants are harmless.
+    async fn revoke_from_accounts(&self, shards: &[ShardId], database: &str) {
         for shard in shards {
-            let Some(login) = self.manager_of(*shard) else {
+            let Some(login) = self.management_login(*shard) else {
                 continue;
             };
-            let revoked = async { Manager::connect(&login).await?.revoke_all(database).await };
+            let revoked = async { ManagementConn::connect(&login).await?.revoke_all(database).await };
             if let Err(error) = revoked.await {
-                tracing::warn!(%error, database, "rights in a dropped database stay");
+                tracing::warn!(%error, database, "cannot revoke privileges on a dropped database");
             }
         }
     }
 
-    pub(super) async fn drop_database(&mut self, name: &str, if_exists: bool) -> Result<(), Stop> {
+    pub(super) async fn drop_database(&mut self, name: &str, if_exists: bool) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
         if router::scope::is_system_schema(name) {
             let database = name.to_string();
-            return Err(RightsError::SystemDatabase { database }.into());
+            return Err(PrivilegeError::SystemDatabase { database }.into());
         }
         if !catalog.databases.contains_key(name) {
             let database = name.to_string();
@@ -314,14 +315,14 @@ impl Change<'_> {
         let step = steps::drop_database(&catalog, name);
         let shards = step.shards.clone();
         let effect = Effect::DropDatabase(name.to_string());
-        // The job runs without the database that it drops.
+        // The job must not use the database that it drops as its current database.
         let current = self.client.database.take_if(name);
         let dropped = self.step(step, effect).await;
         if dropped.is_err() {
-            self.client.database.put_back(current);
+            self.client.database.restore(current);
         }
         dropped?;
-        self.close_to_accounts(&shards, name).await;
+        self.revoke_from_accounts(&shards, name).await;
         Ok(())
     }
 
@@ -329,7 +330,7 @@ impl Change<'_> {
         &mut self,
         name: Option<&str>,
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let database = name
             .or(self.client.database.name())
             .ok_or_else(ClientError::no_database)?;
@@ -341,7 +342,7 @@ impl Change<'_> {
             .await?;
         self.run_job(&mut job, &step.sql).await?;
         if let Some(known) = catalog.databases.get(&database) {
-            self.share_default(&mut job, &database, known.default_shard)
+            self.sync_default_collation(&mut job, &database, known.default_shard)
                 .await?;
         }
         self.finish_job(&job, Effect::Nothing).await

@@ -1,11 +1,11 @@
-//! Temporary tables: a statement about one goes to the connection that it lives on, and hits it rather than
-//! the permanent table of its name, as on one server.
+//! DDL on temporary tables. A statement runs on the connection that owns the table, which shadows a permanent
+//! table of the same name, as on a single server.
 
-use super::{Change, from_query, from_session};
+use super::{DdlExecutor, from_query, from_session};
 use crate::exec::request::Request;
-use crate::exec::temporary::{definition, homes, named};
+use crate::exec::temporary::{definition, owning_shards, existing_tables};
 use crate::exec::{Run, leased, transaction};
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
 use router::plan::ddl::text::{NewTable, rename_table};
@@ -13,13 +13,13 @@ use sql::ddl::{AlterAction, CreateTable, Ddl};
 use sql::ident::name_of;
 use sql::{ObjectName, Op, TokenKind};
 
-/// The shard where the session has the temporary tables that a statement is about, or may have some. Stored
-/// code can have made them on any that it ran on.
-async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, Stop> {
-    let shards = homes(s);
+/// Returns the shard on which the session has, or may have, the statement's temporary tables. Stored programs
+/// can create them on any shard they run on.
+async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecError> {
+    let shards = owning_shards(s);
     if shards.len() > 1 {
         for shard in &shards {
-            for table in named(ddl) {
+            for table in existing_tables(ddl) {
                 if definition(s, *shard, table).await?.is_some() {
                     return Ok(Some(*shard));
                 }
@@ -29,8 +29,8 @@ async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, Stop> {
     Ok(shards.first().copied())
 }
 
-/// Runs a statement about temporary tables; `None` if it is about none.
-pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done> {
+/// Runs a statement that involves temporary tables; `None` if it involves none.
+pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<ExecResult> {
     let shard = match shard_of(s, ddl).await {
         Ok(shard) => shard?,
         Err(stop) => return Some(Err(stop)),
@@ -39,17 +39,17 @@ pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done
         Ddl::DropTable {
             temporary: true, ..
         } => return Some(leased::run(s, shard, None, run).await),
-        Ddl::DropTable { tables, .. } => about(s, shard, tables.iter(), ddl, run).await,
-        // MySQL renames permanent tables alone.
+        Ddl::DropTable { tables, .. } => run_if_temporary(s, shard, tables.iter(), ddl, run).await,
+        // MySQL's RENAME TABLE applies to permanent tables only.
         Ddl::RenameTable { pairs, .. } if s.worker.flavor.get().mariadb => {
-            about(s, shard, pairs.iter().map(|(from, _)| from), ddl, run).await
+            run_if_temporary(s, shard, pairs.iter().map(|(from, _)| from), ddl, run).await
         }
         Ddl::AlterTable { table, .. }
         | Ddl::Truncate(table)
         | Ddl::CreateIndex { table, .. }
-        | Ddl::DropIndex(table) => about(s, shard, std::iter::once(table), ddl, run).await,
-        Ddl::CreateTable(t) if !t.temporary => copy(s, shard, t, run).await,
-        Ddl::CreateView { .. } => used(s, shard, run)
+        | Ddl::DropIndex(table) => run_if_temporary(s, shard, std::iter::once(table), ddl, run).await,
+        Ddl::CreateTable(t) if !t.temporary => create_from_temporary(s, shard, t, run).await,
+        Ddl::CreateView { .. } => reject_temporary_use(s, shard, run)
             .await
             .and_then(|refusal| refusal.map_or(Ok(None), Err)),
         _ => return None,
@@ -61,13 +61,13 @@ pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done
     }
 }
 
-async fn about<'t>(
+async fn run_if_temporary<'t>(
     s: &mut Session,
     shard: ShardId,
     tables: impl Iterator<Item = &'t ObjectName>,
     ddl: &Ddl,
     run: Run<'_>,
-) -> Result<Option<Done>, Stop> {
+) -> Result<Option<ExecResult>, ExecError> {
     let (mut temporary, mut permanent) = (Vec::new(), Vec::new());
     for table in tables {
         match definition(s, shard, table).await? {
@@ -86,39 +86,39 @@ async fn about<'t>(
         let text = rename_table(&table.quoted(), &to.quoted());
         let request = Request::Query(text.as_bytes().into());
         return Ok(Some(
-            leased::run_request(s, shard, (request, None, run.plan.traits), run).await,
+            leased::run_request(s, shard, (request, None, run.plan.flags), run).await,
         ));
     }
     if permanent.is_empty() {
         return Ok(Some(leased::run(s, shard, None, run).await));
     }
     let Ddl::DropTable { if_exists, .. } = ddl else {
-        return Err(DdlError::TemporaryApart.into());
+        return Err(DdlError::TemporaryTableShard.into());
     };
-    // Permanent ones first: if that fails, nothing is gone.
-    let mut change = Change::of(s);
-    change.drop_tables(&permanent, *if_exists).await?;
-    let Change { ok, notes, .. } = change;
+    // Drop the permanent tables first: if that fails, the temporary ones are still intact.
+    let mut executor = DdlExecutor::of(s);
+    executor.drop_tables(&permanent, *if_exists).await?;
+    let DdlExecutor { ok, notes, .. } = executor;
     let names: Vec<_> = temporary.iter().map(|t| t.quoted()).collect();
     let conn = s.branches.held(shard)?.conn()?;
     conn.drop_temporary_tables(&names).await?;
-    Ok(Some(Ok(super::answer(s, ok, notes, run))))
+    Ok(Some(Ok(super::send_ok(s, ok, notes, run))))
 }
 
-/// CREATE TABLE ... LIKE a temporary table, as a definition of its own. Rows of one can be copied only on its
-/// connection.
-async fn copy(
+/// Creates a permanent table from a temporary one. LIKE is expanded to the full definition; rows can be
+/// copied only on the connection that owns the temporary table.
+async fn create_from_temporary(
     s: &mut Session,
     shard: ShardId,
     t: &CreateTable,
     run: Run<'_>,
-) -> Result<Option<Done>, Stop> {
+) -> Result<Option<ExecResult>, ExecError> {
     let Some(like) = &t.like else {
         if t.query.is_some()
-            && let Some(refusal) = used(s, shard, run).await?
+            && let Some(refusal) = reject_temporary_use(s, shard, run).await?
         {
-            let made = Box::pin(from_session::run(s, t, shard, run)).await;
-            return made.map(Some).ok_or(refusal);
+            let created = Box::pin(from_session::run(s, t, shard, run)).await;
+            return created.map(Some).ok_or(refusal);
         }
         return Ok(None);
     };
@@ -126,8 +126,8 @@ async fn copy(
         return Ok(None);
     };
     if schema::exact::may_be_inexact(&definition) {
-        let like = Change::of(s).full_name(like)?;
-        // A transaction may not be allowed the temporary table that this takes.
+        let like = DdlExecutor::of(s).full_name(like)?;
+        // Reading the exact definition needs a temporary table, which a transaction may not allow.
         transaction::commit_all(s).await?;
         let conn = s
             .branches
@@ -142,16 +142,16 @@ async fn copy(
         if_not_exists: t.if_not_exists,
     };
     let mode = s.client.settings.mode;
-    let definition = schema::for_mode(schema::shown::behind_name(&definition), mode);
+    let definition = schema::for_mode(schema::shown::table_body(&definition), mode);
     let definition = from_query::with_rule(&definition, t, run);
     let text = new.text(&t.table.quoted(), &definition);
     transaction::commit_all(s).await?;
     let (ok, notes) = from_query::create(s, &text, run).await?;
-    Ok(Some(Ok(super::answer(s, ok, notes, run))))
+    Ok(Some(Ok(super::send_ok(s, ok, notes, run))))
 }
 
-/// The error for a statement that uses a temporary table, which other connections do not see.
-async fn used(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<Option<Stop>, Stop> {
+/// Returns an error if the statement uses a temporary table, which other connections cannot see.
+async fn reject_temporary_use(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<Option<ExecError>, ExecError> {
     let tokens = &run.lexed.tokens;
     let name = |at: usize| name_of(run.text, tokens[at]);
     let object = |at: usize| {
@@ -172,16 +172,16 @@ async fn used(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<Option<St
     Ok(None)
 }
 
-/// A temporary table that hid a table of several shards would be seen on one of them only.
-pub(super) fn check_name(s: &mut Session, t: &CreateTable, home: ShardId) -> Result<(), Stop> {
-    let change = Change::of(s);
-    let hidden = change
+/// Refuses a temporary table that would shadow a table stored on other shards, where it would not be visible.
+pub(super) fn check_name(s: &mut Session, t: &CreateTable, owner: ShardId) -> Result<(), ExecError> {
+    let executor = DdlExecutor::of(s);
+    let hidden = executor
         .full_name(&t.table)
         .ok()
-        .and_then(|n| change.find(&n));
+        .and_then(|n| executor.find(&n));
     match hidden.map(|t| t.placement.clone()) {
         None | Some(Placement::View(_)) => Ok(()),
-        Some(Placement::Single(shard)) if shard == home => Ok(()),
-        Some(_) => Err(DdlError::TemporaryApart.into()),
+        Some(Placement::Single(shard)) if shard == owner => Ok(()),
+        Some(_) => Err(DdlError::TemporaryTableShard.into()),
     }
 }

@@ -1,14 +1,14 @@
-//! One session at a time changes the structure of an object. The others wait, as a server's wait for its
-//! metadata lock, and begin anew: what they planned by may be another table by then.
+//! The DDL lock: only one session at a time may change an object's schema. Other sessions wait, as for a
+//! metadata lock, and then restart their statement, because the table they planned for may have changed.
 //!
-//! A named lock on a shard says who works. It ends with the session, and with the accounts of a proxy that
-//! has lost its place, so that a job whose lock is free is driven by nobody.
+//! The lock is a named lock on a shard. It is released when the session ends or when a fenced proxy's
+//! accounts are dropped, so a job whose lock is free has no session running it.
 
-use super::Change;
+use super::DdlExecutor;
 use crate::exec::Run;
-use crate::session::turns::Met;
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::turns::DdlConflict;
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use catalog::{Catalog, JobId, Rejected, ShardId, TableName};
 use errors::MetadataError;
 use meta_client::MetaError;
@@ -19,35 +19,35 @@ use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a server is asked for a lock at once: a session that is ended meanwhile is noticed behind it.
-const ASKED_S: u64 = 1;
-/// Pause before a statement begins anew.
-const NEWS: Duration = Duration::from_millis(10);
-/// A change may take days, and its lock is idle meanwhile: a year, the most that servers take.
-const IDLE: &str = "wait_timeout = 31536000";
+/// The timeout of one GET_LOCK call, in seconds. A killed session is noticed between calls.
+const GET_LOCK_TIMEOUT_S: u64 = 1;
+/// The pause before a statement restarts.
+const RESTART_PAUSE: Duration = Duration::from_millis(10);
+/// DDL can take days while the lock's connection is idle, so use the server's maximum of one year.
+const IDLE_TIMEOUT_SETTING: &str = "wait_timeout = 31536000";
 
-/// What a session has while it changes objects.
+/// A held DDL lock: the connection that owns the named lock.
 #[derive(Default)]
-pub(super) struct Turn(Cell<Option<ServerConn>>);
+pub(super) struct DdlLock(Cell<Option<ServerConn>>);
 
-impl Turn {
-    /// Lets others work.
-    pub(super) async fn end(&self) {
+impl DdlLock {
+    /// Releases the lock.
+    pub(super) async fn release(&self) {
         if let Some(mut conn) = self.0.take() {
-            // Else the server takes it back when the connection is gone.
+            // On failure, the server releases the lock when the connection closes.
             let _ = conn.release_locks().await;
         }
     }
 }
 
-/// The name of the lock of whoever changes these objects. Clients cannot guess it.
-fn lock_of(catalog: &Catalog, objects: &[TableName]) -> String {
+/// The name of the DDL lock for these objects. Clients cannot guess it.
+fn lock_name(catalog: &Catalog, objects: &[TableName]) -> String {
     let names = objects.iter().map(TableName::to_string);
     let all = names.collect::<Vec<_>>().join(",").to_lowercase();
     format!("ddl {} {all}", catalog.cluster)
 }
 
-fn shown(objects: &[TableName]) -> String {
+fn display_name(objects: &[TableName]) -> String {
     let object = objects.first();
     object.map_or_else(String::new, |o| match o.table.is_empty() {
         true => o.database.clone(),
@@ -55,11 +55,11 @@ fn shown(objects: &[TableName]) -> String {
     })
 }
 
-fn busy(object: String) -> Stop {
-    MetadataError::StructureLocked { object }.into()
+fn lock_timeout(object: String) -> ExecError {
+    MetadataError::DdlLockTimeout { object }.into()
 }
 
-/// True if an object is another one in a later catalog.
+/// Returns true if an object differs between two catalogs.
 fn has_changed(before: &Catalog, now: &Catalog, object: &TableName) -> bool {
     match object.table.is_empty() {
         true => before.databases.get(&object.database) != now.databases.get(&object.database),
@@ -67,96 +67,96 @@ fn has_changed(before: &Catalog, now: &Catalog, object: &TableName) -> bool {
     }
 }
 
-impl Change<'_> {
-    /// The session's turn to change objects; an error, with the reason in the session's `turns`, if it has
-    /// to wait or to begin anew first.
-    pub(super) async fn take_turn(
+impl DdlExecutor<'_> {
+    /// Acquires the DDL lock for `objects`. If the statement must first wait or restart, fails and leaves the
+    /// reason in the session's DDL state.
+    pub(super) async fn acquire_ddl_lock(
         &mut self,
         objects: &[TableName],
         shard: Option<&ShardId>,
-    ) -> Result<Turn, Stop> {
+    ) -> Result<DdlLock, ExecError> {
         let Some(&shard) = shard else {
-            return Ok(Turn::default());
+            return Ok(DdlLock::default());
         };
-        let lock = lock_of(&self.began, objects);
-        let until = Instant::now() + self.lock_wait_timeout();
+        let lock = lock_name(&self.initial_catalog, objects);
+        let deadline = Instant::now() + self.lock_wait_timeout();
         let conn = loop {
-            let asked = self.ask_for(shard, &lock);
-            let asked = unless_ended(&self.worker, self.io, &self.client.info, asked);
-            if let Some(conn) = asked.await?? {
+            let request = self.try_get_lock(shard, &lock);
+            let request = cancellable(&self.worker, self.io, &self.client.info, request);
+            if let Some(conn) = request.await?? {
                 break conn;
             }
-            let object = shown(objects);
-            let met = Met::Worker {
+            let object = display_name(objects);
+            let conflict = DdlConflict::Locked {
                 shard,
                 lock: lock.clone(),
                 object,
             };
-            if self.client.turns.changed.is_empty() {
-                self.client.turns.met = Some(met);
-                return Err(busy(shown(objects)));
+            if self.client.ddl.changed.is_empty() {
+                self.client.ddl.conflict = Some(conflict);
+                return Err(lock_timeout(display_name(objects)));
             }
-            self.wait_for(&met, until).await?;
+            self.wait_for(&conflict, deadline).await?;
         };
-        if self.is_planned_otherwise(objects) {
-            // What is partly done goes no further by a plan that does not hold any more.
-            let begins_anew = self.client.turns.changed.is_empty();
-            self.client.turns.met = begins_anew.then_some(Met::Changed);
-            return Err(busy(shown(objects)));
+        if self.is_plan_stale(objects) {
+            // A partially applied statement can neither restart nor continue with a stale plan.
+            let can_restart = self.client.ddl.changed.is_empty();
+            self.client.ddl.conflict = can_restart.then_some(DdlConflict::Changed);
+            return Err(lock_timeout(display_name(objects)));
         }
-        Ok(Turn(Cell::new(Some(conn))))
+        Ok(DdlLock(Cell::new(Some(conn))))
     }
 
-    /// True if others have changed objects since the statement was planned. The worker has the catalog of
-    /// now then.
-    fn is_planned_otherwise(&self, objects: &[TableName]) -> bool {
+    /// Returns true if other sessions have changed any of `objects` since the statement was planned. Also
+    /// updates the worker to the latest catalog.
+    fn is_plan_stale(&self, objects: &[TableName]) -> bool {
         let now = self.worker.shared.meta.watch().borrow().clone();
-        let own = &self.client.turns.changed;
+        let own = &self.client.ddl.changed;
         let mut others = objects.iter().filter(|o| !own.contains(o));
-        let is_other = others.any(|o| has_changed(&self.began, &now, o));
+        let is_stale = others.any(|o| has_changed(&self.initial_catalog, &now, o));
         self.worker.set_catalog(now);
-        is_other
+        is_stale
     }
 
-    /// A connection that has the lock; `None` if another has it.
-    async fn ask_for(&self, shard: ShardId, lock: &str) -> Result<Option<ServerConn>, ShardError> {
+    /// Tries to take the named lock. Returns the connection that holds it, or `None` if it is in use.
+    async fn try_get_lock(&self, shard: ShardId, lock: &str) -> Result<Option<ServerConn>, ShardError> {
         let mut conn = self.connect_own(shard).await?;
-        conn.set_session(IDLE).await?;
+        conn.set_session(IDLE_TIMEOUT_SETTING).await?;
         Ok(conn.get_lock(lock, 0).await?.then_some(conn))
     }
 
-    /// With the process's own account, which ends when the proxy has lost its place.
+    /// Connects with the proxy's own account, which is dropped when the proxy is fenced.
     async fn connect_own(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
         let login = self.worker.pool(shard)?.login.with_account(AccountId::OWN);
         ServerConn::connect(&login, self.client.class, self.worker.fresh.clone(), 1).await
     }
 
-    /// Notes that a job in the way is one that a session works on, if it is. The caller has its own turn to
-    /// change `objects` by a lock on `own`.
-    pub(super) async fn note_worker(
+    /// Records a conflict if a session is running the blocking `job`. The caller holds the DDL lock for
+    /// `objects` on shard `own`.
+    pub(super) async fn record_conflict(
         &mut self,
         job: JobId,
         (objects, own): (&[TableName], Option<&ShardId>),
     ) {
         let catalog = self.worker.shared.meta.watch().borrow().clone();
         let Some(job) = catalog.jobs.get(&job) else {
-            self.client.turns.met = Some(Met::Changed);
+            self.client.ddl.conflict = Some(DdlConflict::Changed);
             return;
         };
         let Some((shard, _)) = job.progress().into_iter().next() else {
             return;
         };
-        // It would have the lock that this session has got.
+        // That job's lock is the one this session holds, so nobody is running it.
         if job.objects == objects && own == Some(&shard) {
             return;
         }
-        let (lock, object) = (lock_of(&catalog, &job.objects), shown(&job.objects));
-        let asked = async {
+        let (lock, object) = (lock_name(&catalog, &job.objects), display_name(&job.objects));
+        let request = async {
             let mut conn = self.connect_own(shard).await?;
             conn.is_lock_taken(&lock).await
         };
-        if asked.await.unwrap_or(false) {
-            self.client.turns.met = Some(Met::Worker {
+        if request.await.unwrap_or(false) {
+            self.client.ddl.conflict = Some(DdlConflict::Locked {
                 shard,
                 lock,
                 object,
@@ -164,98 +164,98 @@ impl Change<'_> {
         }
     }
 
-    /// No job works on the objects; if a session does, it is waited for.
+    /// Fails if a job exists for the objects. If a session is running it, the statement waits and restarts.
     pub(super) async fn check_free(
         &mut self,
         objects: &[TableName],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
-        let is_free = run.catalog.check_free(objects);
+    ) -> Result<(), ExecError> {
+        let is_free = run.catalog.check_unlocked(objects);
         if let Err(Rejected::Busy(job, ..)) = &is_free {
-            self.note_worker(JobId(*job), (&[], None)).await;
+            self.record_conflict(JobId(*job), (&[], None)).await;
         }
         Ok(is_free.map_err(MetaError::from)?)
     }
 
-    /// After a refusal for the sake of a job: true if the session that works on it was waited for, where the
-    /// statement cannot begin anew.
-    pub(super) async fn has_waited(&mut self, objects: &[TableName]) -> Result<bool, Stop> {
-        if self.client.turns.changed.is_empty() {
+    /// Waits for the session whose job blocked this one, if the statement can no longer restart. Returns true
+    /// if it waited.
+    pub(super) async fn wait_for_blocking_job(&mut self, objects: &[TableName]) -> Result<bool, ExecError> {
+        if self.client.ddl.changed.is_empty() {
             return Ok(false);
         }
-        let Some(met) = self.client.turns.met.take() else {
+        let Some(conflict) = self.client.ddl.conflict.take() else {
             return Ok(false);
         };
-        let until = Instant::now() + self.lock_wait_timeout();
-        self.wait_for(&met, until).await?;
-        match self.is_planned_otherwise(objects) {
-            true => Err(busy(shown(objects))),
+        let deadline = Instant::now() + self.lock_wait_timeout();
+        self.wait_for(&conflict, deadline).await?;
+        match self.is_plan_stale(objects) {
+            true => Err(lock_timeout(display_name(objects))),
             false => Ok(true),
         }
     }
 
-    /// Waits for whoever works on the objects, as long as the session waits for locks.
-    async fn wait_for(&self, met: &Met, until: Instant) -> Result<(), Stop> {
-        let Met::Worker {
+    /// Waits until the conflict is over, at most until `deadline`.
+    async fn wait_for(&self, conflict: &DdlConflict, deadline: Instant) -> Result<(), ExecError> {
+        let DdlConflict::Locked {
             shard,
             lock,
             object,
-        } = met
+        } = conflict
         else {
-            // The news may be on their way here.
-            tokio::time::sleep(NEWS).await;
-            return match Instant::now() < until {
+            // The catalog update may still be on its way to this proxy.
+            tokio::time::sleep(RESTART_PAUSE).await;
+            return match Instant::now() < deadline {
                 true => Ok(()),
-                false => Err(busy("the object".to_string())),
+                false => Err(lock_timeout("the object".to_string())),
             };
         };
-        // Who works may wait for what this session has locked.
+        // The lock holder may be waiting for this session's LOCK TABLES.
         if self.is_under_locks() {
-            return Err(busy(object.clone()));
+            return Err(lock_timeout(object.clone()));
         }
         let waited = async {
             let mut conn = self.connect_own(*shard).await?;
-            while Instant::now() < until {
-                if conn.get_lock(lock, ASKED_S).await? {
+            while Instant::now() < deadline {
+                if conn.get_lock(lock, GET_LOCK_TIMEOUT_S).await? {
                     conn.release_locks().await?;
                     return Ok::<_, ShardError>(true);
                 }
             }
             Ok(false)
         };
-        match unless_ended(&self.worker, self.io, &self.client.info, waited).await?? {
+        match cancellable(&self.worker, self.io, &self.client.info, waited).await?? {
             true => Ok(()),
-            false => Err(busy(object.clone())),
+            false => Err(lock_timeout(object.clone())),
         }
     }
 }
 
-/// Refuses to give a job up that a session works on.
-pub(super) async fn check_left(s: &mut Session, job: JobId) -> Result<(), Stop> {
-    let mut change = Change::of(s);
-    change.note_worker(job, (&[], None)).await;
-    // A statement that was just refused has its lock until the server notices that its connection is gone.
-    let until = Instant::now() + Duration::from_secs(ASKED_S);
-    // Not where cancelling drops a table: its session may have finished it by then.
-    let catalog = change.worker.catalog();
+/// Refuses to cancel a job that a session is running.
+pub(super) async fn check_not_running(s: &mut Session, job: JobId) -> Result<(), ExecError> {
+    let mut executor = DdlExecutor::of(s);
+    executor.record_conflict(job, (&[], None)).await;
+    // A statement that has just failed holds its lock until the server notices the closed connection.
+    let deadline = Instant::now() + Duration::from_secs(GET_LOCK_TIMEOUT_S);
+    // Do not wait if cancelling drops a table: its session may have completed the table by then.
+    let catalog = executor.worker.catalog();
     let may_wait = catalog.jobs.get(&job).is_some_and(|job| !is_filling(job));
-    match change.client.turns.met.take() {
-        Some(Met::Worker { object, .. }) if !may_wait => Err(busy(object)),
-        Some(met @ Met::Worker { .. }) => change.wait_for(&met, until).await,
+    match executor.client.ddl.conflict.take() {
+        Some(DdlConflict::Locked { object, .. }) if !may_wait => Err(lock_timeout(object)),
+        Some(conflict @ DdlConflict::Locked { .. }) => executor.wait_for(&conflict, deadline).await,
         _ => Ok(()),
     }
 }
 
-/// Waits for what was met; then the statement begins anew.
-pub(super) async fn wait(s: &mut Session, met: &Met, until: Instant) -> Result<(), Stop> {
-    let change = Change::of(s);
-    change.wait_for(met, until).await?;
-    let now = change.worker.shared.meta.watch().borrow().clone();
-    change.worker.set_catalog(now);
+/// Waits for a conflict to end and loads the latest catalog, so that the statement can restart.
+pub(super) async fn wait(s: &mut Session, conflict: &DdlConflict, deadline: Instant) -> Result<(), ExecError> {
+    let executor = DdlExecutor::of(s);
+    executor.wait_for(conflict, deadline).await?;
+    let now = executor.worker.shared.meta.watch().borrow().clone();
+    executor.worker.set_catalog(now);
     Ok(())
 }
 
-/// How long a session waits for its turn.
-pub(super) fn patience(s: &mut Session) -> Duration {
-    Change::of(s).lock_wait_timeout()
+/// How long the session waits for a DDL lock.
+pub(super) fn wait_timeout(s: &mut Session) -> Duration {
+    DdlExecutor::of(s).lock_wait_timeout()
 }

@@ -1,13 +1,14 @@
-//! A new table that gets its rows from the proxy. Its job lasts until they are committed, so it enters the
-//! catalog with all of them or never; meanwhile the session that fills it is the only one that knows it.
+//! The job of a CREATE TABLE ... SELECT whose rows are written by the proxy. The job lasts until the rows are
+//! committed, so the table enters the catalog complete or not at all. Until then only the creating session
+//! can see it.
 
-use super::on_shard::Ends;
-use super::progress::Running;
-use super::turn::Turn;
-use super::{Change, exists};
+use super::on_shard::CancelOn;
+use super::progress::ActiveJob;
+use super::turn::DdlLock;
+use super::{DdlExecutor, table_exists_error};
 use crate::exec::{Run, transaction};
-use crate::session::turns::Met;
-use crate::session::{Done, Session, Stop};
+use crate::session::turns::DdlConflict;
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::job::Effect;
 use catalog::{Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
 use errors::{ClientError, DdlError};
@@ -16,67 +17,68 @@ use router::plan::ddl::text::SchemaObject;
 use sql::ddl::CreateTable;
 use txn::TransactionMode;
 
-/// A table that is on its shards, and in no catalog.
-pub(super) struct Unfilled {
-    job: Running,
+/// A table that exists on its shards but is not in the catalog yet.
+pub(super) struct PendingTable {
+    job: ActiveJob,
     pub table: Table,
 }
 
-impl Change<'_> {
-    /// Makes the table of `run`, which has no query, for the client's `statement`, which has one.
-    pub(super) async fn make_unfilled(
+impl DdlExecutor<'_> {
+    /// Creates the empty table. `run` is the CREATE TABLE without the query; `statement` is the client's
+    /// text.
+    pub(super) async fn start_pending_table(
         &mut self,
         t: &CreateTable,
         statement: &[u8],
         run: Run<'_>,
-    ) -> Result<Unfilled, Stop> {
+    ) -> Result<PendingTable, ExecError> {
         let name = self.full_name(&t.table)?;
         if !run.catalog.databases.contains_key(&name.database) {
             return Err(ClientError::unknown_database(&name.database).into());
         }
         if self.find(&name).is_some() {
-            // Made meanwhile: the statement begins anew, and finds what IF NOT EXISTS and the like ask for.
-            self.client.turns.met = Some(Met::Changed);
-            return Err(exists(&name).into());
+            // Created concurrently: restart the statement, which then honors IF NOT EXISTS and the like.
+            self.client.ddl.conflict = Some(DdlConflict::Changed);
+            return Err(table_exists_error(&name).into());
         }
-        let (sql, (shards, by)) = self.text_and_place(t, &name, run).await?;
+        let (sql, (shards, target)) = self.sql_and_placement(t, &name, run).await?;
         self.check_charsets(&sql, &shards).await?;
         let statement = filling(&String::from_utf8_lossy(statement));
         let mut job = self
             .start_job(&statement, vec![name.clone()], &shards)
             .await?;
         if job.resumed {
-            // Nobody knows which rows it has got.
-            self.drop_unfilled(&mut job).await?;
+            // It is unknown which rows the earlier attempt wrote.
+            self.drop_pending_table(&mut job).await?;
             job = self
                 .start_job(&statement, vec![name.clone()], &shards)
                 .await?;
         }
-        self.check_users(&job, &name, by.spread(), &shards).await?;
-        let made = async {
-            // From here on, whatever has this name on a shard is the job's to drop.
-            if !self.shards_with(&name, &shards).await?.is_empty() {
-                return Err(exists(&name).into());
+        self.check_dependents(&job, &name, target.spread(), &shards).await?;
+        let create = async {
+            // After this check, any table of this name on a shard belongs to the job and may be dropped.
+            if !self.shards_with_table(&name, &shards).await?.is_empty() {
+                return Err(table_exists_error(&name).into());
             }
             self.run_job(&mut job, &sql).await?;
-            let mut table = self.table_entry(&name, by, shards[0], None).await?;
-            // It draws ids before the catalog could number it. No table has the number of a job.
+            let mut table = self.table_entry(&name, target, shards[0], None).await?;
+            // The table needs a sequence before the catalog assigns its id. Job ids are never table ids.
             table.id = TableId(job.id.0);
             self.check_references(&table)?;
-            self.raise_ids(&table, run).await?;
+            self.raise_auto_increment(&table, run).await?;
             Ok(table)
         };
-        match made.await {
-            Ok(table) => Ok(Unfilled { job, table }),
+        match create.await {
+            Ok(table) => Ok(PendingTable { job, table }),
             Err(stop) => {
-                self.give_up(&mut job).await;
+                self.discard_pending_table(&mut job).await;
                 Err(stop)
             }
         }
     }
 
-    /// Drops the table of a job wherever it may be, and ends the job.
-    async fn drop_unfilled(&mut self, job: &mut Running) -> Result<(), Stop> {
+    /// Drops the job's table from every shard that may have it, and abandons the job.
+    async fn drop_pending_table(&mut self, job: &mut ActiveJob) -> Result<(), ExecError> {
         for name in job.objects.clone() {
             let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
             for n in 0..job.shards.len() {
@@ -84,96 +86,97 @@ impl Change<'_> {
                     job.shards[n].1,
                     ShardProgress::Done | ShardProgress::Sent { .. }
                 ) {
-                    // This fails if the job has ended after all, and else keeps it from ending well.
-                    self.note_progress(job, n, job.sent(n, "it was to be dropped"))
+                    // This fails if the job has finished after all, and otherwise prevents it from finishing.
+                    self.record_progress(job, n, job.sent(n, "drop was started"))
                         .await?;
-                    self.run_on(job.shards[n].0, &drop, Ends::WithKill).await?;
+                    self.run_on(job.shards[n].0, &drop, CancelOn::Kill).await?;
                 }
             }
         }
         self.abandon_job(job).await
     }
 
-    /// As on one server, a table without its rows does not stay. Where it has to, its job hides it.
-    async fn give_up(&mut self, job: &mut Running) {
+    /// Drops a table that could not be filled, as a single server does. If that fails, the job keeps it
+    /// hidden.
+    async fn discard_pending_table(&mut self, job: &mut ActiveJob) {
         if !self.worker.catalog().jobs.contains_key(&job.id) {
             return;
         }
         self.client.info.set_cleaning_up(true);
-        let dropped = tokio::time::timeout(self.patience(), self.drop_unfilled(job)).await;
+        let dropped = tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(job)).await;
         self.client.info.set_cleaning_up(false);
         if !matches!(dropped, Ok(Ok(()))) {
             tracing::warn!(
                 job = job.id.0,
-                "a new table without its rows stays, hidden by its job"
+                "cannot drop an incomplete table; its DDL job keeps it hidden"
             );
         }
     }
 
-    /// Gives a job up together with its table, if it is one that fills; false if the job is still there.
-    pub(super) async fn cancel_filling(&mut self, id: JobId) -> bool {
+    /// Cancels a CREATE TABLE ... SELECT job and drops its table. Returns false if the job still exists.
+    pub(super) async fn cancel_create_select(&mut self, id: JobId) -> bool {
         let catalog = self.worker.catalog();
         let found = catalog.jobs.get(&id).filter(|job| is_filling(job));
         let Some((JobKind::Ddl(d), objects)) = found.map(|job| (&job.kind, &job.objects)) else {
             return false;
         };
-        let mut job = Running::new(id, d.shards.clone(), objects.clone(), Turn::default());
-        let dropped = tokio::time::timeout(self.patience(), self.drop_unfilled(&mut job)).await;
+        let mut job = ActiveJob::new(id, d.shards.clone(), objects.clone(), DdlLock::default());
+        let dropped = tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
         let is_gone = matches!(dropped, Ok(Ok(())));
         if !is_gone {
-            let text = "the unfinished table could not be dropped on all shards: drop it there";
+            let text = "cannot drop the incomplete table on all shards; drop it there manually";
             self.notes
-                .warn(super::settled::BEHIND_CODE, text.to_string());
+                .warn(super::settled::WARNING_CODE, text.to_string());
         }
         is_gone
     }
 }
 
-impl Unfilled {
-    /// Has the rows written, commits them, and shows the table to all; or drops it.
+impl PendingTable {
+    /// Runs `rows` to fill the table, commits, and publishes the table in the catalog. Drops it on failure.
     pub(super) async fn fill(
         mut self,
         s: &mut Session,
-        rows: impl AsyncFnOnce(&mut Session) -> Done,
-    ) -> Done {
+        rows: impl AsyncFnOnce(&mut Session) -> ExecResult,
+    ) -> ExecResult {
         let (job, effect) = (self.job.id, Effect::put_table(&self.table));
-        s.client.turns.filling = Some(Box::new(Command::FinishJob { job, effect }));
-        let chosen = s.client.transactions.mode;
+        s.client.ddl.filling = Some(Box::new(Command::FinishJob { job, effect }));
+        let original_mode = s.client.transactions.mode;
         if s.client.transaction_mode(&s.worker) == TransactionMode::Compensating {
-            // A table that a job works on keeps no images. It needs none: half of its rows are never seen.
+            // A table with a DDL job has no undo log. It needs none: partial contents are never visible.
             s.client.transactions.mode = Some(TransactionMode::BestEffort);
         }
         let mark = s.io.mark();
         let mut done = rows(s).await;
-        let is_good = |done: &Done| done.as_ref().is_ok_and(|outcome| outcome.error.is_none());
-        if is_good(&done)
+        let succeeded = |done: &ExecResult| done.as_ref().is_ok_and(|outcome| outcome.error.is_none());
+        if succeeded(&done)
             && let Err(stop) = self.finish(s).await
         {
-            // The OK is queued already.
+            // Discard the OK packet that is already queued.
             s.io.rewind(mark);
             done = Err(stop);
         }
-        s.client.transactions.mode = chosen;
-        s.client.turns.filling = None;
-        if !is_good(&done) {
+        s.client.transactions.mode = original_mode;
+        s.client.ddl.filling = None;
+        if !succeeded(&done) {
             s.branches.rollback_all().await;
-            Change::of(s).give_up(&mut self.job).await;
+            DdlExecutor::of(s).discard_pending_table(&mut self.job).await;
         }
         done
     }
 
-    async fn finish(&self, s: &mut Session) -> Result<(), Stop> {
-        // Without autocommit too: the rows are one with the table.
+    async fn finish(&self, s: &mut Session) -> Result<(), ExecError> {
+        // Commit even with autocommit off: the table and its rows appear together.
         transaction::commit_all(s).await?;
-        let mut change = Change::of(s);
-        let now = change.worker.shared.meta.watch().borrow().clone();
+        let mut executor = DdlExecutor::of(s);
+        let now = executor.worker.shared.meta.watch().borrow().clone();
         let has_it = |id| self.job.shards.iter().any(|(shard, _)| shard == id);
         let mut all = now.shards.keys().chain(now.joining.keys());
         if !matches!(self.table.placement, Placement::Single(_)) && !all.all(has_it) {
-            // A shard has come meanwhile, and has not got the table.
+            // A shard was added in the meantime and does not have the table.
             return Err(DdlError::JobCancelled.into());
         }
-        change
+        executor
             .finish_job(&self.job, Effect::put_table(&self.table))
             .await
     }

@@ -1,36 +1,36 @@
-//! What was made before a table of its name had rows on several shards: views, routines, triggers and events
-//! run inside their own server, whatever their names come to mean.
+//! Finds existing views, routines, triggers and events that refer to a name that is about to become a sharded
+//! or reference table. They run inside one server and would see only that shard.
 
-use super::Change;
-use super::progress::Running;
-use crate::session::Stop;
+use super::DdlExecutor;
+use super::progress::ActiveJob;
+use crate::session::ExecError;
 use catalog::{ShardId, TableName};
 use errors::{DdlError, NameList};
 use futures_util::future::join_all;
-use schema::users::{SearchScope, Spread, in_the_way};
+use schema::users::{SearchScope, TableDistribution, blocking_dependents};
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
 
-impl Change<'_> {
-    /// Gives the job up if a name that is about to be a table on several shards is used by something that
-    /// runs inside one of them.
-    pub(super) async fn check_users(
+impl DdlExecutor<'_> {
+    /// Abandons the job and fails if a view or stored program on a shard depends on `name`, which is about to
+    /// span several shards.
+    pub(super) async fn check_dependents(
         &mut self,
-        job: &Running,
+        job: &ActiveJob,
         name: &TableName,
-        spread: Option<Spread>,
+        spread: Option<TableDistribution>,
         shards: &[ShardId],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let Some(spread) = spread else {
             return Ok(());
         };
         let mut found: BTreeSet<String> = BTreeSet::new();
         let scope = SearchScope::from_catalog(&self.worker.catalog(), name);
-        let asked = shards
+        let queries = shards
             .iter()
-            .map(|s| self.users_on(*s, name, spread, &scope));
-        for answer in join_all(asked).await {
-            match answer {
+            .map(|s| self.dependents_on(*s, name, spread, &scope));
+        for result in join_all(queries).await {
+            match result {
                 Ok(some) => found.extend(some),
                 Err(e) => {
                     self.abandon_unless_begun(job).await?;
@@ -43,28 +43,28 @@ impl Change<'_> {
         }
         self.abandon_unless_begun(job).await?;
         let (table, objects) = (name.to_string(), found.into_iter().collect::<NameList>());
-        Err(DdlError::UsedInside { table, objects }.into())
+        Err(DdlError::DependentObjects { table, objects }.into())
     }
 
-    async fn users_on(
+    async fn dependents_on(
         &self,
         shard: ShardId,
         name: &TableName,
-        spread: Spread,
+        spread: TableDistribution,
         scope: &SearchScope,
-    ) -> Result<Vec<String>, Stop> {
+    ) -> Result<Vec<String>, ExecError> {
         let (class, fresh) = (self.client.class, self.worker.fresh.clone());
-        let found: Result<_, ShardError> = match self.manager_of(shard) {
+        let found: Result<_, ShardError> = match self.management_login(shard) {
             Some(manager) => {
                 let mut conn = ServerConn::connect(&manager, class, fresh, 1).await?;
-                in_the_way(&mut conn, name, spread, scope).await
+                blocking_dependents(&mut conn, name, spread, scope).await
             }
             None => {
                 let pool = self.worker.pool(shard)?;
                 let mut lease = pool.lease(class, &fresh, None).await?;
                 let conn = lease.conn()?;
                 conn.plan_session(&fresh, None);
-                in_the_way(conn, name, spread, scope).await
+                blocking_dependents(conn, name, spread, scope).await
             }
         };
         Ok(found?)

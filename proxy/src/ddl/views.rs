@@ -1,86 +1,88 @@
-//! Views: on one shard, or on all if each of them can answer for its part.
+//! CREATE VIEW and DROP VIEW. A view is created on one shard, or on all if each can evaluate it for its own
+//! rows.
 
-use super::progress::Running;
-use super::{Change, Defines};
+use super::progress::ActiveJob;
+use super::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
 use errors::{DdlError, ErrorClass, NameError};
 use meta_client::MetaError;
-use router::names::{Common, Named, named};
+use router::names::{CommonPlacement, ReferencedTables, referenced_tables};
 use router::plan::ddl::steps;
 use router::plan::ddl::text::SchemaObject;
 use router::views::{self, ViewRows};
-use router::{PlanContext, Traits};
+use router::{PlanContext, StatementFlags};
 use sql::ObjectName;
 use std::sync::Arc;
 
-/// Where a new view goes.
-struct Home {
+/// The shards on which a new view is created.
+struct ViewLocation {
     shards: Vec<ShardId>,
-    /// `None` if one shard has all that it needs.
+    /// How the view's rows are distributed; `None` if one shard has all its tables.
     rows: Option<ViewRows>,
 }
 
-/// True if a server has refused to show a view, or shows none: it makes some that it cannot read.
-fn is_answer(stop: &Stop) -> bool {
+/// Returns true if the server did respond, but could not show the view: it can create views that it cannot
+/// read.
+fn is_rejection(stop: &ExecError) -> bool {
     match stop {
-        Stop::Error(error) => error.class() == ErrorClass::Mistake,
-        Stop::Server(_) => true,
-        Stop::Gone => false,
+        ExecError::Error(error) => error.class() == ErrorClass::Mistake,
+        ExecError::Server(_) => true,
+        ExecError::Gone => false,
     }
 }
 
-impl Change<'_> {
+impl DdlExecutor<'_> {
     pub(super) async fn create_view(
         &mut self,
         view: &ObjectName,
         replace: bool,
         query: usize,
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let name = self.full_name(view)?;
         let old = self.find(&name);
         if old.as_ref().is_some_and(|t| !replace || !t.is_view()) {
-            return Err(super::exists(&name).into());
+            return Err(super::table_exists_error(&name).into());
         }
-        let Home { shards, rows } = self.home_of_view(&name, query, run)?;
+        let ViewLocation { shards, rows } = self.locate_view(&name, query, run)?;
         let first = shards
             .first()
             .copied()
             .ok_or_else(router::plan::no_shards)?;
         let sql = String::from_utf8_lossy(run.text).into_owned();
-        let defined = match self.manager_of(first) {
+        let defined = match self.management_login(first) {
             Some(_) => self.with_definer(run)?,
             None => None,
         };
         let mut text = sql.clone();
         if let Some((definer, with_definer)) = defined {
-            self.may_read(query, first, run).await?;
+            self.check_view_privileges(query, first, run).await?;
             for shard in &shards {
-                self.let_define(&definer, *shard).await?;
+                self.ensure_definer(&definer, *shard).await?;
             }
             text = String::from_utf8_lossy(&with_definer).into_owned();
-            self.defines = Defines::Evaluated;
+            self.definer_mode = DefinerMode::Evaluated;
         }
         let mut job = self.start_job(&sql, vec![name.clone()], &shards).await?;
         let drop = SchemaObject::View.drop_if_exists(&name.quoted());
         let undo = old.is_none().then_some(drop.as_str());
         self.run_job_or_undo(&mut job, &text, undo).await?;
-        let definition = match self.info_of(&name, first).await {
+        let definition = match self.read_definition(&name, first).await {
             Ok(definition) => definition,
-            // One that was not answered is asked again when the statement is repeated.
-            Err(e) if !is_answer(&e) => return Err(e),
-            Err(e) => return Err(self.take_view_back(&mut job, (name, old), (&drop, e)).await),
+            // If the shard did not respond, keep the job; repeating the statement reads the view again.
+            Err(e) if !is_rejection(&e) => return Err(e),
+            Err(e) => return Err(self.undo_view(&mut job, (name, old), (&drop, e)).await),
         };
         if rows.is_some() && definition.view.is_none() {
-            // Without its query nobody could know what it needs.
+            // Without the view's query, the proxy cannot plan statements on it.
             self.abandon_job(&job).await?;
             self.step(steps::drop_view(&name, shards), Effect::Nothing)
                 .await?;
             let table = name.to_string();
-            return Err(DdlError::ViewOfSeveral { table }.into());
+            return Err(DdlError::UnsupportedView { table }.into());
         }
         let table = Table {
             id: TableId(0),
@@ -101,64 +103,63 @@ impl Change<'_> {
         }
     }
 
-    /// A table that a new view shows has gone meanwhile.
-    async fn take_view_back(
+    /// Drops a new view that cannot be read, because one of its tables was dropped in the meantime.
+    async fn undo_view(
         &mut self,
-        job: &mut Running,
+        job: &mut ActiveJob,
         (name, old): (TableName, Option<Arc<Table>>),
-        (drop, why): (&str, Stop),
-    ) -> Stop {
+        (drop, why): (&str, ExecError),
+    ) -> ExecError {
         self.undo_job(job, drop).await;
         let ended = async {
             if old.is_none() {
                 return self.abandon_job(job).await;
             }
-            // The old one is gone with it, and that is what the job has done.
+            // The replaced view is gone too, so the job's effect is a drop.
             for i in 0..job.shards.len() {
-                self.note_progress(job, i, ShardProgress::Done).await?;
+                self.record_progress(job, i, ShardProgress::Done).await?;
             }
             self.finish_job(job, Effect::DropTables(vec![name])).await
         };
         ended.await.err().unwrap_or(why)
     }
 
-    fn home_of_view(&self, name: &TableName, query: usize, run: Run<'_>) -> Result<Home, Stop> {
+    fn locate_view(&self, name: &TableName, query: usize, run: Run<'_>) -> Result<ViewLocation, ExecError> {
         let catalog = self.worker.catalog();
         let database = self.client.database.name();
         let tokens = run.lexed.tokens.get(query..).unwrap_or_default();
-        let names = named(&catalog, database, run.text, tokens);
+        let names = referenced_tables(&catalog, database, run.text, tokens);
         if names.information_schema {
-            return Err(DdlError::OwnSchema { what: "a view" }.into());
+            return Err(DdlError::InformationSchemaInDdl { what: "a view" }.into());
         }
-        let traits = Traits::of(run.text, tokens);
-        let of_connection = traits.named_locks || traits.last_insert_id;
-        if of_connection || traits.session_values {
-            return Err(DdlError::ViewOfConnection.into());
+        let flags = StatementFlags::of(run.text, tokens);
+        let of_connection = flags.named_locks || flags.last_insert_id;
+        if of_connection || flags.session_values {
+            return Err(DdlError::SessionFunctionInView.into());
         }
         router::stored_locks::check(&catalog, database, (run.text, tokens))?;
-        // Where it shows which rows was decided for the views that were there when their tables began to
-        // move.
+        // A resharding job has placed only the views that existed when it started.
         let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();
         catalog
-            .check_unmoved(&tables)
+            .check_not_resharding(&tables)
             .map_err(MetaError::Rejected)?;
-        let home = catalog.default_shard(Some(&name.database));
-        let home = home.ok_or_else(router::plan::no_shards)?;
-        let one = |shard| Home {
+        let default_shard = catalog.default_shard(Some(&name.database));
+        let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
+        let one = |shard| ViewLocation {
             shards: vec![shard],
             rows: None,
         };
-        match names.common() {
-            Common::OneShard(shard) => return Ok(one(shard)),
-            Common::Nothing => return Ok(one(home)),
-            Common::Reference | Common::Sharded(_) => {}
-            Common::Apart(t, _) => {
+        match names.common_placement() {
+            CommonPlacement::OneShard(shard) => return Ok(one(shard)),
+            CommonPlacement::NoTables => return Ok(one(default_shard)),
+            CommonPlacement::Reference | CommonPlacement::Sharded(_) => {}
+            CommonPlacement::DifferentShards(t, _) => {
                 let table = t.to_string();
-                return Err(DdlError::ViewOfSeveral { table }.into());
+                return Err(DdlError::UnsupportedView { table }.into());
             }
         }
         let ctx = PlanContext {
-            in_own: false,
+            in_virtual_database: false,
             catalog: &catalog,
             database,
             mode: self.client.settings.mode,
@@ -166,11 +167,11 @@ impl Change<'_> {
         };
         let rows = ViewRows::of(ctx, super::define::query_of_view(query, run))?;
         let shards = match rows {
-            ViewRows::Parts(_) | ViewRows::Anywhere => catalog.shard_ids(),
-            // Its definition needs a server that has all the tables.
-            ViewRows::Together => vec![single_home(&names)?.unwrap_or(home)],
+            ViewRows::Sharded(_) | ViewRows::Reference => catalog.shard_ids(),
+            // The view can only be created on a server that has all its tables.
+            ViewRows::Gathered => vec![shard_of_unsharded_tables(&names)?.unwrap_or(default_shard)],
         };
-        Ok(Home {
+        Ok(ViewLocation {
             shards,
             rows: Some(rows),
         })
@@ -178,25 +179,25 @@ impl Change<'_> {
 
     fn placement_of_view(
         &self,
-        home: ShardId,
+        shard: ShardId,
         rows: Option<ViewRows>,
         definition: &TableDefinition,
     ) -> Placement {
         let catalog = self.worker.catalog();
         let ctx = PlanContext {
-            in_own: false,
+            in_virtual_database: false,
             catalog: &catalog,
             database: None,
             mode: self.client.settings.mode,
             flavor: self.worker.flavor.get(),
         };
         match rows {
-            Some(ViewRows::Anywhere) => Placement::Reference,
-            Some(ViewRows::Parts(like)) => match views::sharding(ctx, definition, &like) {
+            Some(ViewRows::Reference) => Placement::Reference,
+            Some(ViewRows::Sharded(like)) => match views::sharding(ctx, definition, &like) {
                 Some(sharding) => Placement::Sharded(Box::new(sharding)),
-                None => Placement::View(home),
+                None => Placement::View(shard),
             },
-            Some(ViewRows::Together) | None => Placement::View(home),
+            Some(ViewRows::Gathered) | None => Placement::View(shard),
         }
     }
 
@@ -204,9 +205,9 @@ impl Change<'_> {
         &mut self,
         views: &[ObjectName],
         if_exists: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let mut missing = Vec::new();
-        for name in self.to_drop(views, true, if_exists)? {
+        for name in self.names_to_drop(views, true, if_exists)? {
             let Some(entry) = self.find(&name).filter(|t| t.is_view()) else {
                 missing.push(name);
                 continue;
@@ -215,27 +216,27 @@ impl Change<'_> {
             self.step(step, Effect::DropTables(vec![name])).await?;
         }
         let mariadb = self.worker.flavor.get().mariadb;
-        self.missing(&missing, if_exists, |names| match mariadb {
+        self.report_missing(&missing, if_exists, |names| match mariadb {
             true => NameError::UnknownViews { views: names },
             false => NameError::UnknownTables { tables: names },
         })
     }
 }
 
-/// The shard of the single tables among them, if there are any; an error if they have several.
-fn single_home(names: &Named) -> Result<Option<ShardId>, Stop> {
-    let mut home: Option<(ShardId, &TableName)> = None;
+/// Returns the shard of the unsharded tables in `names`, if any; fails if they are on different shards.
+fn shard_of_unsharded_tables(names: &ReferencedTables) -> Result<Option<ShardId>, ExecError> {
+    let mut found: Option<(ShardId, &TableName)> = None;
     for t in &names.tables {
         let (Placement::Single(shard) | Placement::View(shard)) = t.placement else {
             continue;
         };
-        match home {
+        match found {
             Some((other, name)) if other != shard => {
                 let table = name.to_string();
-                return Err(DdlError::ViewOfSeveral { table }.into());
+                return Err(DdlError::UnsupportedView { table }.into());
             }
-            _ => home = Some((shard, &t.name)),
+            _ => found = Some((shard, &t.name)),
         }
     }
-    Ok(home.map(|h| h.0))
+    Ok(found.map(|h| h.0))
 }

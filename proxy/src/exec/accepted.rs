@@ -1,47 +1,47 @@
-//! Whether a server accepts the client's own statement. Where shards get one without its ORDER BY or a
-//! subquery, or with more groups, its mistakes may be gone: those that ONLY_FULL_GROUP_BY finds among them.
+//! Validates the client's original statement on a server. A rewrite that removes the ORDER BY or a subquery,
+//! or adds grouping columns, can hide errors, such as `ONLY_FULL_GROUP_BY` violations.
 
-use super::gather::definition::columns_of;
+use super::gather::definition::describe_columns;
 use super::{Run, leased};
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// ER_NO_SUCH_TABLE: a single table of the statement is on another shard.
+/// `ER_NO_SUCH_TABLE`: an unsharded table of the statement is on another shard.
 const NO_SUCH_TABLE: u16 = 1146;
-/// ER_MAX_PREPARED_STMT_COUNT_REACHED, which says nothing about the statement.
+/// `ER_MAX_PREPARED_STMT_COUNT_REACHED`, which says nothing about the statement's validity.
 const TOO_MANY_PREPARED: u16 = 1461;
 
-/// Has the first shard prepare the statement, unless the plan knows that it can. An error is the client's.
-/// `variant` differs between texts of the plan whose literals may decide that.
+/// Prepares the statement on the first shard, unless the plan records that it is valid. A server error is
+/// returned to the client. `variant` distinguishes texts of one plan whose literals may affect validity.
 pub(super) async fn check(
     s: &mut Session,
     shards: &[ShardId],
     variant: u64,
     run: Run<'_>,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     let mut hasher = DefaultHasher::new();
     (variant, s.client.settings.all.get("sql_mode")).hash(&mut hasher);
-    let asked = Some(hasher.finish());
-    let is_known = run.plan.accepted.get() == asked;
+    let fingerprint = Some(hasher.finish());
+    let is_known = run.plan.validated.get() == fingerprint;
     let Some(&shard) = shards.first().filter(|_| !is_known) else {
         return Ok(());
     };
-    let traits = run.plan.traits;
-    leased::acquire_all(s, shards, traits).await?;
+    let flags = run.plan.flags;
+    leased::acquire_all(s, shards, flags).await?;
     let (worker, client) = (&s.worker, &s.client);
-    let variables = traits.reads_user_variables;
+    let variables = flags.reads_user_variables;
     let acquiring = s.branches.acquire_to_read(worker, client, shard, variables);
-    unless_ended(worker, &s.io, &client.info, acquiring).await??;
-    match leased::ask_by(s, shard, async |conn| columns_of(conn, run.text).await).await {
+    cancellable(worker, &s.io, &client.info, acquiring).await??;
+    match leased::run_command(s, shard, async |conn| describe_columns(conn, run.text).await).await {
         Ok(Err(err)) if err.code == TOO_MANY_PREPARED => Ok(()),
         Ok(Err(err)) if err.code != NO_SUCH_TABLE => {
             s.check_after_error(shards).await;
-            Err(Stop::Server(err))
+            Err(ExecError::Server(err))
         }
         Ok(_) => {
-            run.plan.accepted.set(asked);
+            run.plan.validated.set(fingerprint);
             Ok(())
         }
         Err(e) => Err(s.branches.abort_unless_server(e).await),

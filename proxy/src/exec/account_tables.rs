@@ -1,39 +1,40 @@
-//! Queries on mysql.user and mysql.db: answered from the users of the catalog and of the configuration file.
+//! Queries on `mysql.user` and `mysql.db`, served from the users in the catalog and the configuration file.
 
 use super::Run;
-use super::stand_in::{Place, text_with};
+use super::stand_in::{Substitution, substitute_tables};
 use crate::session::Session;
 use catalog::user::EVERYWHERE;
-use catalog::{Catalog, Right, Rights};
+use catalog::{Catalog, Privilege, PrivilegeSet};
 use router::account_tables::{AccountTable, Accounts};
 use router::listing;
 use sql::ident::quote_string;
 
-/// Privileges of both tables, with the right that gives them.
-const PRIVILEGES: [(&str, Right); 20] = [
-    ("Select", Right::Read),
-    ("Insert", Right::Write),
-    ("Update", Right::Write),
-    ("Delete", Right::Write),
-    ("Create", Right::Ddl),
-    ("Drop", Right::Ddl),
-    ("Grant", Right::Admin),
-    ("References", Right::Ddl),
-    ("Index", Right::Ddl),
-    ("Alter", Right::Ddl),
-    ("Create_tmp_table", Right::Write),
-    ("Lock_tables", Right::Write),
-    ("Create_view", Right::Ddl),
-    ("Show_view", Right::Read),
-    ("Create_routine", Right::Ddl),
-    ("Alter_routine", Right::Ddl),
-    ("Execute", Right::Write),
-    ("Event", Right::Ddl),
-    ("Trigger", Right::Ddl),
-    ("Delete_history", Right::Admin),
+/// The privilege columns of both tables, each with the proxy privilege that implies it.
+const PRIVILEGES: [(&str, Privilege); 20] = [
+    ("Select", Privilege::Read),
+    ("Insert", Privilege::Write),
+    ("Update", Privilege::Write),
+    ("Delete", Privilege::Write),
+    ("Create", Privilege::Ddl),
+    ("Drop", Privilege::Ddl),
+    ("Grant", Privilege::Admin),
+    ("References", Privilege::Ddl),
+    ("Index", Privilege::Ddl),
+    ("Alter", Privilege::Ddl),
+    ("Create_tmp_table", Privilege::Write),
+    ("Lock_tables", Privilege::Write),
+    ("Create_view", Privilege::Ddl),
+    ("Show_view", Privilege::Read),
+    ("Create_routine", Privilege::Ddl),
+    ("Alter_routine", Privilege::Ddl),
+    ("Execute", Privilege::Write),
+    ("Event", Privilege::Ddl),
+    ("Trigger", Privilege::Ddl),
+    ("Delete_history", Privilege::Admin),
 ];
-/// Privileges on the server itself. Nobody has PROCESS, FILE and the like on shards.
-const OF_SERVER: [(&str, bool); 9] = [
+/// Global privilege columns, and whether administrators have them. No user has PROCESS, FILE or similar on
+/// the shards.
+const GLOBAL_PRIVILEGES: [(&str, bool); 9] = [
     ("Reload", true),
     ("Shutdown", false),
     ("Process", false),
@@ -45,37 +46,37 @@ const OF_SERVER: [(&str, bool); 9] = [
     ("Create_user", true),
 ];
 
-/// The query with the users in the places of the tables.
-pub(super) fn text(s: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
+/// Returns the query with the account tables replaced by derived tables that list the users.
+pub(super) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
     let raw = s.client.settings.mode.no_backslash_escapes;
-    let place = |name: &AccountTable| Place {
+    let substitution = |name: &AccountTable| Substitution {
         tokens: name.tokens.clone(),
         name: name.table.name(),
         role: name.role,
-        rows: rows(s, run.catalog, name.table, raw),
+        rows: rows_query(s, run.catalog, name.table, raw),
     };
-    text_with(names.iter().map(place).collect(), run)
+    substitute_tables(names.iter().map(substitution).collect(), run)
 }
 
-/// A query that gives the rows of a table.
-fn rows(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
+/// Builds a query that returns the rows of an account table.
+fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
     let users = catalog.users.iter();
-    let everything = Rights::of(&[Right::Admin]);
+    let everything = PrivilegeSet::of(&[Privilege::Admin]);
     let rows: Vec<String> = match table {
         Accounts::Users => {
-            let of_file = s.worker.shared.users.names_of_file();
-            let of_file = of_file.map(|name| user_row(name, everything, raw));
-            let others = users.filter(|(name, _)| !s.worker.shared.users.is_of_file(name));
+            let from_config = s.worker.shared.users.config_user_names();
+            let from_config = from_config.map(|name| user_row(name, everything, raw));
+            let others = users.filter(|(name, _)| !s.worker.shared.users.is_config_user(name));
             let others = others.map(|(name, user)| {
-                let rights = user.grants.get(EVERYWHERE).copied();
-                user_row(name, rights.unwrap_or_default(), raw)
+                let privileges = user.grants.get(EVERYWHERE).copied();
+                user_row(name, privileges.unwrap_or_default(), raw)
             });
-            of_file.chain(others).collect()
+            from_config.chain(others).collect()
         }
         Accounts::Databases => {
             let grants = users.flat_map(|(name, user)| {
-                let of_one = user.grants.iter().filter(|(db, _)| *db != EVERYWHERE);
-                of_one.map(move |(db, rights)| db_row(name, db, *rights, raw))
+                let per_database = user.grants.iter().filter(|(db, _)| *db != EVERYWHERE);
+                per_database.map(move |(db, privileges)| db_row(name, db, *privileges, raw))
             });
             grants.collect()
         }
@@ -95,26 +96,26 @@ fn flag(name: &str, is_set: bool) -> (String, String) {
     column(&format!("{name}_priv"), if is_set { "'Y'" } else { "'N'" })
 }
 
-fn db_row(user: &str, database: &str, rights: Rights, raw: bool) -> String {
+fn db_row(user: &str, database: &str, privileges: PrivilegeSet, raw: bool) -> String {
     let mut columns = vec![
         column("Host", "'%'"),
         column("Db", &quote_string(database, raw)),
         column("User", &quote_string(user, raw)),
     ];
-    columns.extend(PRIVILEGES.map(|(name, right)| flag(name, rights.allow(right))));
+    columns.extend(PRIVILEGES.map(|(name, privilege)| flag(name, privileges.allow(privilege))));
     listing::row(columns)
 }
 
-/// Verifiers of passwords are never shown.
-fn user_row(user: &str, rights: Rights, raw: bool) -> String {
+/// Builds a row of `mysql.user`. Password verifiers are never exposed.
+fn user_row(user: &str, privileges: PrivilegeSet, raw: bool) -> String {
     let mut columns = vec![
         column("Host", "'%'"),
         column("User", &quote_string(user, raw)),
         column("Password", "''"),
     ];
-    columns.extend(PRIVILEGES.map(|(name, right)| flag(name, rights.allow(right))));
-    let is_admin = rights.allow(Right::Admin);
-    columns.extend(OF_SERVER.map(|(name, has)| flag(name, has && is_admin)));
+    columns.extend(PRIVILEGES.map(|(name, privilege)| flag(name, privileges.allow(privilege))));
+    let is_admin = privileges.allow(Privilege::Admin);
+    columns.extend(GLOBAL_PRIVILEGES.map(|(name, has)| flag(name, has && is_admin)));
     columns.extend([
         column("ssl_type", "''"),
         column("max_questions", "0"),

@@ -1,108 +1,110 @@
-//! What comes before and after every statement, whatever its plan is: tables that are being switched, rights,
-//! traffic rules, and the catalog that it uses.
+//! Admission control for every statement, whatever its plan: cutover buffering, privileges, traffic rules and
+//! catalog epoch tracking.
 
 use super::{Run, moving, temporary};
-use crate::plans::MayChange;
-use crate::session::{Done, Session};
-use crate::traffic::Incoming;
+use crate::plans::WriteSet;
+use crate::session::{ExecResult, Session};
+use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
 use errors::{ClientError, NameError, WriteError};
-use router::names::named;
+use router::names::referenced_tables;
 use router::{Local, Plan};
 use sql::Statement;
 use sql::ddl::Ddl;
 
-/// Runs a planned statement.
-pub(crate) trait CarryOut: AsyncFnOnce(&mut Session, Run<'_>) -> Done {}
+/// A callback that executes a planned statement.
+pub(crate) trait Executor: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult {}
 
-impl<F: AsyncFnOnce(&mut Session, Run<'_>) -> Done> CarryOut for F {}
+impl<F: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F {}
 
-/// Has a statement carried out once it may run.
-pub(crate) async fn admitted(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
+/// Admits a statement, waiting for a cutover of its tables if necessary, and then executes it.
+pub(crate) async fn run_admitted(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
     s.client.statement_time.take();
     s.branches.note_epoch(run.catalog.epoch);
-    s.client.runs(run.plan);
-    let again = match &run.plan.moving {
-        Some(moving) if !moving::may_go_on(s, moving, &run.plan.statement)? => {
-            let again = moving::wait_until_open(s, moving, (run.text, run.lexed));
-            Box::pin(again).await?
+    s.client.set_plan(run.plan);
+    let replanned = match &run.plan.resharding {
+        Some(moving) if !moving::may_proceed(s, moving, &run.plan.statement)? => {
+            let replanned = moving::wait_for_cutover(s, moving, (run.text, run.lexed));
+            Box::pin(replanned).await?
         }
-        _ => return on_open_tables(s, run, carry_out).await,
+        _ => return run_and_record(s, run, execute).await,
     };
     let run = Run {
-        lexed: &again.lexed,
-        plan: &again.plan,
-        catalog: &again.catalog,
+        lexed: &replanned.lexed,
+        plan: &replanned.plan,
+        catalog: &replanned.catalog,
         ..run
     };
-    s.client.runs(run.plan);
-    Box::pin(on_open_tables(s, run, carry_out)).await
+    s.client.set_plan(run.plan);
+    Box::pin(run_and_record(s, run, execute)).await
 }
 
-async fn on_open_tables(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
-    let done = planned(s, run, carry_out).await;
-    s.note_answered(run);
+async fn run_and_record(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+    let done = check_and_run(s, run, execute).await;
+    s.record_result(run);
     done
 }
 
-/// Refuses a change of every row where that is taken for a forgotten condition.
-pub(crate) fn check_conditions(worker: &Worker, changes: &MayChange) -> Result<(), ClientError> {
-    match changes.every_row && !worker.shared.config.every_row_writes {
-        true => Err(WriteError::EveryRow.into()),
+/// Refuses a write that affects every row, unless `allow_writes_without_where` allows it: the WHERE clause was probably
+/// forgotten.
+pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(), ClientError> {
+    match changes.lacks_where && !worker.shared.config.allow_writes_without_where {
+        true => Err(WriteError::MissingWhere.into()),
         false => Ok(()),
     }
 }
 
-/// Refuses a statement to which a server would give tables or routines of a database that it has left.
-pub(crate) fn check_databases_left(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+/// Refuses a statement whose tables or routines a server would resolve in a database that the session has
+/// left.
+pub(crate) fn check_stale_database(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
     let database = &s.client.database;
-    let has_one = database.on_servers().is_some() || database.is_own();
+    let has_one = database.on_servers().is_some() || database.is_virtual();
     if has_one || matches!(run.plan.statement, Statement::Use(..)) {
         return Ok(());
     }
-    for left in &s.branches.databases_left(&s.client) {
-        let there = named(run.catalog, Some(left), run.text, &run.lexed.tokens).tables;
-        let is_planned = there.iter().all(|t| run.plan.tables.contains(&t.name));
-        if run.plan.traits.stored_code || !is_planned {
-            return Err(NameError::LeftDatabase.into());
+    for left in &s.branches.other_databases(&s.client) {
+        let tables = referenced_tables(run.catalog, Some(left), run.text, &run.lexed.tokens).tables;
+        let is_planned = tables.iter().all(|t| run.plan.tables.contains(&t.name));
+        if run.plan.flags.stored_code || !is_planned {
+            return Err(NameError::CurrentDatabaseDropped.into());
         }
     }
     Ok(())
 }
 
-async fn planned(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
-    // Before anything is awaited: a switch must find the statement.
+async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+    // Register before the first await, so that a cutover sees the statement.
     let waits_for_others = match &run.plan.plan {
-        // A change of structure does not wait for itself, nor for others that it excludes by its job.
+        // DDL must not wait for itself, nor for other DDL that its job already excludes.
         Plan::Ddl(d) => !matches!(d.ddl, Ddl::Routine(_)),
-        // All proxies are asked first; what runs then notes its own use.
+        // All proxies are queried first; the rewritten statement then registers its own use.
         Plan::Local(l) => matches!(**l, Local::VirtualTables(_)),
         _ => false,
     };
-    let _using = (!waits_for_others).then(|| run.uses_catalog(s));
+    let _using = (!waits_for_others).then(|| run.track_catalog_use(s));
     if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
-        Box::pin(temporary::authorize_own(s, run, refused)).await?;
+        Box::pin(temporary::authorize_temporary(s, run, refused)).await?;
     }
-    check_conditions(&s.worker, &run.plan.changes)?;
-    // What was prepared without a database was looked at then.
+    check_safe_update(&s.worker, &run.plan.changes)?;
+    // A statement prepared without a database was checked at prepare time.
     if run.bound.is_none() {
-        check_databases_left(s, run)?;
+        check_stale_database(s, run)?;
     }
     admit(s, run)?;
-    let outer = std::mem::replace(&mut s.branches.may_change, run.plan.changes.clone());
-    let mut done = carry_out(s, run).await;
-    s.branches.may_change = outer;
+    let outer = std::mem::replace(&mut s.branches.write_set, run.plan.changes.clone());
+    let mut done = execute(s, run).await;
+    s.branches.write_set = outer;
     if let Ok(outcome) = &mut done
-        && run.plan.traits.changes_rows
+        && run.plan.flags.changes_rows
     {
-        // Rows of RETURNING are sent, and FOUND_ROWS() does not count them.
+        // RETURNING rows count as sent, but not for FOUND_ROWS().
         outcome.rows_sent = outcome.rows_sent.or(outcome.found_rows.take());
     }
     done
 }
 
-/// Compares a client's statement with the traffic rules, once, whatever it runs inside. What the proxy does
-/// by itself always runs: COMMIT, for one.
+/// Applies the traffic rules to a client statement, once, even if it runs nested statements. Statements that
+/// the proxy handles itself, such as COMMIT, are always admitted.
 pub(crate) fn admit(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
     let rules = s.worker.traffic.borrow();
     let is_local = matches!(&run.plan.plan, Plan::Local(l) if !l.runs_on_shards());
@@ -112,7 +114,7 @@ pub(crate) fn admit(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
     let Some(running) = s.client.running.as_mut().filter(|r| r.admitted.is_none()) else {
         return Ok(());
     };
-    running.admitted = Some(rules.admit(&Incoming {
+    running.admitted = Some(rules.admit(&IncomingStatement {
         digest: run.plan.digest.id,
         user: &s.client.user.name,
         database: s.client.database.name().unwrap_or_default(),

@@ -1,37 +1,38 @@
-//! Several writes that are one statement to the client: all of them stay, or none.
+//! Statement atomicity for a client statement that consists of several writes.
 
 use super::{transaction, write};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 
-/// Runs the writes in a transaction of their own, or, where the client has one open, behind a savepoint.
-pub(crate) async fn all_or_nothing<T>(
+/// Runs the writes atomically: in an implicit transaction, or after a savepoint if the client has a
+/// transaction open.
+pub(crate) async fn run_atomically<T>(
     s: &mut Session,
     savepoint: &str,
-    writes: impl AsyncFnOnce(&mut Session) -> Result<T, Stop>,
-) -> Result<T, Stop> {
+    writes: impl AsyncFnOnce(&mut Session) -> Result<T, ExecError>,
+) -> Result<T, ExecError> {
     s.branches.check_aborted().await?;
-    let own = !s.branches.in_transaction() && s.client.settings.autocommit;
-    match own {
+    let implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
+    match implicit {
         true => s.branches.transaction.open_explicitly(),
         false => transaction::savepoint(s, savepoint).await?,
     }
     let done = writes(s).await;
-    match (own, done) {
-        (_, Err(Stop::Gone)) => Err(Stop::Gone),
+    match (implicit, done) {
+        (_, Err(ExecError::Gone)) => Err(ExecError::Gone),
         (true, Ok(done)) => transaction::commit_all(s).await.map(|()| done),
         (true, Err(stop)) => {
-            write::undo_own(s, &stop).await;
+            write::rollback_implicit(s, &stop).await;
             Err(stop)
         }
         (false, Ok(done)) => {
             transaction::forget_savepoint(s, savepoint).await?;
             Ok(done)
         }
-        // The whole transaction is over, and the savepoint with it.
+        // The whole transaction has ended, and the savepoint with it.
         (false, Err(stop)) if !s.branches.in_transaction() => Err(stop),
         (false, Err(stop)) => {
             s.branches.check_transaction(&s.client, &stop).await?;
-            transaction::back_to_savepoint(s, savepoint).await?;
+            transaction::rollback_to_savepoint(s, savepoint).await?;
             Err(stop)
         }
     }

@@ -1,4 +1,4 @@
-//! What statistics need of a statement while its plan and its values are at hand.
+//! Records a statement's statistics while its plan and values are still available.
 
 use super::Run;
 use crate::session::Session;
@@ -6,21 +6,21 @@ use crate::statistics::recorder::micros;
 use router::plan::explain::explain;
 use sql::Lexed;
 use sql::digest::digest_text;
-use stats::{SHOWN_BYTES_MAX, shown};
+use stats::{DISPLAY_BYTES_MAX, truncate_for_display};
 use std::time::Instant;
 
-/// Longer statements are not planned once more to show how they ran.
-const PLANNED_BYTES_MAX: usize = 64 << 10;
-/// Lines of a plan that have text of the statement in them, by how their names begin.
-const WITH_VALUES: [&str; 2] = ["sql", "copies"];
-/// The line that says why a statement has no plan; behind its number it can have values in it.
-const WITH_REASON: &str = "error";
-/// Lines of a plan that are kept; an INSERT can have two for each shard.
+/// The slow log has no plan for longer statements, which would have to be routed again.
+const EXPLAIN_BYTES_MAX: usize = 64 << 10;
+/// Name prefixes of the EXPLAIN SHARD items that contain statement text.
+const ITEMS_WITH_LITERALS: [&str; 2] = ["sql", "fetch"];
+/// The item that says why a statement has no plan. The text after its error number may contain values.
+const ERROR_ITEM: &str = "error";
+/// Maximum number of plan lines recorded; an INSERT can have two per shard.
 const PLAN_LINES_MAX: usize = 32;
 
 impl Session {
-    /// Notes that the answer of a planned statement is there, and how it ran if that took long.
-    pub(crate) fn note_answered(&mut self, run: Run<'_>) {
+    /// Records that a planned statement has finished, and captures its plan if it was slow.
+    pub(crate) fn record_result(&mut self, run: Run<'_>) {
         let Some(running) = &mut self.client.running else {
             return;
         };
@@ -37,46 +37,46 @@ impl Session {
             return;
         };
         let slow = &self.worker.shared.statistics.slow;
-        let took = micros(now - running.began);
+        let elapsed = micros(now - running.began);
         let digest = running.digest.as_ref().map(|d| d.id);
-        let is_slow = took >= slow.threshold_us(&self.client.user.name, digest);
-        if !is_slow || running.is_kept.is_some() {
+        let is_slow = elapsed >= slow.threshold_us(&self.client.user.name, digest);
+        if !is_slow || running.is_logged.is_some() {
             return;
         }
         let (recorder, registry) = (&self.worker.recorder, &self.worker.shared.registry);
         let is_kept = recorder.has_room(recorder.now_ms(registry) / 1_000);
-        let plan = match is_kept && run.text.len() <= PLANNED_BYTES_MAX {
+        let plan = match is_kept && run.text.len() <= EXPLAIN_BYTES_MAX {
             true => self.plan_lines(run),
             false => Vec::new(),
         };
         if let Some(running) = &mut self.client.running {
-            (running.is_kept, running.plan) = (Some(is_kept), plan);
+            (running.is_logged, running.plan) = (Some(is_kept), plan);
         }
     }
 
-    /// The plan as EXPLAIN SHARD has it, without values.
+    /// Returns the plan as EXPLAIN SHARD shows it, with literals masked.
     fn plan_lines(&self, run: Run<'_>) -> Vec<(String, String)> {
         let mode = self.client.settings.mode;
         let lines = explain(run.plan, &run.route_context(self));
         let lines = lines.into_iter().take(PLAN_LINES_MAX);
         let masked = |(item, value): (String, String)| {
-            if item == WITH_REASON {
+            if item == ERROR_ITEM {
                 let number = value.split(':').next().unwrap_or_default();
                 return (item, number.to_string());
             }
-            if !WITH_VALUES.iter().any(|w| item.starts_with(w)) {
+            if !ITEMS_WITH_LITERALS.iter().any(|w| item.starts_with(w)) {
                 return (item, value);
             }
-            // Only the beginning is shown in any case.
-            let mut end = value.len().min(SHOWN_BYTES_MAX * 2);
+            // Only a prefix is displayed anyway.
+            let mut end = value.len().min(DISPLAY_BYTES_MAX * 2);
             while !value.is_char_boundary(end) {
                 end -= 1;
             }
             let text = &value.as_bytes()[..end];
             let mut lexed = Lexed::default();
-            // What was cut off may end in the middle of a value, which is no token then.
+            // Truncation may cut a literal, which then yields no token.
             let _ = lexed.read(text, mode, self.worker.flavor.get());
-            (item, shown(digest_text(text, &lexed.tokens)))
+            (item, truncate_for_display(digest_text(text, &lexed.tokens)))
         };
         lines.map(masked).collect()
     }

@@ -1,4 +1,4 @@
-//! A prepared statement with the parameters of one execution, and the number by which servers have its text.
+//! A prepared statement bound to the parameters of one execution, and its statement cache key.
 
 use super::request::{Execute as ExecuteRequest, Request};
 use crate::session::Session;
@@ -11,37 +11,37 @@ use smallvec::SmallVec;
 use std::rc::Rc;
 use wire::command::execute::{BoundParam, ParamList, locate_params};
 
-/// One execution: a statement and its parameters.
-pub(crate) struct Bound<'a> {
+/// A prepared statement with the parameters of one execution.
+pub(crate) struct BoundStatement<'a> {
     pub statement: &'a ClientStatement,
-    /// Where each parameter is.
+    /// The location of each parameter in `values`.
     pub params: SmallVec<[BoundParam; 8]>,
-    /// The parameters as routing sees them.
+    /// The parameters as routing arguments.
     pub refs: Vec<ParamRef<'a>>,
     /// Null bitmap.
     pub nulls: &'a [u8],
     pub values: &'a [u8],
-    /// Two bytes a parameter.
+    /// Parameter types, two bytes each.
     pub types: Vec<u8>,
-    /// Parameters that came as long data.
+    /// Parameters sent with `COM_STMT_SEND_LONG_DATA`.
     pub long: LongData,
     /// Cursor flags.
     pub flags: u8,
-    /// The client has asked for a cursor, and gets all rows at once.
+    /// The client's cursor request was declined, so it gets all rows at once.
     pub has_declined_cursor: bool,
-    /// The worker's number of the text.
+    /// The worker's statement cache key for the text.
     pub key: u64,
 }
 
-impl Bound<'_> {
-    /// The execution as it is.
+impl BoundStatement<'_> {
+    /// Returns the request for the unchanged execution.
     pub(crate) fn request(&self) -> Request {
         self.execution(self.statement.text.clone(), self.key, self.flags)
     }
 
-    /// The same values for a statement that runs this once in the place of this one; never with a cursor.
-    pub(crate) fn once<'b>(&'b self, statement: &'b ClientStatement) -> Bound<'b> {
-        Bound {
+    /// Binds the same values to a one-off statement that replaces this one. Never opens a cursor.
+    pub(crate) fn for_substitute<'b>(&'b self, statement: &'b ClientStatement) -> BoundStatement<'b> {
+        BoundStatement {
             statement,
             params: self.params.clone(),
             refs: self.refs.clone(),
@@ -55,18 +55,19 @@ impl Bound<'_> {
         }
     }
 
-    /// The same for one that has the parameters with these numbers alone, as [`Self::copy_param`] lists them.
-    pub(crate) fn some_of<'b>(
+    /// Like [`Self::for_substitute`], for a statement that has only the parameters in `numbers`, as collected
+    /// by [`Self::copy_param`].
+    pub(crate) fn with_param_subset<'b>(
         &'b self,
         statement: &'b ClientStatement,
         numbers: &[u16],
         (nulls, types, values, long): (&'b [u8], Vec<u8>, &'b [u8], LongData),
-    ) -> Option<Bound<'b>> {
+    ) -> Option<BoundStatement<'b>> {
         let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
         let refs = numbers
             .iter()
             .map(|n| self.refs.get(usize::from(*n)).copied());
-        Some(Bound {
+        Some(BoundStatement {
             statement,
             params: locate_params(nulls, &types, values, is_long).ok()?,
             refs: refs.collect::<Option<_>>()?,
@@ -80,16 +81,16 @@ impl Bound<'_> {
         })
     }
 
-    /// The same execution, answered with all rows at once.
-    pub(crate) fn without_cursor(&self) -> Bound<'_> {
-        Bound {
+    /// Returns the same execution with its cursor request declined.
+    pub(crate) fn without_cursor(&self) -> BoundStatement<'_> {
+        BoundStatement {
             key: self.key,
             has_declined_cursor: true,
-            ..self.once(self.statement)
+            ..self.for_substitute(self.statement)
         }
     }
 
-    /// The execution with another text, which has the same parameters; never with a cursor.
+    /// Returns a request for another text that has the same parameters. Never opens a cursor.
     pub(crate) fn request_with(&self, text: Vec<u8>, key: u64) -> Request {
         self.execution(text.into(), key, 0)
     }
@@ -106,7 +107,7 @@ impl Bound<'_> {
         }))
     }
 
-    /// The execution with another text and other parameters.
+    /// Returns a request for another text with a different parameter list.
     pub(crate) fn request_of(&self, text: Rc<[u8]>, key: u64, params: &[InsertParam]) -> Request {
         let mut list = ParamList::default();
         let mut long = Vec::new();
@@ -128,7 +129,8 @@ impl Bound<'_> {
         }))
     }
 
-    /// Appends the parameters from `first` on to a list for another text, long data as ordinary values.
+    /// Appends the parameters from `first` on to the list for another text. Long data becomes ordinary
+    /// values.
     pub(crate) fn copy_params_from(&self, first: u16, list: &mut ParamList) {
         for (i, p) in self.params.iter().enumerate().skip(first.into()) {
             match self.long.iter().find(|(n, _)| usize::from(*n) == i) {
@@ -145,7 +147,7 @@ impl Bound<'_> {
         }
     }
 
-    /// Appends parameter `n` to a list for another text.
+    /// Appends parameter `n` to the list for another text.
     pub(crate) fn copy_param(&self, n: u16, list: &mut ParamList, long: &mut LongData) {
         let Some(p) = self.params.get(usize::from(n)) else {
             return;
@@ -158,8 +160,8 @@ impl Bound<'_> {
     }
 }
 
-/// Settings that a server's parser looks at, or that decide types once when a statement is prepared.
-const PARSED_WITH: [&str; 16] = [
+/// Settings that affect a server's parser, or that fix types when a statement is prepared.
+const PREPARE_SETTINGS: [&str; 16] = [
     "names",
     "sql_mode",
     "old_mode",
@@ -178,22 +180,22 @@ const PARSED_WITH: [&str; 16] = [
     "windowing_use_high_precision",
 ];
 
-/// The worker's number of a text under the session's settings.
+/// Returns the worker's statement cache key for a text under the session's settings.
 pub(crate) fn statement_key(s: &Session, text: &[u8], database: Option<&Rc<str>>) -> u64 {
     let mut key = Vec::with_capacity(text.len() + 64);
     key.extend_from_slice(text);
     key.push(0xff);
     key.extend_from_slice(database.map_or("", |d| d).as_bytes());
     key.push(0xff);
-    // What the server's parser looked at when it prepared.
+    // Include the settings that the server uses at prepare time.
     let settings = &s.client.settings.plain;
-    for name in settings.names().filter(|n| PARSED_WITH.contains(n)) {
+    for name in settings.names().filter(|n| PREPARE_SETTINGS.contains(n)) {
         for part in [name, settings.get(name).unwrap_or_default()] {
             key.extend_from_slice(part.as_bytes());
             key.push(0xff);
         }
     }
-    // The definitions that a server gives differ.
+    // Extended metadata changes the column definitions that a server returns.
     key.push(u8::from(s.client.class.extended_metadata));
     s.worker.texts.number(&key)
 }

@@ -1,10 +1,10 @@
-//! The columns and parameters of a statement that is prepared: a shard says which they are.
+//! Column and parameter metadata of a statement being prepared, obtained from a shard.
 
 use super::bound::statement_key;
 use super::{Run, session_values};
 use crate::plans::CachedPlan;
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use catalog::{Catalog, ShardId};
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
@@ -14,14 +14,14 @@ use wire::command::prepare::Prepared;
 /// ER_NO_SUCH_TABLE.
 const NO_SUCH_TABLE: u16 = 1146;
 
-/// What the statement takes and gives; `None` for one that the proxy runs itself.
-pub(crate) async fn of_statement(s: &mut Session, run: Run<'_>) -> Result<Option<Prepared>, Stop> {
-    definition(s, run, false).await
+/// Returns the statement's parameter and column metadata, or `None` if the proxy runs it itself.
+pub(crate) async fn describe(s: &mut Session, run: Run<'_>) -> Result<Option<Prepared>, ExecError> {
+    describe_text(s, run, false).await
 }
 
-/// A text `of_now` has rows of this moment in it, and is not met again.
-async fn definition(s: &mut Session, run: Run<'_>, of_now: bool) -> Result<Option<Prepared>, Stop> {
-    if let Some(text) = super::rows::stand_in_text(s, run).await? {
+/// Describes one text. An `is_one_off` text embeds current rows and will not recur, so it is not cached.
+async fn describe_text(s: &mut Session, run: Run<'_>, is_one_off: bool) -> Result<Option<Prepared>, ExecError> {
+    if let Some(text) = super::rows::system_table_query(s, run).await? {
         let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
         let mut lexed = Lexed::new(&text, mode, flavor).map_err(Refusal::syntax)?;
         let catalog = s.worker.catalog();
@@ -34,66 +34,67 @@ async fn definition(s: &mut Session, run: Run<'_>, of_now: bool) -> Result<Optio
             catalog: &catalog,
             ..run
         };
-        return Box::pin(definition(s, other, true)).await;
+        return Box::pin(describe_text(s, other, true)).await;
     }
-    let _using = run.uses_catalog(s);
+    let _using = run.track_catalog_use(s);
     let (text, lexed, plan) = (run.text, run.lexed, run.plan);
-    let Some(shard) = shard_that_knows(s, run.catalog, plan, text, lexed)? else {
+    let Some(shard) = metadata_shard(s, run.catalog, plan, text, lexed)? else {
         return Ok(None);
     };
-    // The values of now have the types that the values of each execution will have.
-    let replaced = plan.traits.of_session();
+    // The current session values have the same types as those of any later execution.
+    let replaced = plan.flags.uses_session_values();
     let replaced = replaced.then(|| session_values::replace(s, text, &lexed.tokens));
     let text = replaced.as_deref().unwrap_or(text);
-    match prepare_on(s, shard, text, plan, of_now).await {
-        Err(Stop::Server(err)) if err.code == NO_SUCH_TABLE => {
-            let prepared = Box::pin(on_copies(s, run, text)).await?;
-            prepared.map(Some).ok_or(Stop::Server(err))
+    match prepare_on(s, shard, text, plan, is_one_off).await {
+        Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => {
+            let prepared = Box::pin(describe_with_gather(s, run, text)).await?;
+            prepared.map(Some).ok_or(ExecError::Server(err))
         }
         prepared => prepared.map(Some),
     }
 }
 
-/// For single tables of different shards, which no server has together; `None` if it never runs on copies.
-async fn on_copies(s: &mut Session, run: Run<'_>, text: &[u8]) -> Result<Option<Prepared>, Stop> {
-    let Plan::Forward(f) = &run.plan.plan else {
+/// Describes a statement on unsharded tables of different shards, which no single server can prepare. Returns
+/// `None` if the statement has no gather plan.
+async fn describe_with_gather(s: &mut Session, run: Run<'_>, text: &[u8]) -> Result<Option<Prepared>, ExecError> {
+    let Plan::Query(f) = &run.plan.plan else {
         return Ok(None);
     };
-    let together = f.together.as_ref();
-    let Some((Ok(gather), staged)) = together.map(|t| (&t.gather, t.staged.as_ref())) else {
+    let cross_shard = f.cross_shard.as_ref();
+    let Some((Ok(gather), staged)) = cross_shard.map(|t| (&t.gather, t.staged.as_ref())) else {
         return Ok(None);
     };
     let route = gather.without_rows(&run.route_context(s))?;
-    // Idle connections go back before the session waits for others.
+    // Release idle connections before waiting for others.
     s.branches.release_idle();
-    let prepared = super::gather::definition::of_statement(s, run.catalog, (&route, staged), text);
+    let prepared = super::gather::definition::prepare_statement(s, run.catalog, (&route, staged), text);
     Ok(Some(prepared.await?))
 }
 
-/// The shard that knows the statement's columns; `None` for statements that no shard sees.
-fn shard_that_knows(
+/// Returns the shard that can describe the statement, or `None` if no shard runs it.
+fn metadata_shard(
     s: &Session,
     catalog: &Catalog,
     plan: &CachedPlan,
     text: &[u8],
     lexed: &Lexed,
-) -> Result<Option<ShardId>, Stop> {
+) -> Result<Option<ShardId>, ExecError> {
     let any = || super::any_shard(s, catalog);
     match &plan.plan {
         Plan::Local(local) => match **local {
             Local::SetStatement(at) | Local::ExplainOnShard(at) => {
-                shard_behind(s, catalog, text, lexed, at)
+                inner_statement_shard(s, catalog, text, lexed, at)
             }
             _ => Ok(None),
         },
         Plan::Ddl(_) => Ok(None),
-        // Where its temporary tables are, the session's connection knows the others too.
-        Plan::Temporary(t) => match super::beside_temporary::home_of_temporary(s) {
-            Some(home) => Ok(Some(home)),
+        // The connection that has the session's temporary tables knows the other tables too.
+        Plan::Temporary(t) => match super::beside_temporary::owning_shard(s) {
+            Some(owner) => Ok(Some(owner)),
             None => Err(t.refusal.clone().into()),
         },
         Plan::Refuse(r) => Err(r.clone().into()),
-        Plan::List(list) => Ok(Some(list.home)),
+        Plan::List(list) => Ok(Some(list.default_shard)),
         Plan::Databases(shard)
         | Plan::Definition(shard, _)
         | Plan::Routine(shard, _)
@@ -102,7 +103,7 @@ fn shard_that_knows(
             catalog::Placement::Sharded(s) => s.shards().first().copied(),
             _ => Some(any()),
         }),
-        Plan::Forward(f) => {
+        Plan::Query(f) => {
             let cx = RouteContext {
                 catalog,
                 args: s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]),
@@ -119,14 +120,14 @@ fn shard_that_knows(
     }
 }
 
-/// The shard that knows the columns of the statement behind SET STATEMENT ... FOR.
-fn shard_behind(
+/// Returns the shard that can describe the inner statement of SET STATEMENT ... FOR.
+fn inner_statement_shard(
     s: &Session,
     catalog: &Catalog,
     text: &[u8],
     lexed: &Lexed,
     at: usize,
-) -> Result<Option<ShardId>, Stop> {
+) -> Result<Option<ShardId>, ExecError> {
     let start = lexed
         .tokens
         .get(at)
@@ -136,7 +137,7 @@ fn shard_behind(
     let mut lexed = Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?;
     let plan = super::plan(&s.worker, &s.client, catalog, text, &mut lexed);
     s.client.authorize(catalog, &plan.privileges)?;
-    shard_that_knows(s, catalog, &plan, text, &lexed)
+    metadata_shard(s, catalog, &plan, text, &lexed)
 }
 
 async fn prepare_on(
@@ -144,26 +145,26 @@ async fn prepare_on(
     shard: ShardId,
     text: &[u8],
     plan: &CachedPlan,
-    of_now: bool,
-) -> Result<Prepared, Stop> {
-    let key = match of_now {
+    is_one_off: bool,
+) -> Result<Prepared, ExecError> {
+    let key = match is_one_off {
         true => ONCE,
         false => statement_key(s, text, s.client.database.on_servers()),
     };
     let epoch = s.worker.epoch();
-    // Of a session's temporary tables others know nothing.
-    let is_anybodys = !of_now && !s.branches.iter().any(|b| b.pins.may_have_tables());
+    // Metadata that may depend on a session's temporary tables cannot be shared.
+    let is_shareable = !is_one_off && !s.branches.iter().any(|b| b.pins.may_have_tables());
     if let Some(p) = s
         .worker
         .texts
         .prepared_definitions(epoch, key)
-        .filter(|_| is_anybodys)
+        .filter(|_| is_shareable)
     {
         return Ok((*p).clone());
     }
-    let variables = plan.traits.reads_user_variables;
+    let variables = plan.flags.reads_user_variables;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    // A server waits here for a table that somebody changes or locks.
+    // A server blocks here on a table that another session is altering or has locked.
     let preparing = async {
         let branch = branches
             .acquire_to_read(worker, client, shard, variables)
@@ -174,15 +175,15 @@ async fn prepare_on(
                 conn.remember(key, p.id);
                 Ok(p)
             }
-            Ok(Err(err)) => Err(Stop::Server(err)),
+            Ok(Err(err)) => Err(ExecError::Server(err)),
             Err(e) => Err(branches.abort(e).await),
         }
     };
-    let prepared = unless_ended(worker, &s.io, &client.info, preparing).await??;
-    if is_anybodys {
+    let prepared = cancellable(worker, &s.io, &client.info, preparing).await??;
+    if is_shareable {
         s.worker
             .texts
-            .keep_prepared_definitions(epoch, key, &prepared);
+            .cache_prepared_definitions(epoch, key, &prepared);
     }
     Ok(prepared)
 }

@@ -1,4 +1,4 @@
-//! COMMIT: on one shard as it is, on several by the protocol of the transaction's mode.
+//! COMMIT: a plain commit on one shard, or the protocol of the transaction mode on several.
 
 mod announced;
 mod atomic;
@@ -7,36 +7,37 @@ mod provisional;
 
 use crate::session::branch::Branch;
 use crate::session::transaction::Transaction;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
 use errors::TransactionError;
 use smallvec::SmallVec;
 
-/// A shard that has left the cluster can decide nothing for others: it is not asked later.
-async fn check_shards_stay(s: &mut Session) -> Result<(), Stop> {
+/// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
+/// shard, so it cannot decide for the others.
+async fn check_shards_in_cluster(s: &mut Session) -> Result<(), ExecError> {
     let open = s.branches.iter().filter(|b| b.open).map(|b| b.shard);
     let open: SmallVec<[ShardId; 4]> = open.collect();
     if open.len() < 2 {
         return Ok(());
     }
     let catalog = s.worker.catalog();
-    let Some(left) = open.iter().find(|o| !catalog.shards.contains_key(o)) else {
+    let Some(removed) = open.iter().find(|o| !catalog.shards.contains_key(o)) else {
         return Ok(());
     };
-    let cause = format!("{} has left the cluster", catalog.shard_name(*left));
+    let cause = format!("{} has been removed from the cluster", catalog.shard_name(*removed));
     s.branches.rollback_all().await;
     Err(TransactionError::RolledBack { cause }.into())
 }
 
 /// Commits every branch and ends the transaction.
-pub(crate) async fn commit_all(s: &mut Session) -> Result<(), Stop> {
+pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
     s.branches.check_aborted().await?;
     let gid = s.branches.transaction.gid();
     s.client.transactions.last_gid = gid.or(s.client.transactions.last_gid);
     if gid.is_none() {
         best_effort::check_branches_live(s).await?;
     }
-    check_shards_stay(s).await?;
+    check_shards_in_cluster(s).await?;
     let moved = s.branches.transaction.open().map(|open| open.moved);
     let announced = match moved.filter(|tables| !tables.is_empty()) {
         Some(tables) => Some(Box::pin(announced::announce(s, tables)).await?),
@@ -45,14 +46,14 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), Stop> {
     s.branches.transaction = Transaction::Committing;
     let mut branches = s.branches.take_open();
     if branches.is_empty() {
-        // What was said of the next one was of this one, whether it began or not.
+        // SET TRANSACTION applied to this transaction, even if it never began.
         s.branches.next = None;
         s.branches.transaction = Transaction::Idle;
         return Ok(());
     }
     let done = match gid.filter(|_| branches.iter().any(Branch::can_prepare)) {
         Some(gid) => {
-            let _own = s.worker.shared.recovery.own.begin(gid);
+            let _own = s.worker.shared.recovery.local.begin(gid);
             Box::pin(atomic::run(s, gid, &mut branches)).await
         }
         None => best_effort::run(s, &mut branches).await.map(|()| true),

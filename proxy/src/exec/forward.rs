@@ -1,43 +1,43 @@
-//! A statement that goes to shards as it is: its values give the operator that runs.
+//! Executes a query plan: routes it by the values of this execution and runs the resulting operator.
 
 use super::cursor::close_cursor;
 use super::{
     Run, accepted, any_shard, call, found_first, leased, pipelined, resolve, shard_without_tables,
     sizes, text_keys, together,
 };
-use crate::session::{Done, Session};
+use crate::session::{ExecResult, Session};
 use errors::{Cause, ReadError};
 use router::plan::merge::ResolveRoute;
-use router::{Forward, Operator};
+use router::{QueryPlan, Operator};
 
-/// Runs a statement that goes to shards as it is.
-pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done {
-    if s.branches.next.is_some() && run.plan.traits.keeps_conditions && !s.branches.in_transaction()
+/// Routes a query plan and runs the chosen operator.
+pub(super) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
+    if s.branches.next.is_some() && run.plan.flags.keeps_conditions && !s.branches.in_transaction()
     {
-        // As on a server, what opens no table leaves SET TRANSACTION for what follows.
+        // As on a server, a statement that opens no table does not consume SET TRANSACTION.
         let next = s.branches.next.take();
-        let done = Box::pin(forward(s, f, run)).await;
+        let done = Box::pin(run_query_plan(s, f, run)).await;
         s.branches.next = next;
         return done;
     }
     let mut routed = f.route(&run.route_context(s));
-    if run.plan.text_keys.is_missing_any() {
+    if run.plan.text_keys.has_misses() {
         let any = any_shard(s, run.catalog);
-        if text_keys::learn(&s.worker, run.catalog, any).await {
+        if text_keys::fetch_missing(&s.worker, run.catalog, any).await {
             routed = f.route(&run.route_context(s));
         }
     }
     if let (Err(refusal), Some(bound)) = (&routed, run.bound)
         && matches!(refusal.cause(), Cause::Read(ReadError::Cursor))
     {
-        // A cursor is a wish: a server may answer with all rows instead, and says so.
+        // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
         close_cursor(s, bound.statement);
         let bound = bound.without_cursor();
         let all = Run {
             bound: Some(&bound),
             ..run
         };
-        return Box::pin(forward(s, f, all)).await;
+        return Box::pin(run_query_plan(s, f, all)).await;
     }
     let shard = match routed? {
         Operator::One(shard) if f.tables.is_empty() => {
@@ -45,23 +45,23 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
         }
         Operator::One(shard) => shard,
         Operator::Any => any_shard(s, run.catalog),
-        Operator::Resolve(both) => return Box::pin(resolved_first(s, f, *both, run)).await,
-        Operator::Find(both) => {
+        Operator::Resolve(both) => return Box::pin(resolve_and_run(s, f, *both, run)).await,
+        Operator::Lookup(both) => {
             if let Some(done) = Box::pin(found_first::run(s, f, &both.0, run)).await {
                 return done;
             }
             s.branches.release_idle();
             return Box::pin(together::run(s, f, both.1, run)).await;
         }
-        several => return Box::pin(together::run(s, f, several, run)).await,
+        cross_shard => return Box::pin(together::run(s, f, cross_shard, run)).await,
     };
-    if run.plan.traits.may_show_sizes {
+    if run.plan.flags.may_show_sizes {
         let tables = f.sized(run.catalog, &run.route_context(s).args);
         if !tables.is_empty() && !run.wants_cursor() {
             return Box::pin(sizes::run(s, shard, &tables, run)).await;
         }
     }
-    if run.plan.traits.runs_statements {
+    if run.plan.flags.runs_statements {
         let text = (run.text, &run.lexed.tokens[..]);
         Box::pin(call::check(s, shard, text)).await?;
     }
@@ -73,21 +73,21 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
     Box::pin(leased::run(s, shard, f.pin, run)).await
 }
 
-/// Asks for the values of subqueries, and runs what is left of the statement.
-async fn resolved_first(
+/// Evaluates the scalar subqueries first, then runs the rest of the statement.
+async fn resolve_and_run(
     s: &mut Session,
-    f: &Forward,
-    (route, otherwise): (ResolveRoute, Operator),
+    f: &QueryPlan,
+    (route, fallback): (ResolveRoute, Operator),
     run: Run<'_>,
-) -> Done {
+) -> ExecResult {
     accepted::check(s, &route.shards, 0, run).await?;
     s.branches.release_idle();
     let rest =
-        async |s: &mut Session, f: &Forward, run: Run<'_>| Box::pin(forward(s, f, run)).await;
+        async |s: &mut Session, f: &QueryPlan, run: Run<'_>| Box::pin(run_query_plan(s, f, run)).await;
     if let Some(done) = resolve::run(s, (f, &route), run, rest).await {
         return done;
     }
-    // Idle connections go back before the session waits for others.
+    // Release idle connections before waiting for others.
     s.branches.release_idle();
-    together::run(s, f, otherwise, run).await
+    together::run(s, f, fallback, run).await
 }

@@ -1,45 +1,46 @@
-//! A change or a locking read of rows by their ids: a read without locks finds their shard, they are locked
-//! there, and that shard alone runs the statement. The others would lock the gaps where these ids are not.
+//! Writes and locking reads by an id that is not the sharding key. A non-locking read finds the rows' shard,
+//! the rows are locked there, and only that shard runs the statement. The other shards would take gap locks
+//! for the ids that they do not have.
 
-use super::all_or_nothing::all_or_nothing;
-use super::side_lease::{Beside, UNCOMMITTED};
+use super::all_or_nothing::run_atomically;
+use super::side_lease::{SideConns, UNCOMMITTED};
 use super::streams::ServerConns;
 use super::write::{self, Write};
 use super::{Run, leased, row_locks};
-use crate::session::waiting::unless_ended;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::{KeyValue, ShardId};
-use router::Forward;
+use router::QueryPlan;
 use router::args::ParamRef;
-use router::plan::named_rows::FindRoute;
+use router::plan::named_rows::LookupRoute;
 use std::time::Duration;
 
-/// A transaction of the statement's own takes none.
+/// Savepoint name; unused, because the statement runs in an implicit transaction.
 const SAVEPOINT: &str = "__shardwright_found";
 
-/// Runs the statement on the shard of its rows. `None` if they are not all on one, or may leave it: nothing
-/// was changed or sent to the client then.
+/// Runs the statement on the shard that has its rows. Returns `None`, with nothing changed or sent to the
+/// client, if the rows are not all on one shard or may move off it.
 pub(super) async fn run(
     s: &mut Session,
-    f: &Forward,
-    route: &FindRoute,
+    f: &QueryPlan,
+    route: &LookupRoute,
     run: Run<'_>,
-) -> Option<Done> {
-    let is_own = !s.branches.in_transaction() && s.client.settings.autocommit;
-    // A transaction in vain would use up SET TRANSACTION.
-    if is_own && s.branches.next.is_some() {
+) -> Option<ExecResult> {
+    let is_implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
+    // A failed attempt's transaction would consume SET TRANSACTION.
+    if is_implicit && s.branches.next.is_some() {
         return None;
     }
     let done = async {
         s.branches.check_aborted().await?;
-        let Some(shard) = find(s, route).await? else {
+        let Some(shard) = find_shard(s, route).await? else {
             return Ok(None);
         };
-        if is_own {
+        if is_implicit {
             return write_and_commit(s, f, (route, shard), run).await;
         }
         s.branches.transaction.open_explicitly();
-        match lock(s, route, shard).await? {
+        match lock_rows(s, route, shard).await? {
             true => leased::run(s, shard, f.pin, run).await.map(Some),
             false => Ok(None),
         }
@@ -49,53 +50,53 @@ pub(super) async fn run(
 
 async fn write_and_commit(
     s: &mut Session,
-    f: &Forward,
-    (route, shard): (&FindRoute, ShardId),
+    f: &QueryPlan,
+    (route, shard): (&LookupRoute, ShardId),
     run: Run<'_>,
-) -> Result<Option<Outcome>, Stop> {
-    let written = all_or_nothing(s, SAVEPOINT, async |s| {
-        if !lock(s, route, shard).await? {
+) -> Result<Option<Outcome>, ExecError> {
+    let written = run_atomically(s, SAVEPOINT, async |s| {
+        if !lock_rows(s, route, shard).await? {
             return Ok(None);
         }
-        let write = Write::same(&[shard], leased::request(s, run), false, f.traits);
-        write::carry_out(s, write).await.map(Some)
+        let write = Write::same(&[shard], leased::request(s, run), false, f.flags);
+        write::execute(s, write).await.map(Some)
     });
-    Ok(written.await?.map(|carried| Outcome {
-        // A shard's own id is not the statement's.
+    Ok(written.await?.map(|result| Outcome {
+        // A shard's local insert id is not the statement's.
         insert_id: None,
-        ..write::answer(s, [shard][..].into(), carried, run.more).0
+        ..write::respond(s, [shard][..].into(), result, run.more).0
     }))
 }
 
-/// The shard that has all the rows, with what open transactions have changed, the session's too.
-async fn find(s: &mut Session, route: &FindRoute) -> Result<Option<ShardId>, Stop> {
-    // Nobody waits for connections while holding others that nothing keeps.
+/// Returns the shard that has all the rows. Reads uncommitted changes, including the session's own.
+async fn find_shard(s: &mut Session, route: &LookupRoute) -> Result<Option<ShardId>, ExecError> {
+    // Never wait for connections while holding idle ones.
     s.branches.release_idle();
     let is_full = |shard: &ShardId| s.worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
     if s.branches.iter().any(|b| b.open) && route.shards.iter().any(is_full) {
-        // Transactions that have all connections would each wait for one more, in every such statement.
+        // If transactions hold all connections, each would wait for one more in every such statement.
         return Ok(None);
     }
     let counted = async {
-        let mut beside = Beside::of(s, &route.shards, UNCOMMITTED).await?;
+        let mut conns = SideConns::of(s, &route.shards, UNCOMMITTED).await?;
         for &shard in &route.shards {
-            let conn = beside.server_conn(shard)?;
+            let conn = conns.server_conn(shard)?;
             conn.query(route.select.as_bytes()).await?;
             conn.flush().await?;
         }
         let mut found = Vec::new();
         for &shard in &route.shards {
-            let conn = beside.server_conn(shard)?;
-            let answer = conn.answered().await?;
-            let rows = answer.raw_rows().map_err(|e| conn.broken(e))?.1.len();
+            let conn = conns.server_conn(shard)?;
+            let result = conn.read_result().await?;
+            let rows = result.raw_rows().map_err(|e| conn.broken(e))?.1.len();
             found.extend((rows > 0).then_some((shard, rows)));
         }
-        Ok::<_, Stop>(found)
+        Ok::<_, ExecError>(found)
     };
-    let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
+    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
     let counted = tokio::time::timeout(wait, counted);
-    // What is wrong with a shard or the table, the statement itself finds out.
-    let Ok(Ok(found)) = unless_ended(&s.worker, &s.io, &s.client.info, counted).await? else {
+    // The statement itself will report any problem with a shard or the table.
+    let Ok(Ok(found)) = cancellable(&s.worker, &s.io, &s.client.info, counted).await? else {
         return Ok(None);
     };
     Ok(match found[..] {
@@ -104,8 +105,8 @@ async fn find(s: &mut Session, route: &FindRoute) -> Result<Option<ShardId>, Sto
     })
 }
 
-/// True if all the rows are still there, now with locks, and stay under the statement.
-async fn lock(s: &mut Session, route: &FindRoute, shard: ShardId) -> Result<bool, Stop> {
+/// Locks the rows. Returns true if all are still on the shard and the statement will not move them.
+async fn lock_rows(s: &mut Session, route: &LookupRoute, shard: ShardId) -> Result<bool, ExecError> {
     let stays = |key: Option<&[KeyValue]>, _: ParamRef<'_>| route.keeps(key.unwrap_or_default());
     let staying = row_locks::lock(
         s,

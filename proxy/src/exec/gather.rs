@@ -1,8 +1,9 @@
-//! Gather: rows that a statement needs are copied to one server, and the statement runs there as it is.
+//! Gather: copies the rows that a statement needs to one shard (the gather shard) and runs it there
+//! unchanged.
 //!
-//! On a connection of its own, temporary tables take the names of the real ones and hide them; filled with
-//! the rows that the statement may use, they give the engine's own answer, whatever the statement is. The
-//! tables go when it ends: dropped, or with their connection.
+//! On a dedicated connection, temporary tables take the names of the real tables and hide them. Loaded with
+//! every row that the statement may use, they give the server's own result for any statement. When the
+//! statement ends, the tables are dropped, or disappear with their connection.
 
 pub(super) mod aggregates;
 pub(super) mod answer;
@@ -26,61 +27,62 @@ pub(crate) mod select;
 pub(super) mod source;
 mod unshown;
 
-use self::answer::answer;
-use self::scratch::Scratch;
+use self::answer::run_statement;
+use self::scratch::GatherConn;
 use super::Run;
-use super::all_or_nothing::all_or_nothing;
+use super::all_or_nothing::run_atomically;
 use crate::session::steps::Steps;
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use errors::SessionError;
 use router::plan::gather::GatherRoute;
 use std::time::Duration;
 
-/// Savepoint around a locking read, where the client has a transaction open.
+/// Savepoint around a locking read inside a client's open transaction.
 const SAVEPOINT: &str = "__shardwright_gather";
 
-/// Gathers the rows and runs the statement on them.
-pub(super) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> Done {
-    if run.plan.traits.named_locks {
+/// Gathers the rows, runs the statement on the temporary tables and relays its result.
+pub(super) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
+    if run.plan.flags.named_locks {
         return Box::pin(on_session::with_named_locks(s, route, run)).await;
     }
-    let mut scratch = Scratch::open(s, route.scratch, run.plan.traits).await?;
-    let mut work = async |s: &mut Session| copy_rows(s, &mut scratch, route, run).await;
-    let bytes = match run.plan.traits.locking || route.locks_rows() {
-        // Locks need a transaction, and a deadlock on one shard ends it on all.
-        true => Box::pin(all_or_nothing(s, SAVEPOINT, work)).await?,
+    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
+    let mut work = async |s: &mut Session| copy_rows(s, &mut gather, route, run).await;
+    let bytes = match run.plan.flags.locking || route.locks_rows() {
+        // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
+        true => Box::pin(run_atomically(s, SAVEPOINT, work)).await?,
         false => work(s).await?,
     };
-    let mut outcome = answer(s, &mut scratch, run).await?;
+    let mut outcome = run_statement(s, &mut gather, run).await?;
     outcome.bytes = bytes;
     outcome.shards = route.shards();
-    scratch.close(&s.worker).await;
+    gather.close(&s.worker).await;
     if !s.branches.in_transaction() {
-        // SET TRANSACTION was for this statement.
+        // SET TRANSACTION applied to this statement only.
         s.branches.next = None;
     }
     Ok(outcome)
 }
 
-/// Fills the copies; returns the bytes that moved.
+/// Loads the temporary tables and returns the number of bytes copied.
 async fn copy_rows(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &GatherRoute,
     run: Run<'_>,
-) -> Result<usize, Stop> {
+) -> Result<usize, ExecError> {
     let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
     let steps = s.branches.steps.clone();
-    let filled = within((limit, &steps), rows::copy(s, scratch, (route, None), run)).await;
-    // The time may be over in the middle of an answer that is not for the client.
-    Ok(filled.inspect_err(|_| s.io.rewind(mark))?.bytes)
+    let gathered = with_time_limit((limit, &steps), rows::copy(s, gather, (route, None), run)).await;
+    // The timeout may expire in the middle of a response that is not meant for the client.
+    Ok(gathered.inspect_err(|_| s.io.rewind(mark))?.bytes)
 }
 
-/// Ends the copying at the session's limit of time: the server counts that of its own part alone.
-pub(super) async fn within<T>(
+/// Runs `work` under the session's statement time limit. The server counts only its own execution time, not
+/// the time spent copying.
+pub(super) async fn with_time_limit<T>(
     (limit, steps): (Option<Duration>, &Steps),
-    work: impl Future<Output = Result<T, Stop>>,
-) -> Result<T, Stop> {
+    work: impl Future<Output = Result<T, ExecError>>,
+) -> Result<T, ExecError> {
     match limit {
         None => work.await,
         Some(limit) => {

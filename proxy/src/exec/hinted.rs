@@ -1,21 +1,23 @@
-//! MySQL's SET_VAR hints. One shard gets them as they are. For several, the session has the variables while
-//! the statement runs without these hints, so that every step of the proxy's own follows them.
+//! MySQL's `SET_VAR` hints. A single-shard statement passes them through. For a cross-shard statement, the
+//! hints are removed and the variables are set on the session while it runs, so that every internal step
+//! honours them.
 
-use super::statement_variables::{remember, while_set};
+use super::statement_variables::{cache_values, run_with_variables};
 use super::{Run, any_shard};
-use crate::session::waiting::unless_ended;
-use crate::session::{Done, Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{ExecResult, Session, ExecError};
 use crate::worker::texts::Assigned;
 use errors::PrepareError;
 use router::{Operator, Plan};
 use shard::verbs::read_back::hinted_variables;
-use sql::hint::{SetVar, blank_out, is_followed, set_vars};
+use sql::hint::{SetVar, blank_out, is_honored, set_vars};
 use sql::{Token, TokenKind};
 
-/// Ids are the proxy's to give, and few warnings would hide those about the hint.
-const REFUSED: [&str; 2] = ["insert_id", "max_error_count"];
-/// Modes by which a statement is read: a server has done so before it follows a hint.
-const READING_MODES: [&str; 6] = [
+/// Variables that cannot be hinted: the proxy generates ids itself, and a low warning limit would hide
+/// warnings about the hint.
+const UNSUPPORTED: [&str; 2] = ["insert_id", "max_error_count"];
+/// SQL modes that affect parsing, which a server finishes before it applies a hint.
+const PARSER_MODES: [&str; 6] = [
     "ANSI_QUOTES",
     "HIGH_NOT_PRECEDENCE",
     "IGNORE_SPACE",
@@ -24,17 +26,17 @@ const READING_MODES: [&str; 6] = [
     "REAL_AS_FLOAT",
 ];
 
-fn refused(only: &'static str) -> Stop {
+fn unsupported(only: &'static str) -> ExecError {
     PrepareError::SetVarHint { only }.into()
 }
 
-/// False if a statement with such hints runs as any other does.
+/// Returns true if the statement's hints must be applied to the session instead of passed through.
 pub(super) fn needs_session(s: &Session, run: Run<'_>) -> bool {
     match &run.plan.plan {
         _ if s.worker.flavor.get().mariadb => false,
         Plan::Refuse(_) => false,
-        // No variable has a say in which shard that is.
-        Plan::Forward(f) => !matches!(
+        // No variable affects the choice of shard.
+        Plan::Query(f) => !matches!(
             f.route(&run.route_context(s)),
             Ok(Operator::One(_) | Operator::Any)
         ),
@@ -42,80 +44,80 @@ pub(super) fn needs_session(s: &Session, run: Run<'_>) -> bool {
     }
 }
 
-/// Has the text without these hints run `instead`.
+/// Sets the hinted variables on the session and passes the text without the hints to `execute`.
 pub(super) async fn run(
     s: &mut Session,
     run: Run<'_>,
-    instead: impl AsyncFnOnce(&mut Session, &[u8], Run<'_>) -> Done,
-) -> Done {
+    execute: impl AsyncFnOnce(&mut Session, &[u8], Run<'_>) -> ExecResult,
+) -> ExecResult {
     let tokens = run.lexed.tokens.iter().enumerate();
     let comments = tokens.filter(|(_, t)| t.kind == TokenKind::Hint);
     let mut comments = comments
         .map(|(at, t)| (at, t.range(), set_vars(&run.text[t.range()])))
         .filter(|(.., hints)| !hints.is_empty());
-    let (Some((at, place, hints)), None) = (comments.next(), comments.next()) else {
-        return Err(refused("hints that stand in one comment"));
+    let (Some((at, range, hints)), None) = (comments.next(), comments.next()) else {
+        return Err(unsupported("hints within a single comment"));
     };
-    // Passed on, it could come to stand where a shard follows it.
-    if !is_followed(run.text, &run.lexed.tokens, at) {
-        return Err(refused(
-            "hints right behind the first word of a query or a change",
+    // If passed on, an ignored hint could end up in a position where a shard applies it.
+    if !is_honored(run.text, &run.lexed.tokens, at) {
+        return Err(unsupported(
+            "hints directly after the first keyword of a query or DML statement",
         ));
     }
-    let comment = &run.text[place.clone()];
-    let known = s.worker.statement_variables.borrow().get(comment).cloned();
-    let assigned = match known {
+    let comment = &run.text[range.clone()];
+    let cached = s.worker.statement_variables.borrow().get(comment).cloned();
+    let assigned = match cached {
         Some(assigned) => assigned,
-        None => ask(s, comment, &hints, run).await?,
+        None => evaluate_hints(s, comment, &hints, run).await?,
     };
-    check_reading(s, &assigned, run)?;
+    check_parsing(s, &assigned, run)?;
     let mut text = run.text.to_vec();
-    blank_out(&mut text[place], &hints);
-    while_set(s, &assigned, async |s| instead(s, &text, run).await).await
+    blank_out(&mut text[range], &hints);
+    run_with_variables(s, &assigned, async |s| execute(s, &text, run).await).await
 }
 
-/// Lets a server say what the values are, on a connection beside those of the session.
-async fn ask(
+/// Has a server evaluate the hinted values, on a connection separate from the session's.
+async fn evaluate_hints(
     s: &mut Session,
     comment: &[u8],
     hints: &[SetVar],
     run: Run<'_>,
-) -> Result<Assigned, Stop> {
+) -> Result<Assigned, ExecError> {
     let names = Vec::from_iter(hints.iter().map(|h| h.variable.clone()));
-    if names.iter().any(|n| REFUSED.contains(&n.as_str())) {
-        return Err(refused(
-            "other variables than insert_id and max_error_count",
+    if names.iter().any(|n| UNSUPPORTED.contains(&n.as_str())) {
+        return Err(unsupported(
+            "variables other than insert_id and max_error_count",
         ));
     }
     s.branches.release_idle();
     let shard = any_shard(s, run.catalog);
     let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
-    let asking = async {
+    let evaluating = async {
         let mut lease = pool.lease(s.client.class, fresh, None).await?;
         let conn = lease.conn()?;
         conn.plan_session(fresh, None);
         hinted_variables(conn, &String::from_utf8_lossy(comment), &names).await
     };
-    let assigned: Assigned = match unless_ended(&s.worker, &s.io, &s.client.info, asking).await?? {
+    let assigned: Assigned = match cancellable(&s.worker, &s.io, &s.client.info, evaluating).await?? {
         Some(values) => values.into(),
-        None => return Err(refused("hints that a server takes without a warning")),
+        None => return Err(unsupported("hints that the server accepts without a warning")),
     };
-    // A timestamp of 0 is the time of asking.
+    // Not cacheable: a timestamp of 0 evaluates to the current time.
     if !names.iter().any(|n| n == "timestamp") {
-        remember(s, comment, &assigned);
+        cache_values(s, comment, &assigned);
     }
     Ok(assigned)
 }
 
-/// Refuses variables under which the text would be read otherwise than under the session's.
-fn check_reading(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), Stop> {
+/// Refuses variables under which the text would parse differently than under the session's settings.
+fn check_parsing(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), ExecError> {
     let value = |name: &str| assigned.iter().find(|(n, _)| n == name).map(|(_, v)| v);
     if let Some(hinted) = value("sql_mode") {
         let default = s.worker.shared.defaults().sql_mode().to_string();
-        let own = s.client.settings.all.get("sql_mode").unwrap_or(&default);
-        let differs = |mode: &&str| own.contains(mode) != hinted.contains(mode);
-        if READING_MODES.iter().any(differs) {
-            return Err(refused("a sql_mode that reads text as the session's does"));
+        let current = s.client.settings.all.get("sql_mode").unwrap_or(&default);
+        let differs = |mode: &&str| current.contains(mode) != hinted.contains(mode);
+        if PARSER_MODES.iter().any(differs) {
+            return Err(unsupported("a sql_mode that parses statements the same way as the session's"));
         }
     }
     let text = |t: &Token| &run.text[t.range()];
@@ -128,8 +130,8 @@ fn check_reading(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), S
             && time.any(|b| matches!(b, b'+' | b'-'))
     };
     match value("time_zone").is_some() && run.lexed.tokens.windows(2).any(has_offset) {
-        true => Err(refused(
-            "time_zone without TIMESTAMP literals that have an offset",
+        true => Err(unsupported(
+            "time_zone only if no TIMESTAMP literal has an offset",
         )),
         false => Ok(()),
     }

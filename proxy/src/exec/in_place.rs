@@ -1,26 +1,26 @@
-//! A read of the proxy's own making, in the place of the client's statement or ahead of it.
+//! Internal queries that the proxy runs instead of, or ahead of, the client's statement.
 
 use super::{Run, plan};
 use crate::session::Session;
 use crate::session::statements::ClientStatement;
-use router::{Forward, Plan};
+use router::{QueryPlan, Plan};
 use sql::Lexed;
 use wire::command::execute::ParamList;
 
-/// Runs a text that has some of the client's parameters. It reads no more than the client's, which was
-/// admitted, and is planned by the same catalog.
+/// Plans and runs a query that uses a subset of the client's parameters. The query reads no more than the
+/// client's statement, which has been admitted, and is planned against the same catalog.
 pub(super) async fn run<T>(
     s: &mut Session,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
-    forward: impl AsyncFnOnce(&mut Session, &Forward, Run<'_>) -> T,
+    execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
     let mut lexed = Lexed::default();
     lexed
         .read(text, s.client.settings.mode, s.worker.flavor.get())
         .ok()?;
     let plan = plan(&s.worker, &s.client, run.catalog, text, &mut lexed);
-    let Plan::Forward(f) = &plan.plan else {
+    let Plan::Query(f) = &plan.plan else {
         return None;
     };
     let (mut list, mut long) = (ParamList::default(), Vec::new());
@@ -36,16 +36,16 @@ pub(super) async fn run<T>(
     let (nulls, types, values) = list.into_parts();
     let bound = match run.bound.zip(statement.as_ref()) {
         Some((all, statement)) => {
-            Some(all.some_of(statement, params, (&nulls, types, &values, long))?)
+            Some(all.with_param_subset(statement, params, (&nulls, types, &values, long))?)
         }
         None => None,
     };
-    let from_here = Run {
+    let inner = Run {
         text,
         lexed: &lexed,
         bound: bound.as_ref(),
         plan: &plan,
         ..run
     };
-    Some(forward(s, f, from_here).await)
+    Some(execute(s, f, inner).await)
 }

@@ -1,45 +1,45 @@
-//! INSERT into sharded and reference tables: ids are drawn, rows are split by shard.
+//! INSERT into sharded and reference tables: generates ids and routes the rows to their shards.
 
 use super::bound::statement_key;
-use super::forward::forward;
-use super::leased::{self, Answered};
-use super::new_ids::consecutive;
+use super::forward::run_query_plan;
+use super::leased::{self, ResponseInfo};
+use super::new_ids::allocate_ids;
 use super::relay::RelayOptions;
 use super::request::Request;
 use super::returning::{self, Returning};
 use super::write::{self, Duplicates, Write, now_text};
 use super::{Run, any_shard, stored_id, text_keys};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::Table;
 use router::plan::insert::{PartSql, RowId};
 use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 
 /// Runs a planned INSERT or REPLACE.
-pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> Done {
+pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> ExecResult {
     let cx = run.route_context(s);
     insert.note_text_keys(&cx.args);
-    if run.plan.text_keys.is_missing_any() {
+    if run.plan.text_keys.has_misses() {
         let any = any_shard(s, run.catalog);
-        text_keys::learn(&s.worker, run.catalog, any).await;
+        text_keys::fetch_missing(&s.worker, run.catalog, any).await;
     }
     let ids = insert.row_ids(&cx.args, s.client.settings.zero_is_value)?;
     if let Some(staged) = insert.staged_for_nulls(&cx, &ids) {
-        return Box::pin(forward(s, staged, run)).await;
+        return Box::pin(run_query_plan(s, staged, run)).await;
     }
-    let generated = draw(s, insert, &ids).await?;
+    let generated = generate_ids(s, insert, &ids).await?;
     let mut route = insert.route(&cx, &ids, &generated)?;
-    if run.plan.traits.sets_last_insert_id && insert.insert.on_duplicate.is_none() {
-        // To its shard the id is a given one, which does not win over LAST_INSERT_ID(expression).
+    if run.plan.flags.sets_last_insert_id && insert.insert.on_duplicate.is_none() {
+        // The shard sees an explicit id, which would not take precedence over LAST_INSERT_ID(expr).
         route.insert_id = route.insert_id.or(generated.first().copied());
     }
-    let (mut parts, mut places) = (Vec::new(), Vec::new());
+    let (mut parts, mut positions) = (Vec::new(), Vec::new());
     for part in route.parts {
         parts.push((part.shard, request(s, run, part.sql)));
-        places.push(part.rows);
+        positions.push(part.rows);
     }
     let is_relayed = !route.returns_ids && !route.may_skip_ids && route.existing.is_empty();
-    let (mut outcome, said) = match parts.as_slice() {
+    let (mut outcome, response) = match parts.as_slice() {
         [(shard, request)] if is_relayed => {
             let options = RelayOptions {
                 status_set: run.more,
@@ -48,7 +48,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
             };
             leased::write(s, *shard, (request, options), run).await?
         }
-        _ if run.plan.traits.writes_user_variables => {
+        _ if run.plan.flags.writes_user_variables => {
             return Err(errors::WriteError::UserVariables.into());
         }
         [_, _, ..] if !route.replicated && !stored_id::is_id_known(run, &generated) => {
@@ -62,15 +62,15 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 inserts: (insert.row_count() > 1).then_some(Duplicates::of(insert.insert.ignore)),
                 rows: match route.replicated {
                     true => Vec::new(),
-                    false => places.clone(),
+                    false => positions.clone(),
                 },
-                traits: run.plan.traits,
+                flags: run.plan.flags,
                 timestamp: now_text(),
                 existing: route.existing,
             };
             if insert.insert.returning {
                 let returning = Returning {
-                    places,
+                    positions,
                     with_ids: route.returns_ids,
                     generated: &generated,
                     ids: &ids.rows,
@@ -78,54 +78,54 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 return returning::run(s, write, returning, run).await;
             }
             if route.may_skip_ids {
-                return with_stored_id(s, write, (&insert.table, &generated), run).await;
+                return run_with_id_lookup(s, write, (&insert.table, &generated), run).await;
             }
             write::run(s, write, run.more).await?
         }
     };
-    outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome, said);
+    outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome, response);
     Ok(outcome)
 }
 
-/// Runs a write of rows of which some may be there already.
-async fn with_stored_id(
+/// Runs a write in which some rows may already exist, and looks up the first inserted id.
+async fn run_with_id_lookup(
     s: &mut Session,
     write: Write,
-    (table, drawn): (&Table, &[u64]),
+    (table, generated): (&Table, &[u64]),
     run: Run<'_>,
-) -> Done {
+) -> ExecResult {
     let shards: Vec<_> = write.shards().collect();
-    let asked = &shards[..if write.replicated { 1 } else { shards.len() }];
+    let lookup_shards = &shards[..if write.replicated { 1 } else { shards.len() }];
     let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
-    let mut done = write::carry_out(s, write).await?;
+    let mut done = write::execute(s, write).await?;
     let first =
-        stored_id::first(s, (table, asked), drawn, (&mut done.ok, &mut done.warnings)).await;
-    // Without a new row a server says the id of the last row, or what LAST_INSERT_ID(expression) made of it.
-    let last = done.answers.get(has_last_row.unwrap_or(0));
+        stored_id::first_inserted(s, (table, lookup_shards), generated, (&mut done.ok, &mut done.warnings)).await;
+    // If no row is new, a server reports the last row's id, or the value of LAST_INSERT_ID(expr) for it.
+    let last = done.responses.get(has_last_row.unwrap_or(0));
     let last = last.and_then(|a| Some(a.ok.as_ref()?.last_insert_id).filter(|id| *id != 0));
     done.ok.last_insert_id = first.or(last).unwrap_or(0);
     Ok(Outcome {
-        insert_id: first.or(last.filter(|_| run.plan.traits.sets_last_insert_id)),
-        ..write::answer(s, shards.into(), done, run.more).0
+        insert_id: first.or(last.filter(|_| run.plan.flags.sets_last_insert_id)),
+        ..write::respond(s, shards.into(), done, run.more).0
     })
 }
 
-/// Ids for the rows without one, in the order of the rows: behind those that rows before them give.
-async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>, Stop> {
+/// Generates ids for the rows that lack one, in row order, each above the explicit ids of earlier rows.
+async fn generate_ids(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>, ExecError> {
     let (mut out, mut given) = (Vec::new(), None);
-    let last = last_new_id(s, &insert.table);
+    let last = max_explicit_id(s, &insert.table);
     let rows = ids.rows.chunk_by(|a, b| is_generated(a) == is_generated(b));
-    for alike in rows {
-        match alike.first() {
+    for group in rows {
+        match group.first() {
             Some(RowId::Generated) => {
                 if let Some(max) = given.take() {
                     s.worker.shared.ids.observe(insert.table.id, max).await?;
                 }
-                out.extend(consecutive(s, &insert.table, alike.len() as u64).await?);
+                out.extend(allocate_ids(s, &insert.table, group.len() as u64).await?);
             }
             _ => {
-                let own = alike.iter().filter_map(RowId::given);
-                given = given.max(own.filter(|id| Some(*id) <= last).max());
+                let explicit = group.iter().filter_map(RowId::given);
+                given = given.max(explicit.filter(|id| Some(*id) <= last).max());
             }
         }
     }
@@ -135,47 +135,47 @@ async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>
     Ok(out)
 }
 
-/// The largest id that a statement can give a new row; `None` if it must not give any. The sequence never
-/// goes back, so ids that are refused must not raise it: one of them could use it up.
-fn last_new_id(s: &Session, table: &Table) -> Option<u64> {
-    let may_give = table.sequence_key().is_none() || s.worker.shared.config.explicit_ids;
+/// Returns the largest explicit id that a new row may have, or `None` if explicit ids are not allowed. The
+/// sequence never goes back, so refused ids must not advance it: a single one could exhaust it.
+fn max_explicit_id(s: &Session, table: &Table) -> Option<u64> {
+    let allows_explicit = table.sequence_key().is_none() || s.worker.shared.config.explicit_ids;
     let max = table.auto_increment.as_ref().map_or(u64::MAX, |id| id.max);
-    may_give.then_some(max)
+    allows_explicit.then_some(max)
 }
 
 fn is_generated(id: &RowId) -> bool {
     *id == RowId::Generated
 }
 
-/// As on one server: the first generated id if its row was inserted, not ignored nor made to change
-/// another; or what LAST_INSERT_ID(expression) said of that one.
+/// Computes LAST_INSERT_ID() as a single server would: the first generated id if its row was inserted
+/// (neither ignored nor turned into an update), otherwise the value of LAST_INSERT_ID(expr).
 fn insert_id(
     insert: &InsertPlan,
     run: Run<'_>,
     first: Option<u64>,
     outcome: &Outcome,
-    said: Answered,
+    response: ResponseInfo,
 ) -> Option<u64> {
     if outcome.error.is_some() {
         return None;
     }
     if insert.insert.returning {
-        // Each row that came back is a new one.
+        // Every returned row is a new one.
         return first.filter(|_| outcome.found_rows > Some(0));
     }
-    let affected = said.affected?;
+    let affected = response.affected?;
     let inserted = match insert.row_count() {
-        1 if insert.insert.on_duplicate.is_some() => first == Some(said.insert_id),
+        1 if insert.insert.on_duplicate.is_some() => first == Some(response.insert_id),
         _ => affected > 0,
     };
     let by_expression = || {
-        let said = Some(said.insert_id).filter(|id| *id != 0);
-        said.filter(|_| run.plan.traits.sets_last_insert_id)
+        let response = Some(response.insert_id).filter(|id| *id != 0);
+        response.filter(|_| run.plan.flags.sets_last_insert_id)
     };
     first.filter(|_| inserted).or_else(by_expression)
 }
 
-/// What a shard is sent.
+/// Builds the request for one shard.
 fn request(s: &Session, run: Run<'_>, sql: PartSql) -> Request {
     match (sql, run.bound) {
         (PartSql::AsSent, _) => run.request(),

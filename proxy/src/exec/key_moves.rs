@@ -1,34 +1,34 @@
-//! Writes and locking reads of several shards beside transactions that change sharding keys (decision 51).
-//! Without locks on gaps, a row can leave a shard that is still to be read for one that has been.
+//! Protects cross-shard writes and locking reads from concurrent sharding key updates (decision 51). Without
+//! gap locks, a row can move from a shard that has not been read yet to one that has.
 
 mod open_moves;
 
 use super::Run;
 use super::isolation::locks_gaps;
 use crate::session::move_watch::MoveWatch;
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::{ShardId, TableName};
 use errors::{Cause, TransactionError};
 use peers::call::TableBits;
 use router::plan::gather::GatherRoute;
-use router::{Access, Forward, Operator};
+use router::{Access, QueryPlan, Operator};
 use smallvec::SmallVec;
-use txn::key_moves::Outlook;
+use txn::key_moves::MoveStatus;
 
 type ReadShards = SmallVec<[ShardId; 8]>;
 
-/// Before a statement of several shards; [`end`] follows, also if this fails.
+/// Starts watching for key moves before a cross-shard statement. [`end`] must follow, even on failure.
 pub(super) async fn begin(
     s: &mut Session,
-    (f, operator): (&Forward, &Operator),
+    (f, operator): (&QueryPlan, &Operator),
     run: Run<'_>,
-) -> Result<(), Stop> {
-    let locks = matches!(f.access, Access::Write | Access::LockingRead) || f.traits.locking;
+) -> Result<(), ExecError> {
+    let locks = matches!(f.access, Access::Write | Access::LockingRead) || f.flags.locking;
     if !locks {
         return Ok(());
     }
     let locks_gaps = locks_gaps(s);
-    // A write has a transaction of its own. The shards of a read under autocommit let go each by itself.
+    // A write runs in a transaction. In an autocommit read, each shard releases its locks independently.
     let keeps_locks =
         f.access == Access::Write || s.branches.in_transaction() || !s.client.settings.autocommit;
     if locks_gaps && keeps_locks {
@@ -36,23 +36,23 @@ pub(super) async fn begin(
     }
     let (tables, names) = sharded_tables(run);
     let shards = read_shards(operator);
-    // A row that moves was locked meanwhile, so it may be skipped; with its lock it is not taken twice.
-    let may_skip = f.traits.skips_locked && f.access == Access::LockingRead && keeps_locks;
+    // A moving row was locked meanwhile, so it may be skipped; its lock prevents it from being taken twice.
+    let may_skip = f.flags.skips_locked && f.access == Access::LockingRead && keeps_locks;
     if tables.is_empty() || shards.len() < 2 || may_skip && run.plan.tables.len() == 1 {
         return Ok(());
     }
     let moves = &s.worker.shared.key_moves;
-    let since = match moves.outlook(incarnation(s), tables, &shards) {
-        Outlook::Quiet(now) => now,
-        outlook => {
+    let since = match moves.status(incarnation(s), tables, &shards) {
+        MoveStatus::Quiet(now) => now,
+        status => {
             let worker = s.worker.clone();
-            if let Outlook::Unknown(now) = outlook {
-                let marks = Box::pin(open_moves::read_marks(&worker, now, &shards));
-                s.unless_ended(marks).await??;
+            if let MoveStatus::Unknown(now) = status {
+                let markers = Box::pin(open_moves::read_markers(&worker, now, &shards));
+                s.cancellable(markers).await??;
             }
             let quiet = Box::pin(open_moves::wait(&worker, tables, &shards));
-            let quiet = s.unless_ended(quiet).await?;
-            quiet.map_err(|why| moved(&names, why))?
+            let quiet = s.cancellable(quiet).await?;
+            quiet.map_err(|why| rows_moved_error(&names, why))?
         }
     };
     s.branches.move_watch = Some(Box::new(MoveWatch {
@@ -64,8 +64,9 @@ pub(super) async fn begin(
     Ok(())
 }
 
-/// When the shards have been read, before the statement commits or its answer ends.
-pub(super) fn check(s: &Session) -> Result<(), Stop> {
+/// Fails if a key move may have overlapped the statement. Call after the shards have been read, before the
+/// statement commits or its response ends.
+pub(super) fn check(s: &Session) -> Result<(), ExecError> {
     let Some(watch) = &s.branches.move_watch else {
         return Ok(());
     };
@@ -75,14 +76,15 @@ pub(super) fn check(s: &Session) -> Result<(), Stop> {
     {
         return Ok(());
     }
-    let why = "a transaction that changes sharding keys began to commit while it ran";
-    Err(moved(&watch.names, why.to_string()))
+    let why = "a transaction that changes sharding keys began to commit while the statement was running";
+    Err(rows_moved_error(&watch.names, why.to_string()))
 }
 
-/// After the statement. Clients take the error's code to mean that nothing is left of the transaction.
-pub(super) async fn end(s: &mut Session, done: &Done) {
+/// Stops watching. Rolls back after a key-move error, because clients take its code to mean that the whole
+/// transaction was rolled back.
+pub(super) async fn end(s: &mut Session, done: &ExecResult) {
     s.branches.move_watch = None;
-    if let Err(Stop::Error(error)) = done
+    if let Err(ExecError::Error(error)) = done
         && let Cause::Transaction(TransactionError::RowsMoved { .. }) = error.cause()
     {
         s.branches.rollback_all().await;
@@ -93,13 +95,13 @@ fn incarnation(s: &Session) -> u64 {
     s.worker.shared.peers.me().registered().incarnation
 }
 
-fn moved(names: &[TableName], why: String) -> Stop {
+fn rows_moved_error(names: &[TableName], why: String) -> ExecError {
     let names: Vec<_> = names.iter().map(TableName::to_string).collect();
     let tables = names.join(", ");
     TransactionError::RowsMoved { tables, why }.into()
 }
 
-/// Those whose rows can move. A view over several shards stands for any.
+/// Returns the statement's tables whose rows can move. A cross-shard view counts as all tables.
 fn sharded_tables(run: Run<'_>) -> (TableBits, SmallVec<[TableName; 2]>) {
     let (mut bits, mut names) = (TableBits::default(), SmallVec::new());
     let named = run.plan.tables.iter();
@@ -116,9 +118,9 @@ fn sharded_tables(run: Run<'_>) -> (TableBits, SmallVec<[TableName; 2]>) {
     (bits, names)
 }
 
-/// Where it searches for rows of sharded tables.
+/// Returns the shards on which the operator searches for rows of sharded tables.
 fn read_shards(operator: &Operator) -> ReadShards {
-    let of_copies = |route: &GatherRoute| {
+    let gather_sources = |route: &GatherRoute| {
         let sources = route.tables.iter().flat_map(|t| t.shards.iter().copied());
         let mut all: ReadShards = sources.collect();
         all.sort_unstable();
@@ -131,10 +133,10 @@ fn read_shards(operator: &Operator) -> ReadShards {
         Operator::Merge(route) => route.shards.iter().copied().collect(),
         Operator::Partial(route) => route.shards.clone(),
         Operator::Resolve(both) => read_shards(&both.1),
-        Operator::Find(both) => read_shards(&both.1),
-        Operator::Gather(route) => of_copies(route),
-        Operator::Stage(route) => of_copies(&route.copies),
-        Operator::One(_) | Operator::Any | Operator::Replicate(_) | Operator::LockEverywhere(_) => {
+        Operator::Lookup(both) => read_shards(&both.1),
+        Operator::Gather(route) => gather_sources(route),
+        Operator::Stage(route) => gather_sources(&route.gather),
+        Operator::One(_) | Operator::Any | Operator::Replicate(_) | Operator::LockAllShards(_) => {
             ReadShards::new()
         }
     }

@@ -1,50 +1,50 @@
-//! KILL: of a session here, or of one that another proxy serves, whose number is in its id.
+//! KILL of a local session, or of a session on the proxy whose number is encoded in the connection id.
 
 use crate::registry::number_of;
-use crate::session::{Session, Stop};
-use errors::{RightsError, SessionError};
-use peers::call::{KillAsked, Killed};
-use peers::{Asked, Heard};
+use crate::session::{Session, ExecError};
+use errors::{PrivilegeError, SessionError};
+use peers::call::{KillRequest, KillOutcome};
+use peers::{PeerReplies, PeerOutcome};
 
-/// Ends a statement or a session, wherever it is.
-pub(crate) async fn kill(s: &mut Session, id: u64, query: bool) -> Result<(), Stop> {
-    let unknown = || Stop::from(SessionError::UnknownThread { id });
+/// Kills a statement (`query`) or a whole session, on whichever proxy serves it.
+pub(crate) async fn kill(s: &mut Session, id: u64, query: bool) -> Result<(), ExecError> {
+    let unknown = || ExecError::from(SessionError::UnknownThread { id });
     let short = u32::try_from(id).map_err(|_| unknown())?;
     if short == s.client.info.id && query {
         return Err(SessionError::Interrupted.into());
     }
-    let kill = KillAsked {
+    let kill = KillRequest {
         id: short,
         query,
-        by: s.client.may_end(&s.worker.catalog())?,
+        by: s.client.kill_scope(&s.worker.catalog())?,
     };
     let shared = s.worker.shared.clone();
     let number = number_of(short);
     let own = shared.peers.me().registered().number;
     let killed = match shared.kill(&kill) {
-        Killed::Unknown if number != 0 && number != own => {
-            let asked = shared.peers.ask_number(number, kill);
-            elsewhere(id, s.unless_ended(asked).await?)?
+        KillOutcome::Unknown if number != 0 && number != own => {
+            let replies = shared.peers.call_by_number(number, kill);
+            remote_result(id, s.cancellable(replies).await?)?
         }
-        here => here,
+        local => local,
     };
     match killed {
-        Killed::Done => Ok(()),
-        Killed::Unknown => Err(unknown()),
-        Killed::NotOwner => Err(RightsError::NotOwner { id }.into()),
+        KillOutcome::Done => Ok(()),
+        KillOutcome::Unknown => Err(unknown()),
+        KillOutcome::NotOwner => Err(PrivilegeError::NotOwner { id }.into()),
     }
 }
 
-/// What the proxy said that gave the id.
-fn elsewhere(id: u64, asked: Asked<Killed>) -> Result<Killed, Stop> {
-    let Some(Heard { proxy, answer }) = asked.heard.into_iter().next() else {
-        return match asked.stale {
-            None => Ok(Killed::Unknown),
+/// Interprets the reply of the proxy that issued the connection id.
+fn remote_result(id: u64, replies: PeerReplies<KillOutcome>) -> Result<KillOutcome, ExecError> {
+    let Some(PeerOutcome { proxy, result }) = replies.per_proxy.into_iter().next() else {
+        return match replies.stale {
+            None => Ok(KillOutcome::Unknown),
             Some(why) => Err(SessionError::ProxyUnknown { id, why }.into()),
         };
     };
-    answer.map_err(|why| {
+    result.map_err(|why| {
         let (proxy, why) = (proxy.name, why.to_string());
-        SessionError::ProxySilent { id, proxy, why }.into()
+        SessionError::ProxyUnreachable { id, proxy, why }.into()
     })
 }

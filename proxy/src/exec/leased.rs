@@ -1,4 +1,5 @@
-//! A statement on one shard, on a connection leased for it: queued, relayed, learned from.
+//! Runs a statement on one shard over a leased connection: sends it, relays the response, updates the
+//! session.
 
 use super::bound::statement_key;
 use super::cursor::{close_cursor, note_cursor};
@@ -8,16 +9,16 @@ use super::{Run, session_values, state_changed, user_variables};
 use crate::metrics::count;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::transaction::Transaction;
-use crate::session::waiting::{Ending, spawn_kill, unless_ended};
-use crate::session::{Done, Outcome, Session, Stop, diagnostics};
+use crate::session::waiting::{StatementCanceller, spawn_kill, cancellable};
+use crate::session::{ExecResult, Outcome, Session, ExecError, diagnostics};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{AvailabilityError, WriteError};
 use router::plan::Pin;
 use router::stored_function::StoredCalls;
-use router::{Plan, Traits};
+use router::{Plan, StatementFlags};
 use shard::ShardError;
-use shard::conn::ServerAnswer;
+use shard::conn::ServerResponse;
 use std::time::Instant;
 use wire::caps::{
     CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS,
@@ -27,116 +28,116 @@ use wire::framer::Expect;
 use wire::reply::ErrPacket;
 use wire::resultset::ResultSet;
 
-/// ER_ERROR_DURING_COMMIT, which other statements give too.
+/// `ER_ERROR_DURING_COMMIT`, which statements other than COMMIT can return too.
 const DURING_COMMIT: u16 = 1180;
 
-/// Runs the statement as it is, or with the session's values in place of its functions. `pin` says why the
-/// connection stays with the session.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: Run<'_>) -> Done {
+/// Runs the statement, with session values substituted if needed. `pin` is the reason, if any, to keep the
+/// connection with the session.
+pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: Run<'_>) -> ExecResult {
     let request = request(s, run);
-    run_request(s, shard, (request, pin, run.plan.traits), run).await
+    run_request(s, shard, (request, pin, run.plan.flags), run).await
 }
 
-/// Exchanges a request that changes rows in place of the statement; the session has what it assigns.
+/// Runs a write request in place of the statement, and copies the user variables it assigns to the session.
 pub(crate) async fn write(
     s: &mut Session,
     shard: ShardId,
     (request, options): (&Request, RelayOptions),
     run: Run<'_>,
-) -> Result<(Outcome, Answered), Stop> {
-    let mut traits = run.plan.traits;
-    let writes = std::mem::take(&mut traits.writes_user_variables);
-    let done = exchange(s, shard, request, traits, options).await?;
-    if writes && !traits.stored_code {
-        Box::pin(take_assigned(s, shard, run)).await?;
+) -> Result<(Outcome, ResponseInfo), ExecError> {
+    let mut flags = run.plan.flags;
+    let writes = std::mem::take(&mut flags.writes_user_variables);
+    let done = exchange(s, shard, request, flags, options).await?;
+    if writes && !flags.stored_code {
+        Box::pin(sync_assigned(s, shard, run)).await?;
     }
     Ok(done)
 }
 
-/// Also behind an error: what a statement has assigned by then stays.
-async fn take_assigned(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(), Stop> {
+/// Copies assigned user variables to the session, also after an error: earlier assignments persist.
+async fn sync_assigned(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(), ExecError> {
     let in_transaction = s.branches.in_transaction();
-    let names = user_variables::named(run);
-    let taken = user_variables::take_over(s, shard, &names).await;
-    after_answer(s, in_transaction, taken).map(drop)
+    let names = user_variables::names_in(run);
+    let synced = user_variables::sync(s, shard, &names).await;
+    after_response(s, in_transaction, synced).map(drop)
 }
 
-/// The same as [`run`] for a request that stands for the statement, and asks this of its connection.
+/// Like [`run`], for a request that replaces the statement, with its own pin and flags.
 pub(crate) async fn run_request(
     s: &mut Session,
     shard: ShardId,
-    (request, pin, mut traits): (Request, Option<Pin>, Traits),
+    (request, pin, mut flags): (Request, Option<Pin>, StatementFlags),
     run: Run<'_>,
-) -> Done {
+) -> ExecResult {
     check_local_file(s, run)?;
-    (traits.session_values, traits.diagnostics) = (false, false);
-    // LOAD DATA assigns what it lists.
-    let loads = traits.loads && traits.reads_user_variables;
-    let writes = std::mem::take(&mut traits.writes_user_variables) || loads;
-    let assigned = writes && !traits.stored_code;
-    let keeps_id = traits.gives_id && leaves_last_insert_id(s, &request, run);
+    (flags.session_values, flags.diagnostics) = (false, false);
+    // LOAD DATA assigns the variables in its column list.
+    let loads = flags.loads && flags.reads_user_variables;
+    let writes = std::mem::take(&mut flags.writes_user_variables) || loads;
+    let assigned = writes && !flags.stored_code;
+    let keeps_id = flags.gives_id && leaves_last_insert_id(s, &request, run);
     if keeps_id {
-        (traits.gives_id, traits.last_insert_id) = (false, false);
+        (flags.gives_id, flags.last_insert_id) = (false, false);
     }
     if let Some(pin) = pin {
-        // Pinned before the answer, or the connection would be given back with it.
+        // Pin first, or the connection would be released when the response ends.
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         acquired.await?.pins.add(pin);
     }
     let options = RelayOptions {
         status_set: run.more,
-        explained: !traits.stored_code
+        known_effects: !flags.stored_code
             && (pin.is_some() || matches!(run.plan.plan, Plan::Local(_) | Plan::Ddl(_))),
         ..Default::default()
     };
     match run.bound.filter(|_| run.wants_cursor()) {
         None => {
-            let (mut outcome, end) = exchange(s, shard, &request, traits, options).await?;
+            let (mut outcome, end) = exchange(s, shard, &request, flags, options).await?;
             outcome.insert_id = outcome.insert_id.filter(|_| !keeps_id);
             if outcome.error.is_none() {
                 run.plan
                     .eligibility
-                    .ran_alone(end.micros, end.bytes, end.warnings);
+                    .record_dedicated_run(end.micros, end.bytes, end.warnings);
             }
             if assigned {
-                Box::pin(take_assigned(s, shard, run)).await?;
+                Box::pin(sync_assigned(s, shard, run)).await?;
             }
             Ok(outcome)
         }
         Some(bound) => {
             close_cursor(s, bound.statement);
-            let variables = traits.reads_user_variables || traits.stored_code;
+            let variables = flags.reads_user_variables || flags.stored_code;
             let (worker, client) = (&s.worker, &s.client);
             let acquired = s.branches.acquire_to_read(worker, client, shard, variables);
             let pins = &mut acquired.await?.pins;
             pins.cursor = true;
-            // Rows that are fetched later may assign more.
+            // Rows fetched later may assign more variables.
             pins.user_variables |= assigned;
             let options = RelayOptions {
                 expect: Expect::Cursor,
                 ..options
             };
-            let (outcome, end) = exchange(s, shard, &request, traits, options).await?;
+            let (outcome, end) = exchange(s, shard, &request, flags, options).await?;
             let open = outcome.error.is_none() && end.status & SERVER_STATUS_CURSOR_EXISTS != 0;
-            let uses = open.then(|| run.uses_catalog(s));
+            let uses = open.then(|| run.track_catalog_use(s));
             note_cursor(s, bound, shard, uses)?;
             Ok(outcome)
         }
     }
 }
 
-/// True if the values of an INSERT show that the server makes no id, which spares a trip to ask it.
+/// Returns true if an INSERT's values show that the server generates no id, which saves a round trip.
 fn leaves_last_insert_id(s: &Session, request: &Request, run: Run<'_>) -> bool {
-    // A temporary table may stand for the one that was planned with; a bulk has other rows than the first.
+    // A temporary table may shadow the planned one; a bulk execution has rows besides the first.
     let is_as_planned = s.branches.iter().all(|b| b.pins.is_empty());
     let is_one = !matches!(request, Request::Bulk(_)) && !run.wants_cursor();
     let args = run.route_context(s).args;
-    is_as_planned && is_one && run.plan.given_ids.leave_last_insert_id(&args)
+    is_as_planned && is_one && run.plan.given_ids.preserve_last_insert_id(&args)
 }
 
-/// A client that did not offer to send files is never asked for one.
-pub(super) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), Stop> {
-    if !run.plan.traits.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
+/// Refuses LOAD DATA LOCAL for a client without the `CLIENT_LOCAL_FILES` capability.
+pub(super) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
+    if !run.plan.flags.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
         return Ok(());
     }
     Err(match s.worker.flavor.get().mariadb {
@@ -145,19 +146,19 @@ pub(super) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), Stop> {
     })
 }
 
-/// The statement as it is, or with the session's values in place of its functions.
+/// Builds the request for the statement, with session functions replaced by their values if needed.
 pub(crate) fn request(s: &Session, run: Run<'_>) -> Request {
-    // DATABASE() is one where connections are in no database, or cannot leave one.
+    // Replace DATABASE() too if connections have no database, or cannot leave the one they are in.
     let database = &s.client.database;
     let may_be_in_one = database.name().is_none() && !s.branches.are_unused();
-    if !run.plan.traits.of_session() && database.unlike_servers().is_none() && !may_be_in_one {
+    if !run.plan.flags.uses_session_values() && database.name_if_not_on_servers().is_none() && !may_be_in_one {
         return run.request();
     }
     let text = session_values::replace(s, run.text, &run.lexed.tokens);
     request_with(s, run, text)
 }
 
-/// Another text with the statement's parameters.
+/// Builds a request for another text with the statement's parameters.
 pub(super) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request {
     match run.bound {
         None => Request::Query(text.into()),
@@ -168,28 +169,28 @@ pub(super) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request 
     }
 }
 
-/// Runs a request on one shard, passes the answer to the client, and says what came of it.
+/// Runs a request on one shard, relays the response to the client, and returns the outcome.
 pub(crate) async fn exchange(
     s: &mut Session,
     shard: ShardId,
     request: &Request,
-    traits: Traits,
+    flags: StatementFlags,
     options: RelayOptions,
-) -> Result<(Outcome, Answered), Stop> {
-    if let Err(err) = send(s, shard, request, (traits, None)).await? {
+) -> Result<(Outcome, ResponseInfo), ExecError> {
+    if let Err(err) = send(s, shard, request, (flags, None)).await? {
         let autocommit = s.client.settings.autocommit;
         s.branches.check_after_error(shard, autocommit).await;
-        return Err(Stop::Server(err));
+        return Err(ExecError::Server(err));
     }
     let (started, pool) = (Instant::now(), s.branches.held(shard)?.lease.pool().clone());
-    let explained = options.explained;
+    let known_effects = options.known_effects;
     let end = relay_on(s, shard, options).await?;
-    if explained {
-        s.branches.held(shard)?.conn()?.state_is_known();
+    if known_effects {
+        s.branches.held(shard)?.conn()?.mark_state_known();
     }
     let micros = started.elapsed().as_micros() as u64;
-    pool.alone.note(micros as f64);
-    let answered = Answered {
+    pool.leased_latency.note(micros as f64);
+    let response = ResponseInfo {
         micros,
         bytes: end.bytes,
         warnings: end.warnings,
@@ -198,69 +199,69 @@ pub(crate) async fn exchange(
         insert_id: end.ok.as_ref().map_or(0, |ok| ok.last_insert_id),
     };
     let in_transaction = s.branches.in_transaction();
-    let learned = learn(s, shard, end, traits).await;
-    let outcome = after_answer(s, in_transaction, learned)?;
-    Ok((outcome.unwrap_or_else(Outcome::nothing), answered))
+    let applied = apply_response(s, shard, end, flags).await;
+    let outcome = after_response(s, in_transaction, applied)?;
+    Ok((outcome.unwrap_or_else(Outcome::nothing), response))
 }
 
-/// What went wrong when the client had its answer: another one would be taken for that of its next statement.
-/// If a transaction was lost, that statement says so.
-fn after_answer<T>(
+/// Handles a failure after the response was relayed: the client would take an error for the response to its
+/// next statement. If a transaction was lost, that statement reports it.
+fn after_response<T>(
     s: &mut Session,
     in_transaction: bool,
-    done: Result<T, Stop>,
-) -> Result<Option<T>, Stop> {
+    done: Result<T, ExecError>,
+) -> Result<Option<T>, ExecError> {
     let cause = match done {
         Ok(done) => return Ok(Some(done)),
-        Err(Stop::Gone) => return Err(Stop::Gone),
-        Err(Stop::Server(err)) => err.message,
-        Err(Stop::Error(error)) => error.to_string(),
+        Err(ExecError::Gone) => return Err(ExecError::Gone),
+        Err(ExecError::Server(err)) => err.message,
+        Err(ExecError::Error(error)) => error.to_string(),
     };
-    tracing::warn!(cause, "a shard failed when its answer had been passed on");
+    tracing::warn!(cause, "shard failed after its response was relayed");
     if in_transaction {
         s.branches.transaction = Transaction::Aborted;
     }
     Ok(None)
 }
 
-/// Runs a statement of the proxy's own for a client, on the session's connection to a shard, which must be
-/// there. It may take as long as it likes, but ends with the client, and with KILL.
-pub(crate) async fn ask(
+/// Runs internal SQL for a client on the session's existing connection to a shard. There is no timeout, but
+/// KILL and a client disconnect cancel it.
+pub(crate) async fn run_internal(
     s: &mut Session,
     shard: ShardId,
     sql: &str,
-) -> Result<ServerAnswer, ShardError> {
-    ask_by(s, shard, async |conn| conn.run(sql).await).await
+) -> Result<ServerResponse, ShardError> {
+    run_command(s, shard, async |conn| conn.run(sql).await).await
 }
 
-/// The same for a verb of the server.
-pub(crate) async fn ask_by<T>(
+/// Like [`run_internal`], for a server command.
+pub(crate) async fn run_command<T>(
     s: &mut Session,
     shard: ShardId,
-    verb: impl AsyncFnOnce(&mut shard::ServerConn) -> Result<T, ShardError>,
+    command: impl AsyncFnOnce(&mut shard::ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ShardError> {
     let (io, info) = (&s.io, &s.client.info);
     let lost = || ShardError::from(AvailabilityError::Disconnected);
     let branch = s.branches.get(shard).ok_or_else(lost)?;
     let login = branch.lease.login();
     let conn = branch.conn()?;
-    let ending = Ending::with_client(login, conn.thread_id);
-    ending.waits(io, info, verb(conn)).await
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    ending.wait(io, info, command(conn)).await
 }
 
-/// The rows of such a statement that changes nothing, as texts; the connection is taken if there is none.
-pub(crate) async fn ask_rows(
+/// Runs a read-only internal query, acquiring a connection if needed, and returns its rows as strings.
+pub(crate) async fn query_rows(
     s: &mut Session,
     shard: ShardId,
     sql: &str,
-) -> Result<ResultSet, Stop> {
+) -> Result<ResultSet, ExecError> {
     let acquired = s
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
-    let answer = ask(s, shard, sql).await;
+    let response = run_internal(s, shard, sql).await;
     let conn = s.branches.held(shard)?.conn()?;
-    let (columns, rows) = match answer.and_then(|a| a.rows().map_err(|e| conn.broken(e))) {
+    let (columns, rows) = match response.and_then(|a| a.rows().map_err(|e| conn.broken(e))) {
         Ok(result) => result,
         Err(e) => return Err(s.branches.abort_unless_server(e).await),
     };
@@ -275,24 +276,24 @@ pub(crate) async fn ask_rows(
     })
 }
 
-/// Before a statement reads several shards: each has its part of the transaction. One that refuses it must
-/// not leave an answer due on another.
+/// Opens the transaction's branch on every shard before a cross-shard read, so that a failure on one shard
+/// leaves no response pending on another.
 pub(super) async fn acquire_all(
     s: &mut Session,
     shards: &[ShardId],
-    traits: Traits,
-) -> Result<(), Stop> {
-    s.branches.read_together(&s.client);
-    // A shard that cannot be had must cost the session nothing of what it has on others.
+    flags: StatementFlags,
+) -> Result<(), ExecError> {
+    s.branches.begin_cross_shard_read(&s.client);
+    // An unavailable shard must not cost the session its state on other shards.
     let has_more = s.branches.in_transaction() || s.branches.iter().any(|b| !b.pins.is_empty());
     if !has_more {
         return Ok(());
     }
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let variables = traits.reads_user_variables;
+    let variables = flags.reads_user_variables;
     let acquiring = async {
         for shard in shards {
-            match traits.changes_nothing {
+            match flags.changes_nothing {
                 true => drop(
                     branches
                         .acquire_to_read(worker, client, *shard, variables)
@@ -303,22 +304,22 @@ pub(super) async fn acquire_all(
         }
         Ok(())
     };
-    unless_ended(worker, &s.io, &client.info, acquiring).await?
+    cancellable(worker, &s.io, &client.info, acquiring).await?
 }
 
-/// Queues a request on the connection to a shard, for which NOW() is this time if one is given; the client's
-/// leaving and KILL end the wait for one. A statement that cannot be prepared is the client's error.
+/// Queues a request on a shard's connection, with NOW() fixed to `time` if given. KILL and a client
+/// disconnect cancel the wait for a connection. The inner error is a failed prepare, meant for the client.
 pub(super) async fn send(
     s: &mut Session,
     shard: ShardId,
     request: &Request,
-    (traits, time): (Traits, Option<&str>),
-) -> Result<Result<(), ErrPacket>, Stop> {
+    (flags, time): (StatementFlags, Option<&str>),
+) -> Result<Result<(), ErrPacket>, ExecError> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let variables =
-        traits.reads_user_variables || traits.writes_user_variables || traits.stored_code;
+        flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
     let queued = async {
-        let branch = match traits.changes_nothing {
+        let branch = match flags.changes_nothing {
             true => {
                 branches
                     .acquire_to_read(worker, client, shard, variables)
@@ -329,17 +330,17 @@ pub(super) async fn send(
         if let Some(time) = time {
             branch.conn()?.plan_clock(time);
         }
-        branch.plan_first(traits.stored_code)?;
-        if traits.last_insert_id {
+        branch.clear_foreign_warnings(flags.stored_code)?;
+        if flags.last_insert_id {
             branch.conn()?.plan_last_insert_id(client.last.insert_id);
         }
         match request.queue(branch.conn()?).await {
             Ok(queued) => {
-                let triggers_alone = !traits.stored_code && !traits.changes_nothing;
+                let triggers_alone = !flags.stored_code && !flags.changes_nothing;
                 let conn = branch.conn()?;
                 conn.expect_code(!triggers_alone);
-                let only_reads = traits.changes_nothing && !traits.writes_user_variables;
-                if only_reads && traits.stored_calls != StoredCalls::Unknown {
+                let only_reads = flags.changes_nothing && !flags.writes_user_variables;
+                if only_reads && flags.stored_calls != StoredCalls::Unknown {
                     conn.expect_no_changes();
                 }
                 Ok(queued)
@@ -347,31 +348,31 @@ pub(super) async fn send(
             Err(e) => Err(branches.abort(e).await),
         }
     };
-    unless_ended(worker, &s.io, &client.info, queued).await?
+    cancellable(worker, &s.io, &client.info, queued).await?
 }
 
-/// What of a shard's answer matters to those who sent the request.
+/// A summary of a shard's response, for the sender of the request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Answered {
-    /// From sending it to the end of the answer.
+pub(crate) struct ResponseInfo {
+    /// Time from sending the request to the end of the response.
     pub micros: u64,
-    /// Bytes in all.
+    /// Total size of the response.
     pub bytes: usize,
     pub warnings: u16,
-    /// Status flags at the end.
+    /// The final status flags.
     pub status: u16,
-    /// Rows changed, if the answer was an OK packet.
+    /// Affected rows, if the response was an OK packet.
     pub affected: Option<u64>,
     /// The insert id of the OK packet, or 0.
     pub insert_id: u64,
 }
 
-/// Relays the answer that is due on the connection to a shard.
+/// Relays the pending response on a shard's connection to the client.
 pub(crate) async fn relay_on(
     s: &mut Session,
     shard: ShardId,
     mut options: RelayOptions,
-) -> Result<RelayEnd, Stop> {
+) -> Result<RelayEnd, ExecError> {
     options.tracking = s.client.settings.tracking.clone();
     let others = s.branches.others_open(shard);
     if others {
@@ -380,13 +381,13 @@ pub(crate) async fn relay_on(
     if s.branches.transaction.is_hidden() {
         options.status_cleared = SERVER_STATUS_IN_TRANS | SERVER_STATUS_IN_TRANS_READONLY;
     }
-    // Who has sent parts to several shards watches over them together.
+    // A caller that sent to several shards watches their lock waits itself.
     let watch = match options.deadlock {
         None => s.watch_lock_waits(),
         Some(_) => None,
     };
     if let Some(watch) = &watch {
-        options.deadlock = Some(watch.gives_way());
+        options.deadlock = Some(watch.victim_flag());
     }
     let branch = s.branches.held(shard)?;
     let pool = branch.lease.pool().clone();
@@ -394,22 +395,22 @@ pub(crate) async fn relay_on(
     let conn = branch.conn()?;
     let (thread_id, account) = (conn.thread_id, conn.class.account);
     let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
-    let gave_way = lock_waits::gave_way(watch).await;
+    let was_victim = lock_waits::was_victim(watch).await;
     let branch = s.branches.held(shard)?;
     match relayed {
         Ok(end) => {
             if end.killed {
                 count(&s.worker.shared.metrics.statements_cancelled);
-                // The KILL may have come too late and hit whatever runs here next.
+                // The KILL may have arrived late and hit the next statement on this connection.
                 let keeps = open || !branch.pins.is_empty();
-                if !keeps || branch.conn()?.take_late_kill().await.is_err() {
-                    // The client has its answer: it learns with the next statement what was lost.
+                if !keeps || branch.conn()?.absorb_late_kill().await.is_err() {
+                    // The client has its response; its next statement reports what was lost.
                     branch.lease.discard();
                 }
             }
-            // A statement that was done before the KILL came stands, and the client knows.
-            if gave_way && end.err.is_some() {
-                // The server ended a statement only; on the other shards nothing must stay.
+            // A statement that finished before the KILL arrived stands, and the client has been told so.
+            if was_victim && end.err.is_some() {
+                // The server only killed the statement; roll back on the other shards too.
                 s.branches.rollback_all().await;
             }
             Ok(end)
@@ -418,33 +419,33 @@ pub(crate) async fn relay_on(
             branch.lease.discard();
             spawn_kill(pool.login.with_account(account), thread_id);
             count(&s.worker.shared.metrics.statements_cancelled);
-            Err(Stop::Gone)
+            Err(ExecError::Gone)
         }
         Err(RelayError::Shard { error, resumable }) => {
             branch.lease.discard();
             let stop = s.branches.abort(error).await;
             match resumable {
                 true => Err(stop),
-                false => Err(Stop::Gone),
+                false => Err(ExecError::Gone),
             }
         }
     }
 }
 
-/// What the client gets if the answer of a connection outside of any transaction did not come through.
-pub(crate) fn relay_failed(e: RelayError, conn: &mut shard::ServerConn) -> Stop {
+/// Converts a relay failure on a connection outside any transaction into the client's error.
+pub(crate) fn relay_failed(e: RelayError, conn: &mut shard::ServerConn) -> ExecError {
     conn.dirty = true;
     match e {
         RelayError::Shard {
             error,
             resumable: true,
         } => error.into(),
-        _ => Stop::Gone,
+        _ => ExecError::Gone,
     }
 }
 
-/// After an answer: what the session learns from it.
-pub(crate) async fn learn(s: &mut Session, shard: ShardId, end: RelayEnd, traits: Traits) -> Done {
+/// Updates the session from a relayed response and builds the statement's outcome.
+pub(crate) async fn apply_response(s: &mut Session, shard: ShardId, end: RelayEnd, flags: StatementFlags) -> ExecResult {
     let mut outcome = Outcome {
         path: Path::Exclusive,
         bytes: end.bytes,
@@ -452,101 +453,101 @@ pub(crate) async fn learn(s: &mut Session, shard: ShardId, end: RelayEnd, traits
     };
     outcome.shards.push(shard);
     if let Some(err) = end.err {
-        after_error(s, shard, err.code, traits).await;
+        after_error(s, shard, err.code, flags).await;
         outcome.error = Some(Box::new(err));
-        if traits.stored_code
+        if flags.stored_code
             && let Some(branch) = s.branches.get(shard)
-            && branch.clean().is_ok()
+            && branch.idle_conn().is_ok()
         {
-            // An ERR packet does not say what was warned of and changed before.
+            // An ERR packet does not report earlier warnings or session changes.
             let conn = s.branches.held(shard)?.conn()?;
             outcome.conditions = diagnostics::fetch(conn).await?.into();
-            state_changed::absorb(s, shard, &[]).await?;
-            user_variables::take_over_all(s, shard).await?;
+            state_changed::sync_variables(s, shard, &[]).await?;
+            user_variables::sync_all(s, shard).await?;
         }
         return Ok(outcome);
     }
     s.branches.note_status(shard, end.status);
     let branch = s.branches.held(shard)?;
-    branch.pins.user_variables |= traits.writes_user_variables;
-    branch.pins.named_locks |= traits.named_locks;
+    branch.pins.user_variables |= flags.writes_user_variables;
+    branch.pins.named_locks |= flags.named_locks;
     if let Some(ok) = &end.ok {
         outcome.row_count = Some(ok.affected_rows as i64);
-        outcome.found_rows = found_into_variables(traits, ok.affected_rows);
+        outcome.found_rows = found_into_variables(flags, ok.affected_rows);
         outcome.insert_id = Some(ok.last_insert_id).filter(|id| *id != 0);
     } else if end.has_columns {
         outcome.row_count = Some(-1);
         outcome.found_rows = Some(end.rows);
     }
-    if traits.stored_code && end.ok.is_some() {
-        // What the last statement inside left.
-        let (found_rows, insert_id) = branch.conn()?.left_by_routine().await?;
+    if flags.stored_code && end.ok.is_some() {
+        // Read the values left by the routine's last statement.
+        let (found_rows, insert_id) = branch.conn()?.counters_after_routine().await?;
         outcome.insert_id = insert_id;
         outcome.found_rows = found_rows.filter(|_| end.has_columns);
     }
-    outcome.conditions = match (traits.calc_found_rows, end.warnings) {
+    outcome.conditions = match (flags.calc_found_rows, end.warnings) {
         (true, warnings) => {
-            // Only this connection knows, and only until its next statement.
+            // Only this connection has the value, and only until its next statement.
             let found = branch.conn()?.found_rows().await?;
             outcome.found_rows = Some(found.unwrap_or(end.rows));
             outcome.rows_sent = Some(end.rows);
             Conditions::Unfetched(warnings)
         }
-        (false, 0) if traits.keeps_conditions => Conditions::Kept,
+        (false, 0) if flags.keeps_conditions => Conditions::Unchanged,
         (false, 0) => Conditions::Cleared,
         (false, _) => diagnostics::fetch(branch.conn()?).await?.into(),
     };
-    if is_id_unsure(traits, &end) {
-        // Last, since asking changes what was asked above.
+    if needs_insert_id(flags, &end) {
+        // Query this last, because it changes the values read above.
         let id = branch.conn()?.last_insert_id().await?;
         outcome.insert_id = id.or(outcome.insert_id);
     }
     let conn = branch.conn()?;
-    // MySQL says it of a result set only where that ends in an OK packet.
-    let untold = traits.stored_code && end.ok.is_none() && !conn.names_all_changes();
-    let changed = conn.state_is_unknown() || untold && !conn.class.deprecate_eof;
+    // MySQL reports state changes after a result set only if it ends in an OK packet.
+    let unreported = flags.stored_code && end.ok.is_none() && !conn.tracks_all_variables();
+    let changed = conn.state_is_unknown() || unreported && !conn.class.deprecate_eof;
     if changed {
-        state_changed::absorb(s, shard, &end.session_state).await?;
+        state_changed::sync_variables(s, shard, &end.session_state).await?;
     }
-    if traits.stored_code || changed {
-        after_code(s, shard, traits.stored_code).await?;
+    if flags.stored_code || changed {
+        after_stored_code(s, shard, flags.stored_code).await?;
     }
     Ok(outcome)
 }
 
-/// Looks at the transaction after an ERR packet. Variables that were assigned by then stay on the connection.
-async fn after_error(s: &mut Session, shard: ShardId, code: u16, traits: Traits) {
+/// Checks the transaction after an ERR packet. Variables assigned before the error stay on the connection.
+async fn after_error(s: &mut Session, shard: ShardId, code: u16, flags: StatementFlags) {
     if let Some(branch) = s.branches.get(shard) {
-        branch.pins.user_variables |= traits.writes_user_variables;
+        branch.pins.user_variables |= flags.writes_user_variables;
     }
     if code == DURING_COMMIT && s.branches.in_transaction() {
-        // The engine has given it up, whatever the server says of it.
+        // The storage engine has aborted the transaction, whatever the server reports.
         s.branches.rollback_all().await;
     }
     let autocommit = s.client.settings.autocommit;
     s.branches.check_after_error(shard, autocommit).await;
 }
 
-/// Neither a result set nor the answer to DO, DELETE or LOAD DATA says LAST_INSERT_ID(), and an OK packet has
-/// ids that the statement gave too.
-fn is_id_unsure(traits: Traits, end: &RelayEnd) -> bool {
-    let is_said = end.ok.as_ref().is_some_and(|ok| ok.last_insert_id != 0);
-    traits.gives_id || traits.sets_last_insert_id && !is_said
+/// Returns true if LAST_INSERT_ID() must be queried. Result sets and the responses to DO, DELETE and LOAD
+/// DATA do not report it, and an OK packet also reports explicit ids.
+fn needs_insert_id(flags: StatementFlags, end: &RelayEnd) -> bool {
+    let is_reported = end.ok.as_ref().is_some_and(|ok| ok.last_insert_id != 0);
+    flags.gives_id || flags.sets_last_insert_id && !is_reported
 }
 
-/// What a session learns behind code that its statement does not show.
-async fn after_code(s: &mut Session, shard: ShardId, may_run: bool) -> Result<(), Stop> {
-    user_variables::take_over_all(s, shard).await?;
+/// Updates the session after stored code may have changed the connection's state.
+async fn after_stored_code(s: &mut Session, shard: ShardId, may_run: bool) -> Result<(), ExecError> {
+    user_variables::sync_all(s, shard).await?;
     if !may_run {
         return Ok(());
     }
     let conn = s.branches.held(shard)?.conn()?;
-    let may_hide = conn.names_all_changes() && !conn.state_is_unknown();
-    if may_hide && conn.has_untold_changes().await? {
-        conn.state_is_doubtful();
+    let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
+    if may_hide && conn.has_unreported_changes().await? {
+        conn.mark_state_unknown();
     }
-    // A SET TRANSACTION inside is for the next transaction of the connection, whoever has that by then, and
-    // no server says that it is there.
+    // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
+    // and no server reports it.
     let branch = s
         .branches
         .get(shard)
@@ -557,8 +558,8 @@ async fn after_code(s: &mut Session, shard: ShardId, may_run: bool) -> Result<()
     Ok(())
 }
 
-/// FOUND_ROWS() after SELECT ... INTO @variable: without a table there is nothing to be found.
-fn found_into_variables(traits: Traits, rows: u64) -> Option<u64> {
-    let found = if traits.keeps_conditions { 0 } else { rows };
-    traits.into_variables.then_some(found)
+/// Returns FOUND_ROWS() after `SELECT ... INTO @variable`, which is 0 without a table.
+fn found_into_variables(flags: StatementFlags, rows: u64) -> Option<u64> {
+    let found = if flags.keeps_conditions { 0 } else { rows };
+    flags.into_variables.then_some(found)
 }

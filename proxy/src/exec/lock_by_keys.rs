@@ -1,15 +1,15 @@
-//! FOR UPDATE of reference rows beside others, on the shards of these: before the answer ends, all shards
-//! lock the reference rows that it has used.
+//! FOR UPDATE on a join of reference tables with other tables. The query runs on the other tables' shards;
+//! before its response ends, the reference rows that it used are locked on all shards.
 //!
-//! A transaction first locks the rows that a read without locks expects: its own ones, as a server would, and
-//! then the reference rows on the first shard, where sessions queue. That only spares deadlocks.
+//! A transaction first locks the rows predicted by a non-locking read: the other tables' rows, as a server
+//! would, and then the reference rows on the first shard, where sessions queue. This only avoids deadlocks.
 
-use super::gather::reference_locks::ask;
-use super::gather::select::Selected;
+use super::gather::reference_locks::for_each_row;
+use super::gather::select::ShardQuery;
 use super::gather::source::Sources;
 use super::isolation::isolation_variable;
 use super::{Run, scatter, write};
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::ShardId;
 use router::plan::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use router::plan::locks_by_key::KeyLockRoute;
@@ -19,41 +19,41 @@ use std::time::Duration;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
-/// Rows of one table.
+/// The rows to lock in one table.
 #[derive(Clone)]
-enum Rows {
-    /// The literals of their primary keys, `gather_keys_max` at most.
-    Named(BTreeSet<String>),
-    /// They are more, or one cannot be named.
-    Unnamed,
+enum RowKeys {
+    /// Primary key literals, at most `gather_keys_max`.
+    Listed(BTreeSet<String>),
+    /// There are too many rows, or a key cannot be written as a literal.
+    WholeTable,
 }
 
-/// Rows by their shard and the number of their table in the route.
-type RowsByPlace = BTreeMap<(ShardId, usize), Rows>;
+/// Row keys by shard and by the table's index in the route.
+type KeysByTable = BTreeMap<(ShardId, usize), RowKeys>;
 
-pub(super) async fn run(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> Done {
-    let first = run.catalog.lock_keeper();
+pub(super) async fn run(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> ExecResult {
+    let first = run.catalog.named_lock_shard();
     let first = first.ok_or_else(router::plan::no_shards)?;
     let keeps_locks = s.branches.in_transaction() || !s.client.settings.autocommit;
-    let mut locked = RowsByPlace::new();
-    // Another connection would wait for the session's own locks on tables.
+    let mut locked = KeysByTable::new();
+    // A separate connection would block on the session's own table locks.
     if keeps_locks && route.shards[..] != [first] && s.branches.locked().next().is_none() {
-        let mut expected = expected(s, route, run).await?;
-        expected.retain(|_, rows| matches!(rows, Rows::Named(_)));
+        let mut expected = expected_rows(s, route, run).await?;
+        expected.retain(|_, rows| matches!(rows, RowKeys::Listed(_)));
         let (references, own) = expected
             .into_iter()
             .partition(|((_, n), _)| route.tables[*n].is_reference);
         lock(s, route, &own).await?;
-        locked = on_shards(&references, [first].into_iter());
+        locked = replicate_keys(&references, [first].into_iter());
         lock(s, route, &locked).await?;
     }
-    let behind = async |s: &mut Session| {
-        // Connections that nothing keeps go back before the session waits for others.
+    let before_end = async |s: &mut Session| {
+        // Release idle connections before waiting for others.
         s.branches.release_idle();
-        let used = used(s, route, run).await?;
-        let mut missing = on_shards(&used, run.catalog.shards.keys().copied());
-        for (place, held) in used.iter().chain(&locked) {
-            if let (Some(Rows::Named(keys)), Rows::Named(held)) = (missing.get_mut(place), held) {
+        let used = used_rows(s, route, run).await?;
+        let mut missing = replicate_keys(&used, run.catalog.shards.keys().copied());
+        for (slot, held) in used.iter().chain(&locked) {
+            if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) = (missing.get_mut(slot), held) {
                 keys.retain(|key| !held.contains(key));
             }
         }
@@ -62,37 +62,38 @@ pub(super) async fn run(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> 
         }
         lock(s, route, &missing).await
     };
-    scatter::run_with(s, &route.shards, run, behind).await
+    scatter::run_with(s, &route.shards, run, before_end).await
 }
 
-/// The rows of all shards, for each of these.
-fn on_shards(rows: &RowsByPlace, shards: impl Iterator<Item = ShardId>) -> RowsByPlace {
-    let mut all = RowsByPlace::new();
+/// Returns the union of the keys from all shards, once for each of `shards`.
+fn replicate_keys(rows: &KeysByTable, shards: impl Iterator<Item = ShardId>) -> KeysByTable {
+    let mut all = KeysByTable::new();
     for shard in shards {
         for ((_, n), more) in rows {
             let known = all.entry((shard, *n));
-            match (known.or_insert(Rows::Named(BTreeSet::new())), more) {
-                (Rows::Named(keys), Rows::Named(more)) => keys.extend(more.iter().cloned()),
-                (known, _) => *known = Rows::Unnamed,
+            match (known.or_insert(RowKeys::Listed(BTreeSet::new())), more) {
+                (RowKeys::Listed(keys), RowKeys::Listed(more)) => keys.extend(more.iter().cloned()),
+                (known, _) => *known = RowKeys::WholeTable,
             }
         }
     }
     all
 }
 
-/// Read beside the session's transaction, whose snapshot it would fix. Nothing if that fails.
-async fn expected(
+/// Predicts the rows with a read outside the session's transaction, whose snapshot it would otherwise
+/// establish. Stops silently at the first failure.
+async fn expected_rows(
     s: &mut Session,
     route: &KeyLockRoute,
     run: Run<'_>,
-) -> Result<RowsByPlace, Stop> {
+) -> Result<KeysByTable, ExecError> {
     let (isolation, time) = (isolation_variable(s), time_of(s, run));
-    let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
-    in_steps(s, async |sources| {
-        let mut sources = sources.for_client_text().beside_transaction(isolation);
-        let (select, mut found) = (route.expected(), RowsByPlace::new());
+    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    run_cancellable(s, async |sources| {
+        let mut sources = sources.for_client_text().outside_transaction(isolation);
+        let (select, mut found) = (route.expected(), KeysByTable::new());
         for &shard in &route.shards {
-            // Those who have the connections may all wait for one more.
+            // The sessions that hold the connections may all be waiting for one more.
             if !matches!(
                 tokio::time::timeout(wait, sources.conn(shard)).await,
                 Ok(Ok(_))
@@ -100,9 +101,9 @@ async fn expected(
                 break;
             }
             let query = (&select[..], time.as_deref());
-            match find(&mut sources, (route, shard), query, run).await {
+            match read_keys(&mut sources, (route, shard), query, run).await {
                 Ok(rows) => found.extend(rows),
-                // What a server has against the statement, it says again.
+                // The statement itself will report any server error.
                 Err(_) => break,
             }
         }
@@ -112,15 +113,15 @@ async fn expected(
     .await
 }
 
-/// The reference rows that satisfy the conditions. Those of the answer are locked, and so among them.
-async fn used(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> Result<RowsByPlace, Stop> {
+/// Returns the reference rows that satisfy the conditions. The result's rows are locked, and so included.
+async fn used_rows(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> Result<KeysByTable, ExecError> {
     let time = time_of(s, run);
-    in_steps(s, async |sources| {
+    run_cancellable(s, async |sources| {
         let mut sources = sources.for_client_text();
-        let (select, mut found) = (route.used(), RowsByPlace::new());
+        let (select, mut found) = (route.used(), KeysByTable::new());
         for &shard in &route.shards {
             let query = (&select[..], time.as_deref());
-            found.extend(find(&mut sources, (route, shard), query, run).await?);
+            found.extend(read_keys(&mut sources, (route, shard), query, run).await?);
         }
         found.retain(|(_, n), _| route.tables[*n].is_reference);
         Ok(found)
@@ -129,59 +130,60 @@ async fn used(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> Result<Row
 }
 
 fn time_of(s: &Session, run: Run<'_>) -> Option<String> {
-    write::common_time(s).filter(|_| run.plan.traits.clock)
+    write::common_time(s).filter(|_| run.plan.flags.clock)
 }
 
-/// The rows that a query of the route names on a shard.
-async fn find(
+/// Runs one of the route's key queries on a shard and collects the keys.
+async fn read_keys(
     sources: &mut Sources<'_>,
     (route, shard): (&KeyLockRoute, ShardId),
     (select, time): (&[u8], Option<&str>),
     run: Run<'_>,
-) -> Result<RowsByPlace, Stop> {
-    let query = Selected {
+) -> Result<KeysByTable, ExecError> {
+    let query = ShardQuery {
         time,
-        ..Selected::plain(select, route.params())
+        ..ShardQuery::plain(select, route.params())
     };
     let max = sources.worker.shared.pool.gather_keys_max;
-    let mut found = vec![Rows::Named(BTreeSet::new()); route.tables.len()];
+    let mut found = vec![RowKeys::Listed(BTreeSet::new()); route.tables.len()];
     let note = |stream: &RowStream| {
         let (columns, format) = (stream.columns(), RowFormat::Binary);
         for (n, rows) in found.iter_mut().enumerate() {
-            let Rows::Named(keys) = rows else { continue };
+            let RowKeys::Listed(keys) = rows else { continue };
             let key = match (RowShape { columns, format }).cell(stream.row(), n) {
-                // An outer join has no row of this table.
+                // The outer join matched no row of this table.
                 Ok(Some([])) => continue,
                 cell => cell.ok().flatten().and_then(KeyLiterals::checked),
             };
             match key.filter(|key| keys.len() < max || keys.contains(key)) {
                 Some(key) => drop(keys.insert(key)),
-                None => *rows = Rows::Unnamed,
+                None => *rows = RowKeys::WholeTable,
             }
         }
     };
-    ask(sources, shard, (&query, run.bound), note).await?;
+    for_each_row(sources, shard, (&query, run.bound), note).await?;
     Ok((0..).map(|n| (shard, n)).zip(found).collect())
 }
 
-/// One shard after the other, the first one first. For rows that are not named, the whole table is locked.
-async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &RowsByPlace) -> Result<(), Stop> {
-    in_steps(s, async |mut sources| {
-        // The session's own limits for waits hold.
-        sources.compute(true);
+/// Locks the rows one shard at a time, starting with the first shard. Locks the whole table where the keys
+/// are not listed.
+async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &KeysByTable) -> Result<(), ExecError> {
+    run_cancellable(s, async |mut sources| {
+        // Apply the session's own lock wait timeouts.
+        sources.use_session_settings(true);
         for ((shard, n), rows) in rows {
             let locking = |keys: Option<&[String]>| route.locking(&route.tables[*n], keys);
             let selects = match rows {
-                Rows::Unnamed => vec![locking(None)],
-                Rows::Named(keys) => {
+                RowKeys::WholeTable => vec![locking(None)],
+                RowKeys::Listed(keys) => {
                     let keys = Vec::from_iter(keys.iter().cloned());
                     let parts = keys.chunks(NAMED_ROWS_MAX as usize);
                     parts.map(|keys| locking(Some(keys))).collect()
                 }
             };
             for select in selects {
-                let query = Selected::plain(&select, &[]);
-                ask(&mut sources, *shard, (&query, None), |_| {}).await?;
+                let query = ShardQuery::plain(&select, &[]);
+                for_each_row(&mut sources, *shard, (&query, None), |_| {}).await?;
             }
         }
         Ok(())
@@ -189,11 +191,11 @@ async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &RowsByPlace) -> Resu
     .await
 }
 
-/// Work on the session's branches that ends with KILL and with the client.
-async fn in_steps<T>(
+/// Runs `work` on the session's branches, cancelling it on KILL or a client disconnect.
+async fn run_cancellable<T>(
     s: &mut Session,
-    work: impl AsyncFnOnce(Sources<'_>) -> Result<T, Stop>,
-) -> Result<T, Stop> {
+    work: impl AsyncFnOnce(Sources<'_>) -> Result<T, ExecError>,
+) -> Result<T, ExecError> {
     let (worker, client, steps) = (&*s.worker, &s.client, s.branches.steps.clone());
     let sources = Sources::new(worker, client, &mut s.branches, (1, false));
     let done = steps

@@ -1,9 +1,9 @@
-//! LOCK TABLES and UNLOCK TABLES: each shard locks the tables that it has, in ascending order, so that two
-//! sessions never wait for each other's locks.
+//! LOCK TABLES and UNLOCK TABLES. Each shard locks the tables that it has, in ascending shard order, so that
+//! two sessions cannot deadlock.
 
 use super::commit::commit_all;
 use super::{Run, default_shard, leased};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::{Placement, ShardId, TableName};
 use errors::NameError;
 use router::Refusal;
@@ -13,13 +13,12 @@ use sql::lock::{LockTables, LockedTable};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::reply::OkPacket;
 
-/// Locks the tables; those of an earlier LOCK TABLES are unlocked first, and a transaction is committed, as a
-/// server does.
-pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Done {
+/// Locks the tables. Like a server, first commits an open transaction and releases earlier table locks.
+pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> ExecResult {
     check_names(s, lock)?;
     commit_all(s).await?;
     unlock_all(s).await?;
-    if run.plan.moving.is_none() {
+    if run.plan.resharding.is_none() {
         s.branches.end_claims();
     }
     let mut parts: BTreeMap<ShardId, Vec<&LockedTable>> = BTreeMap::new();
@@ -43,7 +42,7 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
             Ok(branch) => branch.pins.locked_tables = true,
             Err(stop) => return unlock_all(s).await.and(Err(stop)),
         }
-        let locked = leased::ask_by(s, shard, async |c| {
+        let locked = leased::run_command(s, shard, async |c| {
             c.lock_tables_as_written(&list, &tail).await
         });
         if let Err(e) = locked.await {
@@ -56,8 +55,8 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
     Ok(Outcome::nothing())
 }
 
-/// A server finds these mistakes while it reads the statement, before it commits or unlocks anything.
-fn check_names(s: &Session, lock: &LockTables) -> Result<(), Stop> {
+/// Reports the errors that a server finds while parsing, before it commits or unlocks anything.
+fn check_names(s: &Session, lock: &LockTables) -> Result<(), ExecError> {
     let mut seen = BTreeSet::new();
     for locked in &lock.tables {
         let database = locked
@@ -67,29 +66,29 @@ fn check_names(s: &Session, lock: &LockTables) -> Result<(), Stop> {
             .or(s.client.database.name());
         if !seen.insert((database.ok_or_else(Refusal::no_database)?, &locked.alias)) {
             let table = locked.alias.clone();
-            return Err(NameError::NamedTwice { table }.into());
+            return Err(NameError::DuplicateTableName { table }.into());
         }
     }
     Ok(())
 }
 
-/// A locked table can be changed by the connection alone that has locked it. So who may change structure
-/// takes WRITE locks with the account for that.
+/// Chooses the account for the locks. Only the locking connection can alter a locked table, so a user with
+/// DDL privileges takes WRITE locks with the DDL account.
 fn account_for(s: &Session, run: Run<'_>) -> AccountId {
-    let (rights, usual) = (s.client.rights(run.catalog), s.client.class.account);
+    let (privileges, usual) = (s.client.privileges(run.catalog), s.client.class.account);
     let writes = run
         .lexed
         .tokens
         .iter()
         .any(|t| is_word(run.text, *t, b"WRITE"));
-    match writes && rights.changes_structure() && rights.has_rows_of_its_structure() {
-        true => usual.structure(),
+    match writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
+        true => usual.ddl(),
         false => usual,
     }
 }
 
-/// Every shard that has a table of this name.
-fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<ShardId>, Stop> {
+/// Returns every shard that has a table of this name.
+fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<ShardId>, ExecError> {
     let database = table.table.database.as_deref();
     let database = database.or(s.client.database.name());
     let name = database.map(|d| TableName::new(d, table.table.name.clone()));
@@ -97,15 +96,15 @@ fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<Shard
     Ok(match known.map(|t| t.placement.clone()) {
         Some(Placement::Single(shard) | Placement::View(shard)) => vec![shard],
         Some(Placement::Reference | Placement::Sharded(_)) => run.catalog.shard_ids(),
-        // A temporary table, or one that its server knows is not there.
+        // A temporary table, or a missing table that the server will report.
         None => vec![default_shard(s, run.catalog)?],
     })
 }
 
-/// UNLOCK TABLES, wherever they are locked.
-pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> Done {
+/// Runs UNLOCK TABLES on every shard that holds table locks.
+pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> ExecResult {
     if s.branches.locked().next().is_some() {
-        // A server commits what the locks were held for.
+        // As on a server, releasing table locks commits the transaction.
         commit_all(s).await?;
     }
     unlock_all(s).await?;
@@ -113,13 +112,13 @@ pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> Done {
     Ok(Outcome::nothing())
 }
 
-/// Unlocks what LOCK TABLES locked, on all shards.
-pub(super) async fn unlock_all(s: &mut Session) -> Result<(), Stop> {
+/// Releases the locks of LOCK TABLES on all shards.
+pub(super) async fn unlock_all(s: &mut Session) -> Result<(), ExecError> {
     let mut failed = None;
     for branch in s.branches.iter_mut().filter(|b| b.pins.locked_tables) {
         match async { branch.conn()?.unlock_tables().await }.await {
             Ok(()) => branch.pins.locked_tables = false,
-            // Its end unlocks them too.
+            // Closing the connection releases the locks too.
             Err(e) => {
                 branch.lease.discard();
                 failed = Some(e);

@@ -1,49 +1,51 @@
-//! Statements on tables that are being switched to other shards wait for that, and are then planned anew.
+//! Cutover buffering: statements on tables that are being cut over to other shards wait, and are then
+//! replanned.
 //!
-//! A transaction that has named such a table before it was held has a claim, for whose end the switch waits:
-//! so its statements go on, whatever locks it has on the servers. One that began before a table arrived where
-//! it is must not read it: its snapshot has a copy that was not complete.
+//! A transaction that used such a table before buffering began holds a table claim, and the cutover waits for
+//! it to end. Its statements therefore proceed, whatever locks it holds on the servers. A transaction that
+//! began before a table arrived on its current shard must not read it: its snapshot has an incomplete shadow
+//! table.
 
 use crate::exec;
-use crate::moving::{Moving, MovingTable};
+use crate::moving::{ReshardState, ReshardedTable};
 use crate::plans::CachedPlan;
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use catalog::Catalog;
 use catalog::reshard::claims_on;
 use errors::{MetadataError, TransactionError};
-use router::Mentions;
+use router::IdentifierSet;
 use sql::{Lexed, Statement};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A statement, planned by a catalog in which its tables are open.
+/// A statement replanned against a catalog in which none of its tables is buffered.
 pub(crate) struct Replanned {
     pub catalog: Arc<Catalog>,
     pub plan: Rc<CachedPlan>,
     pub lexed: Lexed,
 }
 
-/// True if a statement may go on at once, false if it has to wait first.
-pub(crate) fn may_go_on(
+/// Returns true if the statement may proceed now, false if it must wait for a cutover.
+pub(crate) fn may_proceed(
     s: &mut Session,
-    moving: &Moving,
+    moving: &ReshardState,
     statement: &Statement,
-) -> Result<bool, Stop> {
+) -> Result<bool, ExecError> {
     check_snapshot(s, moving)?;
     let is_open =
-        |t: &MovingTable| !t.is_held || t.job.is_some_and(|job| s.branches.has_claim(job));
-    let goes_on = moving.tables.iter().all(is_open);
-    if goes_on {
-        claim(s, moving, statement);
+        |t: &ReshardedTable| !t.is_buffering || t.job.is_some_and(|job| s.branches.has_claim(job));
+    let proceeds = moving.tables.iter().all(is_open);
+    if proceeds {
+        claim_tables(s, moving, statement);
     }
-    Ok(goes_on)
+    Ok(proceeds)
 }
 
-/// Keeps the tables where they are for the rest of the transaction, or of LOCK TABLES. A worker that knows
-/// of a hold gives no claims, so a switch that has found none meets none later.
-fn claim(s: &mut Session, moving: &Moving, statement: &Statement) {
+/// Claims the tables, which blocks their cutover for the rest of the transaction or LOCK TABLES. A worker
+/// that knows of the buffering grants no claims, so a cutover that found none will not meet one later.
+fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
     let may_last = s.branches.in_transaction()
         || !s.client.settings.autocommit
         || *statement == Statement::LockTables
@@ -59,9 +61,9 @@ fn claim(s: &mut Session, moving: &Moving, statement: &Statement) {
         if catalog
             .reshards
             .get(&job)
-            .is_some_and(|r| !r.phase.is_held())
+            .is_some_and(|r| !r.phase.is_buffering())
         {
-            let name = Rc::new(Mentions::default().with(Some(&claims_on(job))));
+            let name = Rc::new(IdentifierSet::default().with(Some(&claims_on(job))));
             let using = s
                 .worker
                 .in_use
@@ -71,54 +73,55 @@ fn claim(s: &mut Session, moving: &Moving, statement: &Statement) {
     }
 }
 
-fn check_snapshot(s: &Session, moving: &Moving) -> Result<(), Stop> {
-    if s.branches.is_begun() && s.branches.began < moving.arrived {
+fn check_snapshot(s: &Session, moving: &ReshardState) -> Result<(), ExecError> {
+    if s.branches.is_begun() && s.branches.began < moving.cutover_epoch {
         let table = moving.table();
-        return Err(TransactionError::TableArrived { table }.into());
+        return Err(TransactionError::SnapshotBeforeCutover { table }.into());
     }
     Ok(())
 }
 
-/// Waits until all tables of a statement are open, and gives its plan as they are then.
-pub(crate) async fn wait_until_open(
+/// Waits until none of the statement's tables is buffered, and returns its new plan. Fails after the
+/// configured timeout.
+pub(crate) async fn wait_for_cutover(
     s: &mut Session,
-    moving: &Moving,
+    moving: &ReshardState,
     (text, lexed): (&[u8], &Lexed),
-) -> Result<Replanned, Stop> {
+) -> Result<Replanned, ExecError> {
     let worker = s.worker.clone();
-    let limit_ms = worker.shared.config.switch_wait_ms;
-    let mut news = worker.shared.meta.watch();
+    let limit_ms = worker.shared.config.cutover_wait_ms;
+    let mut updates = worker.shared.meta.watch();
     let client = &s.client;
     let opened = async {
         loop {
-            let catalog = news.borrow_and_update().clone();
+            let catalog = updates.borrow_and_update().clone();
             worker.set_catalog(catalog);
             let catalog = client.catalog(&worker);
-            let (plan, lexed) = exec::plan_again(&worker, client, &catalog, text, lexed);
-            // Another of its tables may be held by now, or this one again.
-            if plan.moving.as_ref().is_none_or(|m| !m.is_held()) {
+            let (plan, lexed) = exec::replan(&worker, client, &catalog, text, lexed);
+            // Another of its tables, or this one again, may be buffered by now.
+            if plan.resharding.as_ref().is_none_or(|m| !m.is_buffering()) {
                 return Ok(Replanned {
                     catalog,
                     plan,
                     lexed,
                 });
             }
-            if news.changed().await.is_err() {
-                return Err(Stop::Gone);
+            if updates.changed().await.is_err() {
+                return Err(ExecError::Gone);
             }
         }
     };
     let limited = tokio::time::timeout(Duration::from_millis(limit_ms), opened);
-    let Ok(again) = unless_ended(&worker, &s.io, &client.info, limited).await? else {
+    let Ok(replanned) = cancellable(&worker, &s.io, &client.info, limited).await? else {
         let (table, waited_ms) = (moving.table(), limit_ms);
-        return Err(MetadataError::SwitchOverdue { table, waited_ms }.into());
+        return Err(MetadataError::CutoverTimeout { table, waited_ms }.into());
     };
-    let again = again?;
-    // A transaction that begins with it begins now.
-    s.branches.note_epoch(again.catalog.epoch);
-    if let Some(moving) = &again.plan.moving {
+    let replanned = replanned?;
+    // A transaction that starts with this statement starts at the new epoch.
+    s.branches.note_epoch(replanned.catalog.epoch);
+    if let Some(moving) = &replanned.plan.resharding {
         check_snapshot(s, moving)?;
-        claim(s, moving, &again.plan.statement);
+        claim_tables(s, moving, &replanned.plan.statement);
     }
-    Ok(again)
+    Ok(replanned)
 }

@@ -1,13 +1,13 @@
 //! AUTO_INCREMENT values for the new rows of one statement.
 
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::Table;
 
-/// Largest auto_increment_increment of a server.
+/// The largest `auto_increment_increment` that a server accepts.
 const STEP_MAX: u64 = 65_535;
 
-/// Ids in steps of auto_increment_increment, as the session or the servers have it.
-pub(super) async fn consecutive(s: &Session, table: &Table, count: u64) -> Result<Vec<u64>, Stop> {
+/// Allocates `count` ids spaced by the session's, or else the servers', `auto_increment_increment`.
+pub(super) async fn allocate_ids(s: &Session, table: &Table, count: u64) -> Result<Vec<u64>, ExecError> {
     let set = |name: &str, default: u64| -> u64 {
         let value = s.client.settings.all.get(name);
         value
@@ -16,10 +16,10 @@ pub(super) async fn consecutive(s: &Session, table: &Table, count: u64) -> Resul
     };
     let (step, offset) = s.worker.default_id_steps.get();
     let step = set("auto_increment_increment", step).clamp(1, STEP_MAX);
-    // A server does not look at an offset beyond the step.
+    // A server ignores an offset greater than the increment.
     let offset = Some(set("auto_increment_offset", offset)).filter(|o| *o <= step);
     let offset = offset.unwrap_or(0) % step;
-    // So many numbers have exactly `count` in the rhythm.
-    let drawn = s.worker.shared.ids.get(table, count * step).await?;
-    Ok(drawn.filter(|id| id % step == offset).collect())
+    // A range of this length contains exactly `count` ids with the right offset.
+    let range = s.worker.shared.ids.get(table, count * step).await?;
+    Ok(range.filter(|id| id % step == offset).collect())
 }

@@ -1,127 +1,129 @@
-//! Aggregates that shards send of their rows go to temporary tables on one of them, where the client's
-//! statement adds them up and finishes them: COALESCE(SUM(x), 0) moves a row of each shard, not all rows.
+//! Partial aggregation: the shards aggregate their own rows, the results go to temporary tables on one shard,
+//! and the client's statement combines them there. `COALESCE(SUM(x), 0)` thus moves one row per shard instead
+//! of all rows.
 
-use super::gather::definition::columns_of;
-use super::gather::fill::in_time;
-use super::gather::scratch::{Scratch, copying};
-use super::gather::{aggregates::aggregates, probe, within};
-use super::merge::Merged;
+use super::gather::definition::describe_columns;
+use super::gather::fill::with_gather_timeout;
+use super::gather::scratch::{GatherConn, copy_settings};
+use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
+use super::merge::MergeOutcome;
 use super::request::Request;
 use super::{Run, write};
 use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
-use crate::session::waiting::unless_ended;
-use crate::session::{Outcome, Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Outcome, Session, ExecError};
 use errors::{Cause, ClientError, ReadError};
 use router::plan::insert::Param;
 use router::plan::merge::{PartRoute, PartialRoute};
-use shard::conn::ServerAnswer;
+use shard::conn::ServerResponse;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::column::{ResultColumn, column_type as t};
 use wire::result_writer::ResultWriter;
 use wire::rows::RowsEnd;
 
-/// Digits of the largest DECIMAL.
+/// Maximum precision of a DECIMAL.
 pub(super) const DIGITS_MAX: u32 = 65;
-/// Collation number of what is no text.
+/// The collation id of non-string columns.
 const BINARY: u16 = 63;
-/// Flags that a column has or loses by the way in which it was found: those of keys, BINARY_FLAG,
-/// PART_KEY_FLAG and GROUP_FLAG.
-const FLAGS_OF_RUN: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | 1 << 15;
+/// Column flags that depend on the execution plan: the key flags, BINARY_FLAG, PART_KEY_FLAG and GROUP_FLAG.
+const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | 1 << 15;
 
-/// Runs the statement, unless its values do not allow that: then nothing was sent to the client.
+/// Runs the statement with partial aggregation. If its values do not allow that, nothing is sent to the
+/// client.
 pub(super) async fn run(
     s: &mut Session,
     route: &PartialRoute,
     run: Run<'_>,
-) -> Result<Merged, Stop> {
-    // Parts of the client's text are sent beside names of ours, and values go on as they come. With
-    // max_sort_length, shards would group by a part of what one server counts whole.
-    if !s.client.settings.sends_utf8() || s.may_sort_by_less() {
-        return Ok(Merged::NotThisTime);
+) -> Result<MergeOutcome, ExecError> {
+    // Client SQL is mixed with the proxy's UTF-8 names, and values are relayed unconverted. With a low
+    // `max_sort_length`, shards would group by a prefix where a single server uses the whole value.
+    if !s.client.settings.sends_utf8() || s.has_short_sort_length() {
+        return Ok(MergeOutcome::Declined);
     }
-    let time = write::common_time(s).filter(|_| run.plan.traits.clock);
-    let mut scratch = Scratch::open(s, route.scratch, run.plan.traits).await?;
-    let work = prepared(s, &mut scratch, route, run);
-    let columns = unless_ended(&s.worker, &s.io, &s.client.info, work).await??;
+    let time = write::common_time(s).filter(|_| run.plan.flags.clock);
+    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
+    let work = create_tables(s, &mut gather, route, run);
+    let columns = cancellable(&s.worker, &s.io, &s.client.info, work).await??;
     let Some(columns) = columns else {
-        scratch.close(&s.worker).await;
-        return Ok(Merged::Unfit);
+        gather.close(&s.worker).await;
+        return Ok(MergeOutcome::Unsupported);
     };
-    let bytes = match filled(s, &mut scratch, route, (run, time.as_deref())).await? {
-        Some(bytes) if !is_ambiguous(s, &mut scratch, route).await? => bytes,
+    let bytes = match load_tables(s, &mut gather, route, (run, time.as_deref())).await? {
+        Some(bytes) if !is_ambiguous(s, &mut gather, route).await? => bytes,
         _ => {
-            scratch.close(&s.worker).await;
-            return Ok(Merged::NotThisTime);
+            gather.close(&s.worker).await;
+            return Ok(MergeOutcome::Declined);
         }
     };
-    let finished = finish(s, &mut scratch, route, (run, &columns, time)).await?;
-    scratch.close(&s.worker).await;
+    let finished = finish(s, &mut gather, route, (run, &columns, time)).await?;
+    gather.close(&s.worker).await;
     Ok(match finished {
-        Some(outcome) => Merged::Done(Box::new(Outcome {
+        Some(outcome) => MergeOutcome::Done(Box::new(Outcome {
             bytes,
             shards: route.shards.iter().copied().collect(),
             ..outcome
         })),
-        // Its columns were compared beforehand: these rows were in the way.
-        None if route.is_nested => Merged::NotThisTime,
-        None => Merged::Unfit,
+        // The columns were compared beforehand, so these particular rows caused the failure.
+        None if route.is_nested => MergeOutcome::Declined,
+        None => MergeOutcome::Unsupported,
     })
 }
 
-/// Fills the tables and gives the bytes that moved; `None` if copies of rows are to be tried instead.
-async fn filled(
+/// Loads the temporary tables and returns the bytes copied, or `None` to fall back to a gather.
+async fn load_tables(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &PartialRoute,
     (run, time): (Run<'_>, Option<&str>),
-) -> Result<Option<usize>, Stop> {
+) -> Result<Option<usize>, ExecError> {
     let limit = s
         .client
         .settings
         .time_limit()
-        .filter(|_| route.copies.is_some());
-    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
+        .filter(|_| route.gather.is_some());
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
     let session = (&*s.worker, &s.client, &mut s.branches);
-    // Each shard warns of what one server would warn of once.
-    let filling = aggregates(session, scratch, (run.catalog, route, run.bound), time);
+    // Gives up on warnings: every shard raises one that a single server would raise once.
+    let filling = load_aggregates(session, gather, (run.catalog, route, run.bound), time);
     let is_too_much =
         |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
     let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client), thread, filling));
-    let done = within((limit, &steps), in_time((&s.worker, &steps), filling)).await;
-    let bytes = match s.branches.after_steps(&s.client, done).await {
-        Err(Stop::Error(e)) if route.is_linked && is_too_much(&e) => None,
-        filled => filled?,
+    let result = with_time_limit((limit, &steps), with_gather_timeout((&s.worker, &steps), filling)).await;
+    let bytes = match s.branches.after_steps(&s.client, result).await {
+        Err(ExecError::Error(e)) if route.is_linked && is_too_much(&e) => None,
+        other => other?,
     };
-    let Some(copies) = route.copies.as_ref().filter(|_| bytes.is_some()) else {
+    let Some(gather_route) = route.gather.as_ref().filter(|_| bytes.is_some()) else {
         return Ok(bytes);
     };
-    let cut = probe::cut_in_repeated_hour(s, scratch, copies).await?;
+    let cut = probe::find_repeated_hour(s, gather, gather_route).await?;
     Ok(bytes.filter(|_| cut.is_none()))
 }
 
-/// Makes the tables; gives the columns of the client's statement, as servers describe it, or `None` if its
-/// aggregates do not add up exactly. Columns that are the same on these tables need no description.
-async fn prepared(
+/// Creates the temporary tables and returns the column definitions of the client's statement, or `None` if
+/// its aggregates cannot be combined exactly. A column is `None` if the temporary tables give the same
+/// definition.
+async fn create_tables(
     s: &Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
-) -> Result<Option<Vec<Option<ResultColumn>>>, Stop> {
-    let conn = scratch.conn()?;
+) -> Result<Option<Vec<Option<ResultColumn>>>, ExecError> {
+    let conn = gather.conn()?;
     conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
-    let Ok(columns) = columns_of(conn, run.text).await? else {
+    let Ok(columns) = describe_columns(conn, run.text).await? else {
         return Ok(None);
     };
     for part in &route.parts {
-        if !create(scratch, part).await? {
+        if !create(gather, part).await? {
             return Ok(None);
         }
     }
     let mut columns: Vec<_> = columns.into_iter().map(Some).collect();
     if route.is_nested {
-        let Ok(finished) = columns_of(scratch.conn()?, &route.finish).await? else {
+        let Ok(finished) = describe_columns(gather.conn()?, &route.finish).await? else {
             return Ok(None);
         };
         let values = |c: &ResultColumn| (c.kind, c.decimals, c.collation);
@@ -136,21 +138,21 @@ async fn prepared(
             own.take_if(|own| own == finished);
         }
     }
-    scratch.conn()?.plan_session(&copying(&s.worker), None);
+    gather.conn()?.plan_session(&copy_settings(&s.worker), None);
     Ok(Some(columns))
 }
 
-/// Makes the table for one part; false if its aggregates do not add up exactly.
-async fn create(scratch: &mut Scratch, route: &PartRoute) -> Result<bool, Stop> {
-    let Ok(parts) = columns_of(scratch.conn()?, &route.definition).await? else {
+/// Creates the temporary table for one part. Returns false if its aggregates cannot be combined exactly.
+async fn create(gather: &mut GatherConn, route: &PartRoute) -> Result<bool, ExecError> {
+    let Ok(parts) = describe_columns(gather.conn()?, &route.definition).await? else {
         return Ok(false);
     };
-    // A sum that has all digits that there can be may be cut already, and says nothing of it.
+    // A sum of maximum precision may already have been truncated, without a warning.
     let is_exact = |c: &ResultColumn| c.kind == t::NEWDECIMAL && c.length <= DIGITS_MAX;
     let exact = |n: &usize| parts.get(*n).is_some_and(is_exact);
-    // Neither arrives as it was unless it is read as copies of rows are.
+    // These types arrive unchanged only when read the way that a gather reads them.
     let may_change = |c: &ResultColumn| matches!(c.kind, t::TIMESTAMP | t::JSON);
-    // Of equal texts, which one is the smallest depends on the order of the rows.
+    // Which of several equal strings is the minimum depends on the row order.
     let is_text = |c: &ResultColumn| c.collation != BINARY;
     let has_text = parts.iter().skip(route.groups).any(is_text);
     if !route.sums.iter().all(exact) || parts.iter().any(may_change) || has_text {
@@ -160,41 +162,42 @@ async fn create(scratch: &mut Scratch, route: &PartRoute) -> Result<bool, Stop> 
         "ENGINE=InnoDB {}",
         String::from_utf8_lossy(&route.definition)
     );
-    let created = scratch
+    let created = gather
         .define(&route.table, &route.columns, &definition)
         .await;
     if let Err(ShardError::Server { .. }) = created {
-        // A setting of the server or the session forbids such a table.
+        // A server or session setting forbids such a table.
         return Ok(false);
     }
     created?;
     Ok(true)
 }
 
-/// True if texts that count as equal look different: one server shows that which it reads first.
+/// True if strings that compare as equal have different bytes. A single server returns the one it reads
+/// first.
 async fn is_ambiguous(
     s: &Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &PartialRoute,
-) -> Result<bool, Stop> {
-    for question in route.parts.iter().filter_map(|p| p.ambiguity.as_ref()) {
-        let asking = scratch.conn()?.run(question);
-        let answer: Result<ServerAnswer, ShardError> =
-            unless_ended(&s.worker, &s.io, &s.client.info, asking).await?;
-        if answer?.number() != Some(0) {
+) -> Result<bool, ExecError> {
+    for query in route.parts.iter().filter_map(|p| p.ambiguity.as_ref()) {
+        let running = gather.conn()?.run(query);
+        let response: Result<ServerResponse, ShardError> =
+            cancellable(&s.worker, &s.io, &s.client.info, running).await?;
+        if response?.number() != Some(0) {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// Runs the client's statement on the table; `None` if the server refuses that.
+/// Runs the final aggregation on the temporary tables. Returns `None` if the server rejects it.
 async fn finish(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &PartialRoute,
     (run, columns, time): (Run<'_>, &[Option<ResultColumn>], Option<String>),
-) -> Result<Option<Outcome>, Stop> {
+) -> Result<Option<Outcome>, ExecError> {
     let text = route.finish.as_slice();
     let database = s.client.database.on_servers();
     let request = match run.bound {
@@ -205,17 +208,17 @@ async fn finish(
             bound.request_of(text.into(), shard::prepared::ONCE, &params)
         }
     };
-    let conn = scratch.conn()?;
+    let conn = gather.conn()?;
     conn.plan_session(&s.client.settings.all, database);
     if let Some(time) = &time {
         conn.plan_clock(time);
     }
-    let queued = unless_ended(&s.worker, &s.io, &s.client.info, request.queue(conn)).await??;
+    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await??;
     if queued.is_err() {
         return Ok(None);
     }
     conn.flush().await?;
-    let Some((writer, end)) = pass_on(s, conn, columns, run.more).await? else {
+    let Some((writer, end)) = relay_rows(s, conn, columns, run.more).await? else {
         return Ok(None);
     };
     let warnings = match end.warnings {
@@ -225,7 +228,7 @@ async fn finish(
     let (rows, status) = (writer.rows, s.status() | run.more);
     s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
     Ok(Some(Outcome {
-        path: Path::Several,
+        path: Path::MultiShard,
         row_count: Some(-1),
         found_rows: Some(rows),
         conditions: warnings.into(),
@@ -233,28 +236,28 @@ async fn finish(
     }))
 }
 
-/// A column as it was described before the statement ran, with the flags that only running it gives.
-fn as_run((described, run): (&Option<ResultColumn>, &ResultColumn)) -> ResultColumn {
+/// Combines a column's definition from before execution with the flags that only execution sets.
+fn with_runtime_flags((described, run): (&Option<ResultColumn>, &ResultColumn)) -> ResultColumn {
     let described = described.as_ref().unwrap_or(run);
     ResultColumn {
-        flags: described.flags & !FLAGS_OF_RUN | run.flags & FLAGS_OF_RUN,
+        flags: described.flags & !RUNTIME_FLAGS | run.flags & RUNTIME_FLAGS,
         ..described.clone()
     }
 }
 
-/// Sends the rows of the answer that is due as rows of these columns; `None` if they are not, and nothing was
-/// sent. The end is left to the caller.
-async fn pass_on(
+/// Relays the pending result under the definitions in `columns`; the caller sends the end packet. Returns
+/// `None`, with nothing sent, if the result does not match them.
+async fn relay_rows(
     s: &mut Session,
     conn: &mut ServerConn,
     columns: &[Option<ResultColumn>],
     more: u16,
-) -> Result<Option<(ResultWriter, RowsEnd)>, Stop> {
+) -> Result<Option<(ResultWriter, RowsEnd)>, ExecError> {
     let (mark, status, capabilities) = (s.io.mark(), s.status() | more, s.io.capabilities);
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
-    unless_ended(&s.worker, &s.io, &s.client.info, rows.open(conn)).await??;
+    cancellable(&s.worker, &s.io, &s.client.info, rows.open(conn)).await??;
     let count = columns.len();
-    let columns: Vec<ResultColumn> = columns.iter().zip(rows.columns()).map(as_run).collect();
+    let columns: Vec<ResultColumn> = columns.iter().zip(rows.columns()).map(with_runtime_flags).collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
     let mut is_flushed = false;
@@ -271,20 +274,20 @@ async fn pass_on(
     let Some(mut writer) = begun else {
         return Ok(None);
     };
-    while unless_ended(&s.worker, &s.io, &s.client.info, rows.next(conn)).await?? {
+    while cancellable(&s.worker, &s.io, &s.client.info, rows.next(conn)).await?? {
         if !is_alike {
             continue;
         }
         s.io.put_packets(|out, seq| writer.row(out, seq, rows.row()));
         if s.io.queued() > OUT_BYTES_MAX {
             is_flushed = true;
-            s.io.flush().await.map_err(|_| Stop::Gone)?;
+            s.io.flush().await.map_err(|_| ExecError::Gone)?;
         }
     }
     let end = match rows.end() {
         Some(StreamEnd::Rows(end)) if is_alike => *end,
-        // It ends the rows that are out.
-        Some(StreamEnd::Err(err)) if is_flushed => return Err(Stop::Server(err.clone())),
+        // The error terminates the rows already sent.
+        Some(StreamEnd::Err(err)) if is_flushed => return Err(ExecError::Server(err.clone())),
         _ => {
             s.io.rewind(mark);
             return Ok(None);

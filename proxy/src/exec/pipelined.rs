@@ -1,19 +1,19 @@
-//! A fast read on a pipelined connection.
+//! Runs fast reads on pipelined connections that sessions share.
 
 use super::Run;
-use crate::exec::bound::Bound;
+use crate::exec::bound::BoundStatement;
 use crate::metrics::count;
 use crate::plans::CachedPlan;
 use crate::registry::Kill;
-use crate::session::diagnostics::{Diagnostics, ReadAgain};
+use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
-use crate::session::{Outcome, Session, Stop};
+use crate::session::{Outcome, Session, ExecError};
 use catalog::ShardId;
 use errors::SessionError;
-use router::{Access, Forward};
+use router::{Access, QueryPlan};
 use shard::account::AccountId;
 use shard::net::Peek;
-use shard::pipeline::{SlotEnd, SlotNews};
+use shard::pipeline::{SlotEnd, SlotEvent};
 use shard::prepared::ONCE;
 use shard::{ConnClass, Pipeline};
 use smallvec::smallvec;
@@ -25,22 +25,22 @@ use wire::command::{prepare, query};
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 
-/// The pipelined connection that a statement may use, if it may.
+/// Returns the pipelined connection for a statement, or `None` if it is not eligible.
 pub(super) fn pipeline(
     s: &Session,
     shard: ShardId,
-    f: &Forward,
+    f: &QueryPlan,
     run: Run<'_>,
 ) -> Option<Rc<Pipeline>> {
-    // Pipelined answers are numbered from 1: they cannot follow another answer.
+    // Pipelined responses are numbered from 1, so they cannot follow another response.
     let first = run.more == 0 && s.io.seq == 1;
     let alone = s.client.settings.autocommit
         && s.branches.are_unused()
-        && !s.client.counters.of_connections;
+        && !s.client.counters.tracks_connections;
     if !first
         || !alone
         || f.access != Access::Read
-        || !run.plan.traits.is_shareable()
+        || !run.plan.flags.is_shareable()
         || run
             .bound
             .is_some_and(|b| !b.long.is_empty() || b.flags != 0 || b.key == ONCE)
@@ -48,27 +48,28 @@ pub(super) fn pipeline(
         return None;
     }
     let (class, settings) = (s.client.class, &s.client.settings.plain);
-    let of = |account, database| {
+    let pipeline_for = |account, database| {
         let class = ConnClass { account, ..class };
         let needs = run.plan.reads;
         s.worker.pipeline(shard, class, settings, database, needs)
     };
-    // Opened at the first statement that may ever need it, before a rush of others.
-    let own = || of(class.account, s.client.database.on_servers());
-    let pipe = match of_all_readers(s, run) {
+    // Open the pipeline at the first statement that may ever need it, ahead of a burst of others.
+    let own = || pipeline_for(class.account, s.client.database.on_servers());
+    let pipe = match shared_reader_account(s, run) {
         None => own(),
-        // Where there is no room, own pipelines must fall idle to make some.
-        Some((account, database)) => of(account, Some(database)).or_else(|| {
-            let is_there = s.worker.pool(shard).ok()?.login.has_account(account);
-            (!is_there).then(own)?
+        // If the pool is full, per-account pipelines must go idle to make room.
+        Some((account, database)) => pipeline_for(account, Some(database)).or_else(|| {
+            let has_account = s.worker.pool(shard).ok()?.login.has_account(account);
+            (!has_account).then(own)?
         }),
     }?;
-    let eligible = run.plan.eligibility.may_pipeline(pipe.fastest_alone_us());
+    let eligible = run.plan.eligibility.may_pipeline(pipe.fastest_leased_us());
     eligible.then_some(pipe)
 }
 
-/// The account that all readers of a database share, and that database, if the statement needs no more.
-fn of_all_readers<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
+/// Returns the account shared by all readers of a database, and that database, if it suffices for the
+/// statement.
+fn shared_reader_account<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
     let plan = run.plan;
     let readers = plan.readers.get_or_init(|| {
         let is_plain = !plan.reads.all_settings;
@@ -78,48 +79,48 @@ fn of_all_readers<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<st
     let readers = readers.as_deref()?;
     let account = readers.account(s.client.class.account, &s.worker.shared.directory.accounts)?;
     let database = &readers.database;
-    let is_there = !plan.reads.database || s.client.database.on_servers() == Some(database);
-    // Asked again, whatever was read in the text: the account must have no right that the user has not.
-    (is_there && s.client.may_read(run.catalog, database)).then_some((account, database))
+    let is_in_database = !plan.reads.database || s.client.database.on_servers() == Some(database);
+    // Check again, whatever the analysis found: the account must not have any privilege that the user lacks.
+    (is_in_database && s.client.may_read(run.catalog, database)).then_some((account, database))
 }
 
-/// Runs the statement on it; `None` if it must run on a connection of its own.
+/// Runs the statement on the pipeline. Returns `None` if it must run on a leased connection instead.
 pub(super) async fn run(
     s: &mut Session,
     pipe: &Pipeline,
     shard: ShardId,
     run: Run<'_>,
-) -> Result<Option<Outcome>, Stop> {
+) -> Result<Option<Outcome>, ExecError> {
     let Some(bound) = run.bound else {
-        let done = request(s, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
+        let done = submit(s, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
         return Ok(done.map(|end| {
-            let keeps = run.plan.traits.keeps_conditions;
-            let mut outcome = learned(s, shard, end, keeps);
+            let keeps = run.plan.flags.keeps_conditions;
+            let mut outcome = finish(s, shard, end, keeps);
             if let Conditions::Unfetched(n @ 1..) = outcome.conditions {
                 let mut d = Diagnostics::of_unfetched(n);
-                let read = || ReadAgain {
+                let read = || SavedRead {
                     shard,
                     text: run.text.into(),
                     settings: s.client.settings.plain.clone(),
                     database: s.client.database.on_servers().cloned(),
                 };
-                d.can_run_again(read, run.text.len());
+                d.save_read(read, run.text.len());
                 outcome.conditions = d.into();
             }
             outcome
         }));
     };
-    Box::pin(execution(s, pipe, shard, run.plan, bound)).await
+    Box::pin(run_prepared(s, pipe, shard, run.plan, bound)).await
 }
 
-async fn execution(
+async fn run_prepared(
     s: &mut Session,
     pipe: &Pipeline,
     shard: ShardId,
     plan: &CachedPlan,
-    b: &Bound<'_>,
-) -> Result<Option<Outcome>, Stop> {
-    let Some(id) = statement(s, pipe, b.key, &b.statement.text).await? else {
+    b: &BoundStatement<'_>,
+) -> Result<Option<Outcome>, ExecError> {
+    let Some(id) = prepared_id(s, pipe, b.key, &b.statement.text).await? else {
         return Ok(None);
     };
     let execution = Execution {
@@ -129,17 +130,17 @@ async fn execution(
         types: &b.types,
         values: b.values,
     };
-    let done = request(s, pipe, plan, |out| execution.put(out)).await?;
-    Ok(done.map(|end| learned(s, shard, end, plan.traits.keeps_conditions)))
+    let done = submit(s, pipe, plan, |out| execution.put(out)).await?;
+    Ok(done.map(|end| finish(s, shard, end, plan.flags.keeps_conditions)))
 }
 
-/// Runs a request that `write` puts as packets; `None` if nothing of its answer came.
-async fn request(
+/// Submits the request that `write` encodes. Returns `None` if no part of its response reached the client.
+async fn submit(
     s: &mut Session,
     pipe: &Pipeline,
     plan: &CachedPlan,
     write: impl FnOnce(&mut Vec<u8>),
-) -> Result<Option<SlotEnd>, Stop> {
+) -> Result<Option<SlotEnd>, ExecError> {
     if !pipe.submit(&s.slot, Expect::Result, write) {
         return Ok(None);
     }
@@ -147,44 +148,44 @@ async fn request(
     let _in_flight = worker.batching.begin();
     let mut in_parts = false;
     loop {
-        let news = match slot_news(s).await {
-            // Part of the answer is out, perhaps half a packet: an error cannot follow it.
-            Err(_) if in_parts => return Err(Stop::Gone),
-            news => news?,
+        let event = match next_slot_event(s).await {
+            // Part of the response, perhaps half a packet, has been sent, so an error cannot follow.
+            Err(_) if in_parts => return Err(ExecError::Gone),
+            event => event?,
         };
-        match news {
-            // The pipeline's account may have fewer rights than the user's own, which has the last word.
-            SlotNews::Done(end) if end.failed && !in_parts && is_denied(s) => {
+        match event {
+            // The pipeline's account may have fewer privileges than the user's, which is authoritative.
+            SlotEvent::Done(end) if end.failed && !in_parts && is_denied(s) => {
                 s.slot.bytes.borrow_mut().clear();
                 return Ok(None);
             }
-            SlotNews::Done(end) => {
+            SlotEvent::Done(end) => {
                 let (took, fastest) = (end.service_us, pipe.fastest_us());
                 let learned = &plan.eligibility;
-                pipe.note_mean(learned.ran_pipelined(took, end.bytes, end.warnings, fastest));
+                pipe.note_mean(learned.record_pipelined_run(took, end.bytes, end.warnings, fastest));
                 return Ok(Some(end));
             }
-            SlotNews::Part => {
+            SlotEvent::Part => {
                 in_parts = true;
                 take_slot_bytes(s);
-                s.io.flush().await.map_err(|_| Stop::Gone)?;
+                s.io.flush().await.map_err(|_| ExecError::Gone)?;
                 s.slot.drained();
             }
-            SlotNews::Stalled => plan.eligibility.stalled(),
-            // The wait for a connection was as long as it may be: no second one.
-            SlotNews::Refused(e) if e.is_exhaustion() => return Err(e.into()),
-            SlotNews::Refused(_) => return Ok(None),
-            // Nothing had come: a read may be run again, elsewhere.
-            SlotNews::Lost(false) => {
+            SlotEvent::Stalled => plan.eligibility.stalled(),
+            // The wait for a connection has already timed out; do not wait again.
+            SlotEvent::Refused(e) if e.is_exhaustion() => return Err(e.into()),
+            SlotEvent::Refused(_) => return Ok(None),
+            // Nothing was received, so the read can be retried on another connection.
+            SlotEvent::Lost(false) => {
                 count(&s.worker.shared.metrics.retries);
                 return Ok(None);
             }
-            SlotNews::Lost(true) => return Err(Stop::Gone),
+            SlotEvent::Lost(true) => return Err(ExecError::Gone),
         }
     }
 }
 
-/// The error in the session's slot, if nothing came before it.
+/// Returns the error in the session's slot, if it is the first packet.
 fn first_error(s: &Session) -> Option<ErrPacket> {
     let bytes = s.slot.bytes.borrow();
     let (_, payload, _) = wire::packet::split_packet(&bytes).ok()?;
@@ -193,7 +194,7 @@ fn first_error(s: &Session) -> Option<ErrPacket> {
 }
 
 fn is_denied(s: &Session) -> bool {
-    first_error(s).is_some_and(|err| shard::account::is_denial(&err))
+    first_error(s).is_some_and(|err| shard::account::is_access_denied(&err))
 }
 
 fn take_slot_bytes(s: &mut Session) {
@@ -202,9 +203,9 @@ fn take_slot_bytes(s: &mut Session) {
     bytes.clear();
 }
 
-/// What the session learns from the answer in its slot, which goes to the client.
-/// `keeps` says that the statement leaves conditions as they are.
-fn learned(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome {
+/// Passes the response in the session's slot to the client and builds the outcome. `keeps` means that the
+/// statement preserves earlier warnings.
+fn finish(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome {
     let mut outcome = Outcome {
         path: Path::Pipelined,
         found_rows: Some(end.rows),
@@ -213,7 +214,7 @@ fn learned(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcom
         service_us: Some(end.service_us),
         shards: smallvec![shard],
         conditions: match end.warnings {
-            0 if keeps => Conditions::Kept,
+            0 if keeps => Conditions::Unchanged,
             0 => Conditions::Cleared,
             n => Conditions::Unfetched(n),
         },
@@ -229,14 +230,14 @@ fn learned(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcom
     outcome
 }
 
-/// Waits for news of the slot, and for the client's leaving or a KILL.
-async fn slot_news(s: &mut Session) -> Result<SlotNews, Stop> {
+/// Waits for the slot's next event, a client disconnect or a KILL.
+async fn next_slot_event(s: &mut Session) -> Result<SlotEvent, ExecError> {
     let (slot, io, info) = (&s.slot, &s.io, &s.client.info);
-    let news = poll_fn(|cx| {
-        if let Poll::Ready(news) = slot.poll_news(cx) {
-            return Poll::Ready(Some(news));
+    let event = poll_fn(|cx| {
+        if let Poll::Ready(event) = slot.poll_event(cx) {
+            return Poll::Ready(Some(event));
         }
-        while io.stream.poll_news(cx).is_ready() {
+        while io.stream.poll_event(cx).is_ready() {
             match io.stream.peek() {
                 Some(Peek::Closed) => return Poll::Ready(None),
                 Some(Peek::Bytes) => break,
@@ -250,27 +251,27 @@ async fn slot_news(s: &mut Session) -> Result<SlotNews, Stop> {
         }
     })
     .await;
-    match news {
-        Some(news) => Ok(news),
+    match event {
+        Some(event) => Ok(event),
         None => {
-            // The answer that still comes belongs to nobody: leave it the old slot.
+            // The pending response is abandoned: leave the old slot to it.
             s.slot = Rc::default();
             count(&s.worker.shared.metrics.statements_cancelled);
             match s.client.info.kill_state() {
                 Kill::Query => Err(SessionError::Interrupted.into()),
-                _ => Err(Stop::Gone),
+                _ => Err(ExecError::Gone),
             }
         }
     }
 }
 
-/// The server's id of a prepared statement on a pipelined connection; prepared there if need be.
-async fn statement(
+/// Returns the server's id for a statement on a pipelined connection, preparing it there if necessary.
+async fn prepared_id(
     s: &mut Session,
     pipe: &Pipeline,
     key: u64,
     text: &[u8],
-) -> Result<Option<u32>, Stop> {
+) -> Result<Option<u32>, ExecError> {
     if let Some(id) = pipe.statement(key) {
         return Ok(Some(id));
     }
@@ -279,11 +280,11 @@ async fn statement(
         return Ok(None);
     }
     loop {
-        match slot_news(s).await? {
-            SlotNews::Lost(_) | SlotNews::Refused(_) => return Ok(None),
-            SlotNews::Part => s.slot.drained(),
-            SlotNews::Stalled => {}
-            SlotNews::Done(end) => {
+        match next_slot_event(s).await? {
+            SlotEvent::Lost(_) | SlotEvent::Refused(_) => return Ok(None),
+            SlotEvent::Part => s.slot.drained(),
+            SlotEvent::Stalled => {}
+            SlotEvent::Done(end) => {
                 let bytes = std::mem::take(&mut *s.slot.bytes.borrow_mut());
                 if end.failed {
                     return Ok(None);

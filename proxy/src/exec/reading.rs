@@ -1,13 +1,13 @@
-//! A prepared statement is read as it was when it was prepared, whatever its session has set since.
+//! Keeps a prepared statement parsing as it did at prepare time, whatever the session has set since.
 
-use crate::session::{Done, Session};
+use crate::session::{ExecResult, Session};
 use errors::PrepareError;
 use shard::Settings;
 use std::rc::Rc;
 
-/// Modes that decide how a server reads a text, and what a text has that is read otherwise. Others decide
-/// what an execution does, and are those of now.
-const READ_WITH: [(&str, &[&str]); 8] = [
+/// SQL modes that affect parsing, each with the substrings whose meaning it changes. Other modes affect
+/// execution and take their current values.
+const PARSER_MODES: [(&str, &[&str]); 8] = [
     ("ANSI_QUOTES", &["\""]),
     ("NO_BACKSLASH_ESCAPES", &["\\"]),
     ("PIPES_AS_CONCAT", &["||"]),
@@ -18,16 +18,16 @@ const READ_WITH: [(&str, &[&str]); 8] = [
     ("ORACLE", &[""]),
 ];
 
-/// Modes that stand for several others, which a server adds to them.
+/// Combination modes, which a server expands to several others.
 const COMBINED: [&str; 5] = ["ANSI", "DB2", "MAXDB", "MSSQL", "POSTGRESQL"];
 
-/// Runs an execution with the session's settings of now, except for those that the statement's text was read
-/// with.
-pub(crate) async fn as_prepared(
+/// Runs an execution under the current session settings, except for the parser modes, which come from prepare
+/// time. Fails if a non-ASCII text was prepared under another client character set.
+pub(crate) async fn with_prepare_settings(
     s: &mut Session,
     (text, then): (&[u8], &Rc<Settings>),
-    run: impl AsyncFnOnce(&mut Session) -> Done,
-) -> Done {
+    run: impl AsyncFnOnce(&mut Session) -> ExecResult,
+) -> ExecResult {
     let now = &s.client.settings.plain;
     if Rc::ptr_eq(now, then) {
         return run(s).await;
@@ -44,7 +44,7 @@ pub(crate) async fn as_prepared(
         set.unwrap_or(&default).to_string()
     };
     let (now, then) = (s.client.settings.all.clone(), mode(then));
-    let Some(mode) = read_as(text, &then, &mode(&now)) else {
+    let Some(mode) = mode_for_text(text, &then, &mode(&now)) else {
         return run(s).await;
     };
     let mut settings = (*now).clone();
@@ -54,7 +54,7 @@ pub(crate) async fn as_prepared(
     let done = run(s).await;
     let after = s.client.settings.all.clone();
     let mut settings = (*now).clone();
-    // What the statement itself has set stays.
+    // Keep any settings that the statement itself changed.
     for name in after.names().chain(meanwhile.names()) {
         if after.get(name) != meanwhile.get(name) {
             settings.restore(name, &after);
@@ -64,8 +64,8 @@ pub(crate) async fn as_prepared(
     done
 }
 
-/// The modes for a text that was prepared under `then`; `None` if those of `now` read it the same.
-fn read_as(text: &[u8], then: &str, now: &str) -> Option<String> {
+/// Returns the `sql_mode` for a text prepared under `then`, or `None` if `now` parses it the same way.
+fn mode_for_text(text: &[u8], then: &str, now: &str) -> Option<String> {
     let has = |modes: &str, mode: &str| modes.split(',').any(|m| m.eq_ignore_ascii_case(mode));
     let text = text.to_ascii_uppercase();
     let contains =
@@ -73,9 +73,9 @@ fn read_as(text: &[u8], then: &str, now: &str) -> Option<String> {
     let differs = |(mode, parts): &(&str, &[&str])| {
         has(then, mode) != has(now, mode) && parts.iter().any(contains)
     };
-    READ_WITH.iter().find(|m| differs(m))?;
+    PARSER_MODES.iter().find(|m| differs(m))?;
     let reads = |mode: &&str| {
-        let mut all = READ_WITH.iter().map(|(m, _)| m).chain(&COMBINED);
+        let mut all = PARSER_MODES.iter().map(|(m, _)| m).chain(&COMBINED);
         all.any(|m| m.eq_ignore_ascii_case(mode))
     };
     let then = then.split(',').filter(reads);
@@ -88,8 +88,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modes_of_the_text_stay_and_others_are_those_of_now() {
-        let read = |text: &str, then, now| read_as(text.as_bytes(), then, now);
+    fn keeps_parser_modes_from_prepare_time_only() {
+        let read = |text: &str, then, now| mode_for_text(text.as_bytes(), then, now);
         let strict = "STRICT_TRANS_TABLES";
         assert_eq!(read("SELECT \"a\"", "", "ANSI_QUOTES"), Some(String::new()));
         assert_eq!(read("SELECT 'a'", "", "ANSI_QUOTES"), None);

@@ -1,5 +1,5 @@
-//! A shard's answer goes to the client: packets are passed, not decoded; only what ends a result is
-//! looked at.
+//! Relays a shard's response to the client. Packets are forwarded undecoded; only those that end a result are
+//! inspected.
 
 mod local_file;
 mod names;
@@ -19,24 +19,24 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use wire::framer::Framer;
 
-/// How often it is looked whether a client takes something.
-const CLIENT_LOOK: Duration = Duration::from_millis(250);
+/// Interval for checking whether a blocked client is reading.
+const CLIENT_POLL: Duration = Duration::from_millis(250);
 
-/// Why an answer did not come through.
+/// The reason that a response could not be relayed.
 #[derive(Debug)]
 pub(crate) enum RelayError {
     /// The shard failed. `resumable` tells whether an ERR packet may still follow.
     Shard {
-        /// What happened.
+        /// The shard's error.
         error: ShardError,
-        /// The client is between two packets.
+        /// The client's stream is at a packet boundary.
         resumable: bool,
     },
-    /// The client is gone, or its session was killed.
+    /// The client disconnected, or its session was killed.
     Gone,
 }
 
-enum Turn {
+enum RelayStep {
     Done,
     Flush,
     File,
@@ -51,13 +51,12 @@ struct Relay<'a> {
     options: RelayOptions,
     end: RelayEnd,
     killed: bool,
-    /// By how much the shard's packets are numbered higher than the client's.
+    /// Offset of the shard's sequence ids from the client's.
     seq_shift: u8,
 }
 
-/// Sends what is queued on `conn` and passes its answer to the client (not flushed at the end).
-/// If somebody wants the statement ended, the shard is told over a connection of its own, with the account
-/// of `conn`.
+/// Sends what is queued on `conn` and relays the response to the client, without a final flush. To cancel the
+/// statement, sends KILL QUERY over a separate connection with the account of `conn`.
 pub(crate) async fn relay(
     io: &mut ClientIo,
     conn: &mut ServerConn,
@@ -66,8 +65,8 @@ pub(crate) async fn relay(
     pool: &ShardPool,
 ) -> Result<RelayEnd, RelayError> {
     let mut framer = Framer::new(options.expect, conn.class.deprecate_eof);
-    // Packets that are left out take no number, so later parts are numbered from their rows on.
-    let seq_shift = conn.answer_seq().wrapping_sub(io.seq);
+    // Dropped packets consume no sequence id, so later parts are renumbered from their first row.
+    let seq_shift = conn.response_seq().wrapping_sub(io.seq);
     if seq_shift != 0 && matches!(options.part, Part::Whole | Part::First | Part::File) {
         framer.renumber_from(io.seq);
     }
@@ -91,14 +90,14 @@ pub(crate) async fn relay(
     })?;
     loop {
         match poll_fn(|cx| r.poll(cx)).await? {
-            Turn::Done => break,
-            Turn::Flush => {
+            RelayStep::Done => break,
+            RelayStep::Flush => {
                 let since = Instant::now();
                 r.flush_to_client(pool).await?;
                 r.io.blocked += since.elapsed();
             }
-            Turn::File => Box::pin(r.send_file(pool)).await?,
-            Turn::KillQuery => r.kill_query(&pool.login).await?,
+            RelayStep::File => Box::pin(r.send_file(pool)).await?,
+            RelayStep::KillQuery => r.kill_query(&pool.login).await?,
         }
     }
     r.conn.dirty = !r.conn.carry.is_empty();
@@ -114,19 +113,19 @@ pub(crate) async fn relay(
 }
 
 impl Relay<'_> {
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Turn, RelayError>> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
         loop {
             if self.framer.is_done() {
-                return Poll::Ready(Ok(Turn::Done));
+                return Poll::Ready(Ok(RelayStep::Done));
             }
             if self.framer.wants_file() {
-                return Poll::Ready(Ok(Turn::File));
+                return Poll::Ready(Ok(RelayStep::File));
             }
             if self.io.queued() > OUT_BYTES_MAX {
                 match self.io.poll_flush(cx) {
                     Poll::Ready(Ok(())) => {}
                     Poll::Ready(Err(_)) => return Poll::Ready(Err(RelayError::Gone)),
-                    Poll::Pending => return Poll::Ready(Ok(Turn::Flush)),
+                    Poll::Pending => return Poll::Ready(Ok(RelayStep::Flush)),
                 }
             }
             let Self {
@@ -143,9 +142,9 @@ impl Relay<'_> {
                 Poll::Ready(Ok(Err(PassError::Gone))) => {
                     return Poll::Ready(Err(RelayError::Gone));
                 }
-                Poll::Ready(Ok(Err(PassError::OtherColumns))) => {
+                Poll::Ready(Ok(Err(PassError::ColumnMismatch))) => {
                     let shard = self.conn.shard.to_string();
-                    let error = AvailabilityError::OtherStructure { shard };
+                    let error = AvailabilityError::SchemaMismatch { shard };
                     return Poll::Ready(Err(self.failed(error.into())));
                 }
                 Poll::Ready(Ok(Err(PassError::Malformed(m)))) => {
@@ -158,39 +157,39 @@ impl Relay<'_> {
         }
     }
 
-    /// Waits until the client has taken what is queued, within the write timeout. KILL of the session ends
-    /// the wait; KILL QUERY ends the statement, but not what is on its way already. A client that takes
-    /// nothing while others wait for its connection is cut off sooner.
+    /// Waits until the client has read the queued output, within the write timeout. Killing the session ends
+    /// the wait; KILL QUERY cancels the statement but not the output in flight. A client that reads nothing
+    /// while others wait for a connection is disconnected sooner.
     async fn flush_to_client(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
-        let (mut left, mut since) = (self.io.queued(), Instant::now());
+        let (mut remaining, mut since) = (self.io.queued(), Instant::now());
         loop {
             let (io, info, killed) = (&mut *self.io, self.info, self.killed);
-            let taken = poll_fn(|cx| {
+            let flushing = poll_fn(|cx| {
                 info.register(cx.waker());
                 match info.kill_state() {
                     Kill::Connection | Kill::Idle => Poll::Ready(Err(RelayError::Gone)),
-                    Kill::Query if !killed => Poll::Ready(Ok(Turn::KillQuery)),
+                    Kill::Query if !killed => Poll::Ready(Ok(RelayStep::KillQuery)),
                     _ => io.poll_flush(cx).map(|done| match done {
-                        Ok(()) => Ok(Turn::Flush),
+                        Ok(()) => Ok(RelayStep::Flush),
                         Err(_) => Err(RelayError::Gone),
                     }),
                 }
             });
-            match tokio::time::timeout(CLIENT_LOOK, taken).await {
-                Ok(Ok(Turn::KillQuery)) => {
+            match tokio::time::timeout(CLIENT_POLL, flushing).await {
+                Ok(Ok(RelayStep::KillQuery)) => {
                     self.killed = true;
                     self.kill_query(&pool.login).await?;
                 }
                 Ok(flushed) => return flushed.map(drop),
-                Err(_) if self.io.queued() != left => {
-                    (left, since) = (self.io.queued(), Instant::now());
+                Err(_) if self.io.queued() != remaining => {
+                    (remaining, since) = (self.io.queued(), Instant::now());
                 }
                 Err(_) => {
-                    let (idle, in_the_way) = (since.elapsed(), pool.counts().waiting > 0);
-                    if in_the_way && idle >= pool.limits().slow_client {
+                    let (idle, has_waiters) = (since.elapsed(), pool.counts().waiting > 0);
+                    if has_waiters && idle >= pool.limits().slow_client {
                         tracing::info!(
                             session = self.info.id,
-                            "cut off: it takes nothing, and others wait"
+                            "disconnecting a client that is not reading while others wait"
                         );
                         return Err(RelayError::Gone);
                     }
@@ -202,22 +201,23 @@ impl Relay<'_> {
         }
     }
 
-    /// Ends the statement on the shard. Waited for, so that it cannot hit a later one of this session.
+    /// Kills the statement on the shard. Waits for the KILL, so that it cannot hit a later statement of this
+    /// session.
     async fn kill_query(&mut self, login: &shard::Login) -> Result<(), RelayError> {
-        let answered = self.conn.prefixes_answered().await;
-        answered.map_err(|error| self.failed(error))?;
+        let drained = self.conn.wait_for_prefixes().await;
+        drained.map_err(|error| self.failed(error))?;
         let login = login.with_account(self.conn.class.account);
         let Err(error) = shard::kill_query(&login, self.conn.thread_id).await else {
             return Ok(());
         };
         tracing::debug!(%error, "KILL QUERY did not reach the shard");
         let shard = self.conn.shard.to_string();
-        let error = AvailabilityError::KillUnanswered { shard };
+        let error = AvailabilityError::KillNotDelivered { shard };
         Err(self.failed(error.into()))
     }
 
     fn failed(&mut self, error: ShardError) -> RelayError {
-        // An ERR packet may follow what was passed: give it the next number.
+        // An ERR packet may follow the relayed packets and needs the next sequence id.
         let numbered = match self.options.part {
             Part::Whole | Part::First => self.end.bytes > 0,
             Part::Middle | Part::Last => self.framer.is_in_rows(),
@@ -232,15 +232,15 @@ impl Relay<'_> {
         }
     }
 
-    /// Nothing from the shard: push out what is there, and look after the client and KILL.
-    fn idle(&mut self, cx: &mut Context<'_>) -> Poll<Result<Turn, RelayError>> {
+    /// While the shard sends nothing, flushes pending output and checks for a client disconnect or KILL.
+    fn idle(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
         if self.io.queued() > 0 && self.io.poll_flush(cx).ready_and(Result::is_err) {
             return Poll::Ready(Err(RelayError::Gone));
         }
-        while self.io.stream.poll_news(cx).is_ready() {
+        while self.io.stream.poll_event(cx).is_ready() {
             match self.io.stream.peek() {
                 Some(Peek::Closed) => return Poll::Ready(Err(RelayError::Gone)),
-                // The next command, sent early.
+                // The client sent its next command early.
                 Some(Peek::Bytes) => break,
                 None => {}
             }
@@ -250,7 +250,7 @@ impl Relay<'_> {
             Kill::Connection | Kill::Idle => Poll::Ready(Err(RelayError::Gone)),
             Kill::Query if !self.killed => {
                 self.killed = true;
-                Poll::Ready(Ok(Turn::KillQuery))
+                Poll::Ready(Ok(RelayStep::KillQuery))
             }
             _ => match self.conn.down() {
                 Some(error) => Poll::Ready(Err(self.failed(error))),

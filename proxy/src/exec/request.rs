@@ -1,4 +1,4 @@
-//! What is sent to a shard: a text, or a prepared statement with its parameters.
+//! Requests to a shard: a text query, or a prepared statement with its parameters.
 
 use crate::session::long_data::LongData;
 use shard::{ServerConn, ShardError};
@@ -6,7 +6,7 @@ use std::rc::Rc;
 use wire::command::execute::Execution;
 use wire::reply::ErrPacket;
 
-/// A request.
+/// A request to a shard.
 #[derive(Debug, Clone)]
 pub(crate) enum Request {
     /// COM_QUERY.
@@ -20,37 +20,37 @@ pub(crate) enum Request {
 /// Many executions of a prepared statement in one command.
 #[derive(Debug)]
 pub(crate) struct Bulk {
-    /// The worker's number of the text.
+    /// The worker's statement cache key for the text.
     pub key: u64,
-    /// The text, to prepare where it is not yet.
+    /// The text, for connections that have not prepared it yet.
     pub text: Rc<[u8]>,
-    /// Two bytes a parameter.
+    /// Parameter types, two bytes each.
     pub types: Vec<u8>,
-    /// The rows, one behind the other.
+    /// The encoded parameter rows, concatenated.
     pub rows: Vec<u8>,
 }
 
 /// An execution of a prepared statement.
 #[derive(Debug)]
 pub(crate) struct Execute {
-    /// The worker's number of the text.
+    /// The worker's statement cache key for the text.
     pub key: u64,
-    /// The text, to prepare where it is not yet.
+    /// The text, for connections that have not prepared it yet.
     pub text: Rc<[u8]>,
     /// Cursor flags.
     pub flags: u8,
-    /// Null bitmap, types and values.
+    /// Null bitmap of the parameters.
     pub nulls: Vec<u8>,
-    /// Two bytes a parameter.
+    /// Parameter types, two bytes each.
     pub types: Vec<u8>,
     pub values: Vec<u8>,
-    /// Parameters that came as long data.
+    /// Parameters sent with `COM_STMT_SEND_LONG_DATA`.
     pub long: LongData,
 }
 
 impl Request {
-    /// Queues the request on a connection, behind what is planned there; a statement that cannot be prepared
-    /// is the client's error.
+    /// Queues the request on a connection, after the statements planned there. The inner error is a failed
+    /// prepare, meant for the client.
     pub(crate) async fn queue(
         &self,
         conn: &mut ServerConn,

@@ -1,5 +1,5 @@
-//! Subqueries that are resolved first: shards send their aggregates, and the statement runs with constants in
-//! their place, on the same read views.
+//! Evaluates scalar subqueries first: the shards return their aggregates, and the statement then runs with
+//! constants in place of the subqueries, on the same read views.
 
 mod constant;
 
@@ -8,8 +8,8 @@ use super::gather::source::Sources;
 use super::isolation::isolation_level;
 use super::streams::ServerConns;
 use super::{Run, in_place, snapshot, write};
-use crate::session::{Done, Session, Stop};
-use router::Forward;
+use crate::session::{ExecResult, Session, ExecError};
+use router::QueryPlan;
 use router::args::ParamRef;
 use router::plan::merge::{ResolveRoute, SubqueryRoute};
 use shard::{RowStream, StreamEnd};
@@ -17,39 +17,39 @@ use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
 
-/// Has `forward` run the statement with the values of its subqueries. `None` if they cannot be written as
-/// constants: nothing was sent to the client then.
+/// Evaluates the subqueries and has `forward` run the statement with their values. Returns `None`, with
+/// nothing sent to the client, if the values cannot be written as constants.
 pub(super) async fn run(
     s: &mut Session,
-    (f, route): (&Forward, &ResolveRoute),
+    (f, route): (&QueryPlan, &ResolveRoute),
     run: Run<'_>,
-    forward: impl AsyncFnOnce(&mut Session, &Forward, Run<'_>) -> Done,
-) -> Option<Done> {
+    forward: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> ExecResult,
+) -> Option<ExecResult> {
     let is_own = match s.client.transactions.consistent_read {
-        // It has asked for what no read view shows.
+        // The session has asked for uncommitted rows, which no read view shows.
         false if reads_uncommitted(s) => Ok(false),
         true => snapshot::open_for_read(s, f, run).await,
         false => Ok(snapshot::open_hidden(s, f, false)),
     };
     let is_own = match is_own {
         Ok(is_own) => is_own,
-        Err(stop) => return Some(Err(stop)),
+        Err(error) => return Some(Err(error)),
     };
-    let done = match text(s, route, run).await {
+    let result = match rewrite(s, route, run).await {
         Ok(Some(text)) => in_place::run(s, (&text, &route.params), run, forward).await,
         Ok(None) => None,
-        Err(stop) if is_own => Some(Err(stop)),
-        Err(stop) => {
+        Err(error) if is_own => Some(Err(error)),
+        Err(error) => {
             s.check_after_error(&route.shards).await;
-            Some(Err(stop))
+            Some(Err(error))
         }
     };
     if is_own {
-        // It has changed nothing, and an error of COMMIT could not follow its rows.
+        // The transaction changed nothing, and a COMMIT error could not follow the rows anyway.
         s.branches.rollback_all().await;
     }
-    done.map(|done| {
-        let mut outcome = done?;
+    result.map(|result| {
+        let mut outcome = result?;
         outcome.shards.extend(route.shards.iter().copied());
         outcome.shards.sort_unstable();
         outcome.shards.dedup();
@@ -61,40 +61,40 @@ fn reads_uncommitted(s: &Session) -> bool {
     isolation_level(s) == shard::Isolation::ReadUncommitted
 }
 
-/// The client's text with constants.
-async fn text(
+/// Returns the client's SQL with constants in place of the subqueries.
+async fn rewrite(
     s: &mut Session,
     route: &ResolveRoute,
     run: Run<'_>,
-) -> Result<Option<Vec<u8>>, Stop> {
-    let time = write::common_time(s).filter(|_| run.plan.traits.clock);
+) -> Result<Option<Vec<u8>>, ExecError> {
+    let time = write::common_time(s).filter(|_| run.plan.flags.clock);
     let steps = s.branches.steps.clone();
     let sources = Sources::new(&s.worker, &s.client, &mut s.branches, (1, true));
     let mut sources = sources.for_client_text();
     let work = async {
         let mut constants = Vec::new();
         for subquery in &route.subqueries {
-            let found = ask(&mut sources, subquery, (run, time.as_deref())).await?;
-            constants.extend(found.constants(subquery));
+            let partials = query_shards(&mut sources, subquery, (run, time.as_deref())).await?;
+            constants.extend(partials.constants(subquery));
         }
         sources.close().await?;
-        Ok::<_, Stop>(constants.into_iter().collect::<Option<Vec<String>>>())
+        Ok::<_, ExecError>(constants.into_iter().collect::<Option<Vec<String>>>())
     };
-    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
-    let constants = s.branches.after_steps(&s.client, done).await?;
+    let result = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
+    let constants = s.branches.after_steps(&s.client, result).await?;
     Ok(constants.and_then(|all| route.text(&run.route_context(s).args, &all)))
 }
 
-/// What shards say of one subquery.
-struct Found {
+/// The shards' partial aggregates for one subquery.
+struct Partials {
     columns: Vec<ResultColumn>,
-    /// For each function, the values that are not NULL.
+    /// The non-NULL values of each aggregate function.
     values: Vec<Vec<String>>,
-    /// No shard warns, and all describe their answers alike.
+    /// No shard raised a warning, and all returned the same column definitions.
     is_plain: bool,
 }
 
-impl Found {
+impl Partials {
     fn add(&mut self, rows: &RowStream) {
         let (columns, format) = (rows.columns(), RowFormat::Binary);
         if self.columns.is_empty() {
@@ -127,12 +127,13 @@ impl Found {
     }
 }
 
-/// All shards work at once. After an error of one, no answer of another stays due.
-async fn ask(
+/// Runs a subquery on all its shards in parallel. If one fails, the other responses are still read to the
+/// end.
+async fn query_shards(
     sources: &mut Sources<'_>,
     subquery: &SubqueryRoute,
     (run, time): (Run<'_>, Option<&str>),
-) -> Result<Found, Stop> {
+) -> Result<Partials, ExecError> {
     for &shard in &subquery.shards {
         sources.conn(shard).await?;
     }
@@ -147,13 +148,13 @@ async fn ask(
         };
         match starting.await {
             Ok(rows) => started.push((shard, rows)),
-            Err(stop) => {
-                failed = Some(stop);
+            Err(error) => {
+                failed = Some(error);
                 break;
             }
         }
     }
-    let mut found = Found {
+    let mut partials = Partials {
         columns: Vec::new(),
         values: vec![Vec::new(); subquery.functions.len()],
         is_plain: true,
@@ -161,13 +162,13 @@ async fn ask(
     for (shard, mut rows) in started {
         let conn = sources.server_conn(shard)?;
         while rows.next(conn).await? {
-            found.add(&rows);
+            partials.add(&rows);
         }
         match rows.end() {
             Some(StreamEnd::Rows(end)) if end.warnings == 0 => {}
-            Some(StreamEnd::Err(err)) => failed = failed.or(Some(Stop::Server(err.clone()))),
-            _ => found.is_plain = false,
+            Some(StreamEnd::Err(err)) => failed = failed.or(Some(ExecError::Server(err.clone()))),
+            _ => partials.is_plain = false,
         }
     }
-    failed.map_or(Ok(found), Err)
+    failed.map_or(Ok(partials), Err)
 }

@@ -1,13 +1,13 @@
-//! INSERT ... RETURNING where several shards have its rows: they come back in the order of the statement.
+//! Cross-shard INSERT ... RETURNING: returns the rows in statement order.
 
 use super::Run;
-use super::write::{self, Carried, Write};
+use super::write::{self, WriteResult, Write};
 use crate::session::outcome::Path;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
 use errors::AvailabilityError;
 use router::plan::insert::RowId;
-use shard::conn::ServerAnswer;
+use shard::conn::ServerResponse;
 use std::collections::HashSet;
 use wire::Malformed;
 use wire::cells::RowShape;
@@ -16,44 +16,44 @@ use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
 use wire::rows::RowsEnd;
 
-/// What is to come back.
+/// The information needed to reassemble the returned rows.
 pub(super) struct Returning<'a> {
-    /// The places that each part's rows have in the statement.
-    pub places: Vec<Vec<usize>>,
-    /// Behind the client's columns stands the id of each row.
+    /// For each part, the positions of its rows in the statement.
+    pub positions: Vec<Vec<usize>>,
+    /// Each row has its id as an extra column after the client's columns.
     pub with_ids: bool,
-    /// The ids that were generated, in the order of their rows.
+    /// The generated ids, in row order.
     pub generated: &'a [u64],
-    /// Which rows have these, and the ids of the others.
+    /// For each row, its explicit id or that it has a generated one.
     pub ids: &'a [RowId],
 }
 
-/// The rows for the client.
-struct Returned {
+/// The result set for the client.
+struct ReturnedRows {
     columns: Vec<ResultColumn>,
     rows: Vec<Vec<u8>>,
-    /// The first generated id that a row has.
+    /// The first generated id that belongs to a returned row.
     insert_id: Option<u64>,
 }
 
-/// Runs the parts, and answers with their rows once all are done.
+/// Runs the parts, and sends their rows to the client once all have finished.
 pub(super) async fn run(
     s: &mut Session,
     write: Write,
     returning: Returning<'_>,
     run: Run<'_>,
-) -> Done {
+) -> ExecResult {
     let shards: Vec<ShardId> = write.parts.iter().map(|(shard, _)| *shard).collect();
     let counted = if write.replicated { 1 } else { shards.len() };
-    let Carried {
-        answers, warnings, ..
-    } = write::carry_out(s, write).await?;
-    let counted = answers.get(..counted).unwrap_or(&answers);
+    let WriteResult {
+        responses, warnings, ..
+    } = write::execute(s, write).await?;
+    let counted = responses.get(..counted).unwrap_or(&responses);
     let returned = returning.rows(counted, run.format()).map_err(|e| {
         let names = shards.iter().map(|s| run.catalog.shard_name(*s));
         let shard = names.collect::<Vec<_>>().join(", ");
         let what = e.to_string();
-        AvailabilityError::ProtocolBroken { shard, what }
+        AvailabilityError::ProtocolViolation { shard, what }
     })?;
     let end = RowsEnd {
         warnings: counted.iter().fold(0, |n, a| n.saturating_add(a.warnings)),
@@ -68,7 +68,7 @@ pub(super) async fn run(
         writer.end(out, seq, end);
     });
     Ok(Outcome {
-        path: Path::Several,
+        path: Path::MultiShard,
         row_count: Some(-1),
         found_rows: Some(returned.rows.len() as u64),
         insert_id: returned.insert_id,
@@ -80,7 +80,7 @@ pub(super) async fn run(
 }
 
 impl Returning<'_> {
-    fn id_of_each_place(&self) -> Vec<Option<u64>> {
+    fn ids_by_position(&self) -> Vec<Option<u64>> {
         let mut generated = self.generated.iter().copied();
         let id = |row: &RowId| match row {
             RowId::Generated => generated.next(),
@@ -89,47 +89,47 @@ impl Returning<'_> {
         self.ids.iter().map(id).collect()
     }
 
-    fn rows(&self, answers: &[ServerAnswer], format: RowFormat) -> Result<Returned, Malformed> {
+    fn rows(&self, responses: &[ServerResponse], format: RowFormat) -> Result<ReturnedRows, Malformed> {
         let (mut columns, mut rows, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
-        let of_place = self.id_of_each_place();
-        for (answer, places) in answers.iter().zip(&self.places) {
-            let (of_part, raw) = answer.raw_rows()?;
+        let id_at = self.ids_by_position();
+        for (result, positions) in responses.iter().zip(&self.positions) {
+            let (part_columns, raw) = result.raw_rows()?;
             let shape = RowShape {
-                columns: &of_part,
+                columns: &part_columns,
                 format,
             };
-            let visible = of_part.len().checked_sub(usize::from(self.with_ids));
-            let visible = visible.ok_or(Malformed("rows of RETURNING have no columns"))?;
-            // Under IGNORE there may be fewer rows than places; only their ids say which.
-            let (mut places, mut skipped) = (places.iter(), places.len().saturating_sub(raw.len()));
+            let visible = part_columns.len().checked_sub(usize::from(self.with_ids));
+            let visible = visible.ok_or(Malformed("RETURNING result has no columns"))?;
+            // With IGNORE there may be fewer rows than positions; only the ids tell which were skipped.
+            let (mut positions, mut skipped) = (positions.iter(), positions.len().saturating_sub(raw.len()));
             for row in raw {
                 let mut cut = Vec::with_capacity(row.len());
                 shape.put_first(row, visible, &mut cut)?;
                 let id = match self.with_ids {
-                    true => shape.cell(row, visible)?.and_then(|c| number(c, format)),
+                    true => shape.cell(row, visible)?.and_then(|c| parse_id(c, format)),
                     false => None,
                 };
                 ids.extend(id);
-                let is_its = |place: &usize| id.is_some() && of_place.get(*place) == Some(&id);
-                let passed = places
+                let matches_id = |position: &usize| id.is_some() && id_at.get(*position) == Some(&id);
+                let passed = positions
                     .clone()
                     .take(skipped + 1)
-                    .position(is_its)
+                    .position(matches_id)
                     .unwrap_or(0);
                 skipped -= passed;
-                let place = places.nth(passed);
+                let position = positions.nth(passed);
                 rows.push((
-                    *place.ok_or(Malformed("RETURNING has more rows than were sent"))?,
+                    *position.ok_or(Malformed("RETURNING result has more rows than were inserted"))?,
                     cut,
                 ));
             }
-            columns = of_part;
+            columns = part_columns;
             columns.truncate(visible);
         }
-        rows.sort_by_key(|(place, _)| *place);
+        rows.sort_by_key(|(position, _)| *position);
         let is_new = |id: &&u64| !self.with_ids || ids.contains(id);
         let new = self.generated.iter().find(is_new);
-        Ok(Returned {
+        Ok(ReturnedRows {
             insert_id: new.copied().filter(|_| !rows.is_empty()),
             columns,
             rows: rows.into_iter().map(|(_, row)| row).collect(),
@@ -137,8 +137,8 @@ impl Returning<'_> {
     }
 }
 
-/// An id in a cell: digits, or little endian.
-fn number(cell: &[u8], format: RowFormat) -> Option<u64> {
+/// Parses an id: decimal digits in the text protocol, little-endian in the binary protocol.
+fn parse_id(cell: &[u8], format: RowFormat) -> Option<u64> {
     match format {
         RowFormat::Text => std::str::from_utf8(cell).ok()?.parse().ok(),
         RowFormat::Binary => {

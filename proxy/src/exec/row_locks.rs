@@ -1,30 +1,30 @@
-//! Rows are locked by their ids in the session's transaction, ahead of a statement that relies on their being
-//! on a shard, with certain sharding keys.
+//! Locks rows by id in the session's transaction, before a statement that relies on them being on a given
+//! shard with given sharding keys.
 
 use super::gather::select::start;
 use super::gather::source::Sources;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
 use router::place::key_of;
-use router::plan::insert::{ExistingRows, given_id};
+use router::plan::insert::{ExistingRows, explicit_id_refusal};
 use shard::StreamEnd;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
-/// Runs a locking read whose first columns are a sharding key, and counts the rows that are `wanted`. That
-/// gets the key, if it is known exactly, and the value of the last column.
+/// Runs a locking read whose leading columns are the sharding key, and counts the rows that `wanted` accepts.
+/// `wanted` receives the key, if it is known exactly, and the value of the last column.
 pub(super) async fn lock(
     s: &mut Session,
     (table, shard): (&Table, ShardId),
     (locking, writes): (&[u8], bool),
     wanted: impl Fn(Option<&[KeyValue]>, ParamRef<'_>) -> bool,
-) -> Result<usize, Stop> {
+) -> Result<usize, ExecError> {
     let steps = s.branches.steps.clone();
     let mut sources =
         Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
     if writes {
-        // What a shard needs for a change, such as triggers for its images, cannot be made behind a lock.
+        // What a shard needs for a write, such as undo log triggers, cannot be created once a lock is held.
         sources = sources.writing();
     }
     let work = async {
@@ -37,7 +37,7 @@ pub(super) async fn lock(
                 RowShape { columns, format }.cell(rows.row(), n),
             ) {
                 (Some(column), Ok(cell)) => match ParamRef::of_cell(column, cell) {
-                    // Texts come as their UTF-8.
+                    // Strings arrive as UTF-8 bytes.
                     ParamRef::Binary(bytes) => ParamRef::Bytes(bytes),
                     other => other,
                 },
@@ -52,20 +52,20 @@ pub(super) async fn lock(
             ));
         }
         match rows.end() {
-            Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
             _ => Ok(count),
         }
     };
     let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
     let done = s.branches.after_steps(&s.client, done).await;
-    if matches!(done, Err(Stop::Server(_) | Stop::Error(_))) {
+    if matches!(done, Err(ExecError::Server(_) | ExecError::Error(_))) {
         s.check_after_error(&[shard]).await;
     }
     done
 }
 
-/// Locks the rows whose ids an upsert gives; an error unless all are there.
-pub(super) async fn lock_existing(s: &mut Session, all: &[ExistingRows]) -> Result<(), Stop> {
+/// Locks the rows whose ids an upsert specifies. Fails unless all exist with the given sharding keys.
+pub(super) async fn lock_existing(s: &mut Session, all: &[ExistingRows]) -> Result<(), ExecError> {
     for rows in all {
         let is_as_given = |key: Option<&[KeyValue]>, id: ParamRef<'_>| match (key, id) {
             (Some(key), ParamRef::Int(id)) => {
@@ -81,7 +81,7 @@ pub(super) async fn lock_existing(s: &mut Session, all: &[ExistingRows]) -> Resu
         )
         .await?;
         if found != rows.keys.len() {
-            return Err(given_id(&rows.table).into());
+            return Err(explicit_id_refusal(&rows.table).into());
         }
     }
     Ok(())

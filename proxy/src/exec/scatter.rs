@@ -1,10 +1,10 @@
-//! A read on several shards: all work at once, and their rows follow each other.
+//! Scatter reads: all shards run the query in parallel, and their rows are concatenated.
 
 use super::relay::{Part, RelayOptions};
 use super::{Run, key_moves, leased, write};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use std::cell::Cell;
@@ -12,24 +12,24 @@ use std::rc::Rc;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::reply::{OkPacket, put_eof};
 
-/// Sends the statement to each shard and passes the rows on, one shard's after the other's.
-pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Done {
+/// Sends the statement to each shard and relays the rows, shard by shard.
+pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
     if s.branches.move_watch.is_some() {
         return Box::pin(run_with(s, shards, run, async |_| Ok(()))).await;
     }
-    Ok(pass_rows(s, shards, Part::Last, run).await?.0)
+    Ok(relay_rows(s, shards, Part::Last, run).await?.0)
 }
 
-/// The same, but the answer does not end before `behind` has run, whose error takes the place of that end.
+/// Like [`run`], but calls `before_end` before the terminating packet, which its error replaces.
 pub(super) async fn run_with(
     s: &mut Session,
     shards: &[ShardId],
     run: Run<'_>,
-    behind: impl AsyncFnOnce(&mut Session) -> Result<(), Stop>,
-) -> Done {
-    let (outcome, warnings) = pass_rows(s, shards, Part::Middle, run).await?;
+    before_end: impl AsyncFnOnce(&mut Session) -> Result<(), ExecError>,
+) -> ExecResult {
+    let (outcome, warnings) = relay_rows(s, shards, Part::Middle, run).await?;
     if outcome.error.is_none() {
-        behind(s).await?;
+        before_end(s).await?;
         key_moves::check(s)?;
         let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
         let ok = OkPacket {
@@ -45,18 +45,19 @@ pub(super) async fn run_with(
     Ok(outcome)
 }
 
-/// Gives the warnings too. `last_part` is that of the last shard, unless it is the only one.
-async fn pass_rows(
+/// Relays the rows of all shards; returns the outcome and the warning count. `last_part` applies to the last
+/// shard, unless it is the only one.
+async fn relay_rows(
     s: &mut Session,
     shards: &[ShardId],
     last_part: Part,
     run: Run<'_>,
-) -> Result<(Outcome, u16), Stop> {
+) -> Result<(Outcome, u16), ExecError> {
     send(s, shards, run).await?;
     let watch = s.watch_lock_waits();
-    let deadlock = watch.as_ref().map(lock_waits::Watch::gives_way);
+    let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
     let mut outcome = Outcome {
-        path: Path::Several,
+        path: Path::MultiShard,
         shards: shards.into(),
         row_count: Some(-1),
         ..Default::default()
@@ -80,13 +81,13 @@ async fn pass_rows(
         let end = leased::relay_on(s, shard, options).await?;
         outcome.bytes += end.bytes;
         if let Some(err) = end.err {
-            // The other answers are on their way: take them, or their connections were lost.
+            // Drain the other pending responses, or their connections would have to be closed.
             discard(s, &shards[i + 1..], deadlock).await?;
             outcome.error = Some(Box::new(err));
-            if lock_waits::gave_way(watch).await {
+            if lock_waits::was_victim(watch).await {
                 s.branches.rollback_all().await;
             }
-            // Each of them may have ended its part of the transaction.
+            // Any of the shards may have rolled back its branch.
             s.check_after_error(shards).await;
             return Ok((outcome, warnings));
         }
@@ -110,20 +111,20 @@ async fn pass_rows(
     Ok((outcome, warnings))
 }
 
-/// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
+/// Sends the statement to each shard in ascending order, so that two sessions never wait for each other's
 /// connections.
-pub(super) async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), Stop> {
+pub(super) async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
     let request = leased::request(s, run);
-    let traits = run.plan.traits;
-    leased::acquire_all(s, shards, traits).await?;
-    let time = write::common_time(s).filter(|_| traits.clock);
+    let flags = run.plan.flags;
+    leased::acquire_all(s, shards, flags).await?;
+    let time = write::common_time(s).filter(|_| flags.clock);
     for (n, &shard) in shards.iter().enumerate() {
-        let queued = leased::send(s, shard, &request, (traits, time.as_deref())).await?;
+        let queued = leased::send(s, shard, &request, (flags, time.as_deref())).await?;
         if let Err(err) = queued {
-            // Those before it knew the statement, and answer.
+            // The preceding shards accepted the statement and will respond.
             discard(s, &shards[..n], None).await?;
             s.check_after_error(&shards[..=n]).await;
-            return Err(Stop::Server(err));
+            return Err(ExecError::Server(err));
         }
         let sent = s.branches.held(shard)?.conn()?.flush().await;
         if let Err(e) = sent {
@@ -137,7 +138,7 @@ async fn discard(
     s: &mut Session,
     shards: &[ShardId],
     deadlock: Option<Rc<Cell<bool>>>,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     for &shard in shards {
         let options = RelayOptions {
             part: Part::Discard,

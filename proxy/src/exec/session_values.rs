@@ -1,5 +1,5 @@
-//! What a statement's text may not ask a shard: the session's values take the places of FOUND_ROWS() and the
-//! like, and the clients' triggers that of all triggers.
+//! Rewrites the parts of a statement that a shard would get wrong. Substitutes the session's values for
+//! FOUND_ROWS() and similar functions, and restricts trigger listings to the clients' triggers.
 
 use crate::session::Session;
 use crate::session::client_state::ClientState;
@@ -7,17 +7,17 @@ use sql::ident::quote_string;
 use sql::lexer::{Op, Token, TokenKind};
 use sql::splice::Splices;
 
-/// A number that is a BIGINT by its length.
+/// A literal long enough to have the type BIGINT.
 const BIG: u64 = 1_000_000_000_000;
 
-/// The text with what the session may see in its place.
+/// Returns the text with the session's values substituted.
 pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
     let client = &s.client;
     let mut splices = Splices::default();
     for (range, with) in router::own_triggers::replaced(client.database.name(), text, tokens) {
         splices.replace(range, with);
     }
-    let of_server = router::lock_holder::compared_ids(text, tokens).unwrap_or_default();
+    let server_id_tokens = router::lock_holder::compared_ids(text, tokens).unwrap_or_default();
     let keeps_conditions =
         !s.worker.flavor.get().mariadb || !router::stored_code::opens_tables(text, tokens);
     for (i, t) in tokens.iter().enumerate() {
@@ -30,7 +30,7 @@ pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
         let is_call = called(1, Op::LParen) && called(2, Op::RParen);
         if is_call && router::names::has_column_list(text, tokens, i)
             || before.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
-            || of_server.contains(&(i as u32))
+            || server_id_tokens.contains(&(i as u32))
         {
             continue;
         }
@@ -44,14 +44,15 @@ pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
         };
         let last = if is_call { i + 2 } else { i };
         let range = t.start as usize..tokens[last].end as usize;
-        splices.replace(range, apart(&value, tokens.get(last + 1)));
+        splices.replace(range, delimited(&value, tokens.get(last + 1)));
     }
     splices.keep_column_names(text, tokens);
     splices.apply(text)
 }
 
-/// A value written so that it becomes no part of its neighbours, and no position in ORDER BY or GROUP BY.
-fn apart(value: &str, next: Option<&Token>) -> String {
+/// Wraps a value so that it neither merges with adjacent tokens nor becomes a column position in ORDER BY or
+/// GROUP BY.
+fn delimited(value: &str, next: Option<&Token>) -> String {
     let is_before_text = next.is_some_and(|t| t.kind == TokenKind::Str);
     match value.as_bytes().first() {
         Some(b'0'..=b'9') => format!(" COALESCE({value})"),
@@ -60,12 +61,13 @@ fn apart(value: &str, next: Option<&Token>) -> String {
     }
 }
 
-/// A number that may be NULL, as the variable's type is.
-fn count(n: usize) -> String {
+/// Formats a count as a nullable unsigned expression, matching the variable's type.
+fn nullable_count(n: usize) -> String {
     format!("NULLIF(CAST(COALESCE({n}, {BIG}) AS UNSIGNED), NULL)")
 }
 
-/// What a shard reports to the proxy is the proxy's: a client has what it set, or the server's default.
+/// Returns a `session_track_*` value as the client sees it: its own setting or the server default. The value
+/// on the shard belongs to the proxy.
 fn tracking(client: &ClientState, whole: &str, variable: &str) -> Option<String> {
     if whole.contains("GLOBAL.") {
         return None;
@@ -75,8 +77,8 @@ fn tracking(client: &ClientState, whole: &str, variable: &str) -> Option<String>
     Some(set.unwrap_or_else(|| format!("@@global.{variable}")))
 }
 
-/// Variables that no server knows.
-fn own_variable(client: &ClientState, name: &str) -> Option<String> {
+/// Returns the value of a `shardwright_*` variable, which no server knows.
+fn proxy_variable(client: &ClientState, name: &str) -> Option<String> {
     let chosen = &client.transactions;
     match name {
         "SHARDWRIGHT_TRANSACTION_MODE" => {
@@ -92,19 +94,20 @@ fn own_variable(client: &ClientState, name: &str) -> Option<String> {
     }
 }
 
-/// On MariaDB a statement that opens a table begins with no conditions; others keep those of the one before.
+/// Returns the replacement for a system variable. On MariaDB a statement that opens a table starts with no
+/// warnings; other statements keep those of the previous one.
 fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Option<String> {
     let name = String::from_utf8_lossy(written).to_ascii_uppercase();
-    let conditions = |n| Some(count(if keeps_conditions { n } else { 0 }));
+    let conditions = |n| Some(nullable_count(if keeps_conditions { n } else { 0 }));
     match router::traits::variable_name(&name) {
-        // It becomes a part of the statement.
+        // The name is spliced into the statement, so it must be a plain identifier.
         odd if !odd.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => None,
         own if own.starts_with("SESSION_TRACK_") => tracking(client, &name, own),
-        own if own.starts_with("SHARDWRIGHT_") => own_variable(client, own),
+        own if own.starts_with("SHARDWRIGHT_") => proxy_variable(client, own),
         "WARNING_COUNT" => conditions(client.last.diagnostics.count()),
         "ERROR_COUNT" => conditions(client.last.diagnostics.errors()),
         "PSEUDO_THREAD_ID" => Some(client.info.id.to_string()),
-        "IN_TRANSACTION" => Some(count(client.info.in_transaction().into())),
+        "IN_TRANSACTION" => Some(nullable_count(client.info.in_transaction().into())),
         _ => None,
     }
 }
@@ -118,15 +121,15 @@ fn function(client: &ClientState, word: &[u8], is_call: bool) -> Option<String> 
     match name.as_str() {
         "CURRENT_USER" => Some(quote(format!("{user}@%"))),
         _ if !is_call => None,
-        // Written so that the values keep the functions' types: BIGINT, and INT UNSIGNED.
+        // These forms preserve the functions' types: BIGINT, and INT UNSIGNED.
         "FOUND_ROWS" => Some(format!("COALESCE({}, {BIG})", last.found_rows)),
         "ROW_COUNT" => Some(format!("COALESCE({}, {BIG})", last.row_count)),
         "CONNECTION_ID" => Some(format!("CAST({} AS UNSIGNED)", client.info.id)),
-        // A connection cannot leave its database.
+        // A server connection cannot deselect its database.
         "DATABASE" | "SCHEMA" if client.database.name().is_none() => {
             Some("NULLIF(DATABASE(), DATABASE())".to_string())
         }
-        "DATABASE" | "SCHEMA" => client.database.unlike_servers().map(|d| quote(d.into())),
+        "DATABASE" | "SCHEMA" => client.database.name_if_not_on_servers().map(|d| quote(d.into())),
         "USER" | "SESSION_USER" | "SYSTEM_USER" => Some(quote(format!("{user}@{host}"))),
         _ => None,
     }

@@ -1,6 +1,6 @@
-//! SET: run by a server, whose values are read back and remembered by the session, and replayed on whatever
-//! connection comes next. What the text says counts for nothing: only the server knows what `=4` or
-//! `="ANSI_QUOTES"` means to it.
+//! SET statements. A server runs the SET; the resulting values are read back, stored in the session and
+//! replayed on later connections. The text is not interpreted: only the server knows what `=4` or
+//! `="ANSI_QUOTES"` means.
 
 mod autocommit;
 mod characteristics;
@@ -12,15 +12,15 @@ mod text;
 mod tracking;
 
 use super::Run;
-use crate::session::allowed::keep;
+use crate::session::allowed::store_settings;
 use crate::session::outcome::Conditions;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::SettingError;
 use sql::set::{Assignment, SetTarget};
 use wire::reply::OkPacket;
 
 /// Runs a SET statement.
-pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Done {
+pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
     let next = list.iter().find_map(|a| match &a.target {
         SetTarget::Transaction {
             session: false,
@@ -29,29 +29,29 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
         } => Some((isolation.clone(), *read_only)),
         _ => None,
     });
-    if own::is_own(list) {
+    if own::sets_proxy_variable(list) {
         own::run(s, list, run)?;
         s.put_ok(OkPacket::default(), run.more);
         return Ok(Outcome::nothing());
     }
-    let mut conditions = Conditions::Kept;
+    let mut conditions = Conditions::Unchanged;
     match next {
         Some((isolation, read_only)) => next_transaction(s, isolation, read_only)?,
-        None if list.iter().all(|a| is_whole_number(a, run)) => {
-            // Counters and ids: what they mean needs no server.
+        None if list.iter().all(|a| is_integer_assignment(a, run)) => {
+            // Counters and ids: plain integers need no server to evaluate them.
             let literal = |a: &Assignment| {
                 let text = String::from_utf8_lossy(&run.text[a.value.clone()]).into_owned();
                 (variable_of(a), text)
             };
             let pairs: Vec<_> = list.iter().map(literal).collect();
-            keep(s, &pairs)?;
+            store_settings(s, &pairs)?;
         }
-        None if from_several::is_it(s, list, run)? => from_several::run(s, list, run).await?,
+        None if from_several::applies(s, list, run)? => from_several::run(s, list, run).await?,
         None => {
-            let on = autocommit::asked(s, list, run).await?;
+            let on = autocommit::requested(s, list, run).await?;
             conditions = judged::run(s, list, run).await?;
             if let Some(on) = on {
-                autocommit::turn(s, on).await?;
+                autocommit::apply(s, on).await?;
             }
         }
     }
@@ -71,20 +71,20 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
     })
 }
 
-/// `@name = 5`.
-fn is_whole_number(a: &Assignment, run: Run<'_>) -> bool {
+/// Returns true for an assignment such as `@name = 5`.
+fn is_integer_assignment(a: &Assignment, run: Run<'_>) -> bool {
     let value = run.text.get(a.value.clone()).unwrap_or_default();
     let digits = value.strip_prefix(b"-").unwrap_or(value);
     let is_number = (1..=18).contains(&digits.len()) && digits.iter().all(u8::is_ascii_digit);
     matches!(a.target, SetTarget::UserVariable(_)) && is_number && !is_negative_zero(value)
 }
 
-/// -0 is 0.
+/// Detects a leading `-0`, which a server normalizes.
 fn is_negative_zero(value: &[u8]) -> bool {
     value.starts_with(b"-0")
 }
 
-/// The name under which settings have what an assignment sets.
+/// Returns the key under which the settings store an assignment's target.
 fn variable_of(a: &Assignment) -> String {
     match &a.target {
         SetTarget::UserVariable(name) => format!("@{name}"),
@@ -93,16 +93,16 @@ fn variable_of(a: &Assignment) -> String {
     }
 }
 
-/// SET TRANSACTION, for the next one.
+/// Records SET TRANSACTION for the next transaction.
 fn next_transaction(
     s: &mut Session,
     isolation: Option<String>,
     read_only: Option<bool>,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     if s.branches.in_transaction() {
         return Err(SettingError::InTransaction.into());
     }
-    // What it does not name stays as an earlier one has said.
+    // Characteristics that are not named keep the values of an earlier SET TRANSACTION.
     let next = s.branches.next.get_or_insert_default();
     next.isolation = isolation.or(next.isolation.take());
     next.read_only = read_only.or(next.read_only);

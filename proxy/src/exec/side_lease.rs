@@ -1,9 +1,9 @@
-//! Connections that one statement has beside those of its session.
+//! Extra connections that a statement leases outside its session's transaction.
 
 use super::isolation::isolation_variable;
 use super::streams::ServerConns;
-use crate::session::waiting::end_unawaited;
-use crate::session::{Session, Stop};
+use crate::session::waiting::kill_abandoned;
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
 use errors::AvailabilityError;
 use shard::{Lease, ServerConn, ShardError};
@@ -12,7 +12,7 @@ use std::ops::{Deref, DerefMut};
 pub(super) const COMMITTED: &str = "'READ-COMMITTED'";
 pub(super) const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
 
-/// A lease for reads. One that is still running when this is dropped is ended.
+/// A lease for reads. Dropping it kills a query that is still running.
 pub(super) struct SideLease(pub(super) Lease);
 
 impl Deref for SideLease {
@@ -31,20 +31,21 @@ impl DerefMut for SideLease {
 
 impl Drop for SideLease {
     fn drop(&mut self) {
-        end_unawaited(&mut self.0);
+        kill_abandoned(&mut self.0);
     }
 }
 
-/// One for each of some shards, for reads that must not fix the snapshot of the session's transaction.
-pub(super) struct Beside(Vec<(ShardId, SideLease)>);
+/// One extra connection per shard, for reads that must not establish the snapshot of the session's
+/// transaction.
+pub(super) struct SideConns(Vec<(ShardId, SideLease)>);
 
-impl Beside {
-    /// With the session's settings, but for the isolation `level`.
-    pub(super) async fn of(s: &Session, shards: &[ShardId], level: &str) -> Result<Self, Stop> {
+impl SideConns {
+    /// Leases the connections with the session's settings, but at the isolation `level`.
+    pub(super) async fn of(s: &Session, shards: &[ShardId], level: &str) -> Result<Self, ExecError> {
         let mut settings = (*s.client.settings.plain).clone();
         settings.set("autocommit", "DEFAULT");
         settings.set(isolation_variable(s), level);
-        // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
+        // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
         settings.set("lock_wait_timeout", "1");
         let settings = s.worker.intern(settings);
         let (database, mut leases) = (s.client.database.on_servers(), Vec::new());
@@ -59,8 +60,8 @@ impl Beside {
     }
 }
 
-impl ServerConns for Beside {
-    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
+impl ServerConns for SideConns {
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
         let lease = self.0.iter_mut().find(|(s, _)| *s == shard);
         let (_, lease) = lease.ok_or(ShardError::from(AvailabilityError::Disconnected))?;
         Ok(lease.conn()?)

@@ -1,9 +1,9 @@
-//! Rows and bytes of sharded tables, added up over their shards. Shards are asked with the session's own
-//! account, which sees the tables that its user may see, on connections that are no part of its transaction.
+//! Row counts and sizes of sharded tables, summed over their shards. Shards are queried outside the session's
+//! transaction but with its account, which sees only the tables that the user may see.
 
 use super::{Run, leased, session_values};
-use crate::session::waiting::unless_ended;
-use crate::session::{Done, Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{ExecResult, Session, ExecError};
 use catalog::{Catalog, ShardId, TableName};
 use futures_util::future::try_join_all;
 use router::Refusal;
@@ -12,33 +12,33 @@ use shard::{ServerConn, ShardError};
 use sql::Lexed;
 use std::collections::BTreeSet;
 
-/// Runs a query on information_schema.TABLES that may show the sizes of these tables.
+/// Runs a query on `information_schema.TABLES` that may show the sizes of these tables.
 pub(super) async fn run(
     s: &mut Session,
     shard: ShardId,
     tables: &[TableName],
     run: Run<'_>,
-) -> Done {
+) -> ExecResult {
     let totals = totals(s, run.catalog, tables).await?;
     if totals.is_empty() {
         return leased::run(s, shard, None, run).await;
     }
-    let columns = ask(s, shard, async |conn| conn.columns_about_tables().await).await?;
+    let columns = run_on_shard(s, shard, async |conn| conn.columns_about_tables().await).await?;
     let flavor = s.worker.flavor.get();
     let text = session_values::replace(s, run.text, &run.lexed.tokens);
     let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
     let session = (s.client.database.name(), flavor);
     let text = with_totals(session, (&text, &lexed.tokens), &columns, &totals);
     let request = leased::request_with(s, run, text);
-    leased::run_request(s, shard, (request, None, run.plan.traits), run).await
+    leased::run_request(s, shard, (request, None, run.plan.flags), run).await
 }
 
-/// The sums of those among some tables that are sharded. A shard that does not answer is an error.
+/// Returns the total sizes of the sharded tables among `tables`. Fails if a shard does not respond.
 pub(crate) async fn totals(
     s: &Session,
     catalog: &Catalog,
     tables: &[TableName],
-) -> Result<TotalSizes, Stop> {
+) -> Result<TotalSizes, ExecError> {
     let shards_of = |name: &TableName| {
         let sharding = catalog
             .tables
@@ -54,9 +54,9 @@ pub(crate) async fn totals(
     );
     let shards: BTreeSet<ShardId> = sharded.iter().flat_map(|t| shards_of(t)).copied().collect();
     let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, &columns, raw).await;
-    let asked = try_join_all(shards.iter().map(|shard| ask(s, *shard, &sizes)));
+    let results = try_join_all(shards.iter().map(|shard| run_on_shard(s, *shard, &sizes)));
     let mut totals = TotalSizes::new();
-    for (shard, rows) in shards.iter().zip(asked.await?) {
+    for (shard, rows) in shards.iter().zip(results.await?) {
         for (name, sizes) in rows {
             if shards_of(&name).contains(shard) {
                 for (sum, size) in totals.entry(name).or_default().iter_mut().zip(sizes) {
@@ -68,17 +68,17 @@ pub(crate) async fn totals(
     Ok(totals)
 }
 
-async fn ask<T>(
+async fn run_on_shard<T>(
     s: &Session,
     shard: ShardId,
-    verb: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
-) -> Result<T, Stop> {
+    command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+) -> Result<T, ExecError> {
     let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
-    let asking = async {
+    let querying = async {
         let mut lease = pool.lease(s.client.class, fresh, None).await?;
         let conn = lease.conn()?;
         conn.plan_session(fresh, None);
-        verb(conn).await
+        command(conn).await
     };
-    Ok(unless_ended(&s.worker, &s.io, &s.client.info, asking).await??)
+    Ok(cancellable(&s.worker, &s.io, &s.client.info, querying).await??)
 }

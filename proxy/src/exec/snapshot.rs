@@ -1,53 +1,53 @@
-//! START TRANSACTION WITH CONSISTENT SNAPSHOT: on several shards a snapshot of each, with no commit over
-//! several shards between them.
+//! START TRANSACTION WITH CONSISTENT SNAPSHOT across shards: takes a snapshot on each shard, with no
+//! distributed commit in between.
 
 use crate::exec::Run;
-use crate::session::transaction::{Open, Transaction};
-use crate::session::{Session, Stop};
+use crate::session::transaction::{OpenTransaction, Transaction};
+use crate::session::{Session, ExecError};
 use catalog::Catalog;
 use errors::TransactionError;
 use peers::call::{HoldCommits, ReleaseCommits};
-use router::{Access, Forward};
+use router::{Access, QueryPlan};
 use shard::{Begin, NextTransaction, ShardError};
 use std::time::{Duration, Instant};
 use txn::{Gid, Xid};
 
-/// Attempts; most succeed at once.
+/// Maximum number of attempts; the first usually succeeds.
 const ATTEMPTS: u32 = 5;
-/// Between them: recovery may be at work.
+/// Delay between attempts, which gives recovery time to finish.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Commits that are held up, until this is dropped.
-struct Held {
+/// A pause of distributed commits on all proxies, which ends when this is dropped.
+struct CommitPause {
     peers: peers::Peers,
     holder: u64,
 }
 
-impl Drop for Held {
+impl Drop for CommitPause {
     fn drop(&mut self) {
         let (peers, holder) = (self.peers.clone(), self.holder);
         tokio::task::spawn_local(async move {
-            peers.ask_all(ReleaseCommits { holder }).await;
+            peers.call_all(ReleaseCommits { holder }).await;
         });
     }
 }
 
-/// Begins with a snapshot on every shard, or not at all.
-pub(super) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
-    let opened = on_all(s, run).await;
+/// Begins the transaction with a snapshot on every shard, or rolls it back.
+pub(super) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    let opened = snapshot_all(s, run).await;
     if opened.is_err() {
         s.branches.rollback_all().await;
     }
     opened
 }
 
-/// Opens a transaction for a read of several shards under autocommit, so that it sees one moment of them;
-/// false if the statement needs none. The caller ends it.
+/// Opens a hidden transaction so that a cross-shard autocommit read sees a consistent snapshot. Returns false
+/// if the statement needs none. The caller ends the transaction.
 pub(super) async fn open_for_read(
     s: &mut Session,
-    f: &Forward,
+    f: &QueryPlan,
     run: Run<'_>,
-) -> Result<bool, Stop> {
+) -> Result<bool, ExecError> {
     let is_opened = open_hidden(s, f, true);
     if is_opened {
         Box::pin(open(s, run)).await?;
@@ -55,24 +55,25 @@ pub(super) async fn open_for_read(
     Ok(is_opened)
 }
 
-/// Opens one in which each shard keeps its read view from its beginning (`snapshot`) or its first read on.
-pub(super) fn open_hidden(s: &mut Session, f: &Forward, snapshot: bool) -> bool {
+/// Opens a hidden transaction in which each shard keeps one read view, from its start (`snapshot`) or from
+/// its first read. Returns false if the statement needs none.
+pub(super) fn open_hidden(s: &mut Session, f: &QueryPlan, snapshot: bool) -> bool {
     let reads = matches!(f.access, Access::Read | Access::LockingRead);
-    // Others commit nothing to tables that the session has locked.
+    // Other sessions cannot commit changes to tables that this session has locked.
     let is_locked = s.branches.locked().next().is_some();
     if !reads || is_locked || !s.client.settings.autocommit || s.branches.in_transaction() {
         return false;
     }
-    // Of a locking read too: its subqueries lock nothing.
+    // A locking read needs the snapshot too: its subqueries take no locks.
     let begin = Begin {
         snapshot,
         read_only: (f.access == Access::Read).then_some(true),
     };
-    s.branches.transaction = Transaction::Open(Open {
+    s.branches.transaction = Transaction::Open(OpenTransaction {
         is_hidden: true,
-        ..Open::by(begin)
+        ..OpenTransaction::by(begin)
     });
-    // The only level under which a snapshot holds.
+    // The only isolation level at which a snapshot lasts.
     s.branches.next = Some(NextTransaction {
         isolation: Some("REPEATABLE READ".to_string()),
         read_only: None,
@@ -80,9 +81,9 @@ pub(super) fn open_hidden(s: &mut Session, f: &Forward, snapshot: bool) -> bool 
     true
 }
 
-async fn on_all(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
+async fn snapshot_all(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
     if run.catalog.shards.len() < 2 {
-        return branches(s, run).await;
+        return begin_branches(s, run).await;
     }
     let mut why = String::new();
     for _ in 0..ATTEMPTS {
@@ -90,67 +91,67 @@ async fn on_all(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
             Ok(()) => return Ok(()),
             Err(reason) => why = reason,
         }
-        s.unless_ended(tokio::time::sleep(PAUSE)).await?;
+        s.cancellable(tokio::time::sleep(PAUSE)).await?;
     }
-    Err(TransactionError::NoCommonMoment { why }.into())
+    Err(TransactionError::SnapshotUnavailable { why }.into())
 }
 
-/// One attempt; what was in the way, if it has to be repeated.
-async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, Stop> {
-    let holder = txn::driver::random().ok_or(TransactionError::NoName)?;
+/// Makes one attempt. The inner error is the reason that it must be retried.
+async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, ExecError> {
+    let holder = txn::driver::random().ok_or(TransactionError::NoTransactionId)?;
     let peers = s.worker.shared.peers.clone();
-    let time = s.worker.shared.transactions.snapshot_time();
-    let _held = Held {
+    let time = s.worker.shared.transactions.snapshot_hold();
+    let _pause = CommitPause {
         peers: peers.clone(),
         holder,
     };
     let began = Instant::now();
-    let asked = s.unless_ended(peers.ask_all(HoldCommits { holder, time }));
-    let asked = asked.await?;
-    if let Some(stale) = asked.stale {
+    let replies = s.cancellable(peers.call_all(HoldCommits { holder, time }));
+    let replies = replies.await?;
+    if let Some(stale) = replies.stale {
         return Ok(Err(stale));
     }
-    for heard in asked.heard {
-        match heard.answer {
+    for reply in replies.per_proxy {
+        match reply.result {
             Ok(true) => {}
-            Ok(false) => return Ok(Err("a COMMIT over several shards takes long".to_string())),
-            Err(silent) => return Ok(Err(format!("proxy {} {silent}", heard.proxy.name))),
+            Ok(false) => return Ok(Err("a distributed commit is taking too long".to_string())),
+            Err(silent) => return Ok(Err(format!("proxy {} {silent}", reply.proxy.name))),
         }
     }
-    // What a proxy that is gone has left may commit between the snapshots.
-    let left = match prepared(s, run.catalog).await {
-        Ok(left) => left,
+    // Prepared branches left by a dead proxy may be committed between the snapshots.
+    let in_doubt = match prepared_gids(s, run.catalog).await {
+        Ok(in_doubt) => in_doubt,
         Err(e) => return Ok(Err(e.to_string())),
     };
     let in_recovery = || Ok(Err("a transaction is being recovered".to_string()));
-    if any_committed(s, run.catalog, &left).await {
+    if any_committed(s, run.catalog, &in_doubt).await {
         return in_recovery();
     }
     if any_provisional(s, run.catalog).await {
         return in_recovery();
     }
-    branches(s, run).await?;
-    // Each proxy has held from after that moment on.
-    let was_held = began.elapsed() < time;
-    if !was_held || any_committed(s, run.catalog, &left).await {
-        let again = s.branches.transaction.open().map(|open| Open {
+    begin_branches(s, run).await?;
+    // Every proxy started its pause after `began`.
+    let was_paused = began.elapsed() < time;
+    if !was_paused || any_committed(s, run.catalog, &in_doubt).await {
+        let reopened = s.branches.transaction.open().map(|open| OpenTransaction {
             is_hidden: open.is_hidden,
-            ..Open::by(open.begin)
+            ..OpenTransaction::by(open.begin)
         });
         let next = s.branches.next.clone();
         s.branches.rollback_all().await;
-        s.branches.transaction = again.map(Transaction::Open).unwrap_or_default();
+        s.branches.transaction = reopened.map(Transaction::Open).unwrap_or_default();
         s.branches.next = next;
-        return match was_held {
+        return match was_paused {
             true => in_recovery(),
-            false => Ok(Err("the shards took long to begin".to_string())),
+            false => Ok(Err("the shards took too long to start the transaction".to_string())),
         };
     }
     Ok(Ok(()))
 }
 
-/// Transactions that have a prepared branch.
-async fn prepared(s: &Session, catalog: &Catalog) -> Result<Vec<Gid>, ShardError> {
+/// Returns the transactions that have a prepared branch on any shard.
+async fn prepared_gids(s: &Session, catalog: &Catalog) -> Result<Vec<Gid>, ShardError> {
     let mut out = Vec::new();
     for shard in catalog.shard_ids() {
         let mut conn = s.worker.own_conn(catalog, shard).await?;
@@ -161,7 +162,7 @@ async fn prepared(s: &Session, catalog: &Catalog) -> Result<Vec<Gid>, ShardError
     Ok(out)
 }
 
-/// True if a shard has committed a part of a transaction that may be undone yet.
+/// Returns true if a shard has a provisional commit that may still be compensated, or cannot be queried.
 async fn any_provisional(s: &Session, catalog: &Catalog) -> bool {
     for shard in catalog.shard_ids() {
         let Ok(mut conn) = s.worker.own_conn(catalog, shard).await else {
@@ -171,10 +172,10 @@ async fn any_provisional(s: &Session, catalog: &Catalog) -> bool {
             return true;
         };
         for gid in gids.iter().filter_map(|g| g.parse::<Gid>().ok()) {
-            let Ok(mut home) = s.worker.own_conn(catalog, gid.home()).await else {
+            let Ok(mut coordinator) = s.worker.own_conn(catalog, gid.coordinator()).await else {
                 return true;
             };
-            if !matches!(home.decision(&gid.to_string()).await, Ok(Some(true))) {
+            if !matches!(coordinator.decision(&gid.to_string()).await, Ok(Some(true))) {
                 return true;
             }
         }
@@ -182,14 +183,14 @@ async fn any_provisional(s: &Session, catalog: &Catalog) -> bool {
     false
 }
 
-/// True if home has committed one of them, or does not say.
+/// Returns true if the coordinator of any of these transactions has committed it or does not respond.
 async fn any_committed(s: &Session, catalog: &Catalog, gids: &[Gid]) -> bool {
     for gid in gids {
-        let Ok(mut home) = s.worker.own_conn(catalog, gid.home()).await else {
+        let Ok(mut coordinator) = s.worker.own_conn(catalog, gid.coordinator()).await else {
             return true;
         };
         if !matches!(
-            home.decision(&gid.to_string()).await,
+            coordinator.decision(&gid.to_string()).await,
             Ok(None | Some(false))
         ) {
             return true;
@@ -198,8 +199,8 @@ async fn any_committed(s: &Session, catalog: &Catalog, gids: &[Gid]) -> bool {
     false
 }
 
-/// A branch on every shard; all begin at once.
-async fn branches(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
+/// Begins a branch on every shard, in parallel.
+async fn begin_branches(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
     for shard in run.catalog.shard_ids() {
         let (worker, client) = (&s.worker, &s.client);
         let acquired = s.branches.acquire_to_read(worker, client, shard, false);

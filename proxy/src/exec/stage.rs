@@ -1,9 +1,9 @@
-//! A write that no shard can do with its own rows alone: it runs on copies, and what it changed there is then
-//! changed on the shards.
+//! Staged writes: DML that no shard can run on its own rows alone. It runs on temporary tables, and the
+//! resulting changes are then applied to the shards.
 //!
-//! The copies stand in for the real tables as in a gather, and are made of rows that the session's own
-//! transaction has locked. The engine does what the statement says, checks, warns and counts; each row that
-//! differs then goes to its shard by primary key, or is inserted there.
+//! As in a gather, the temporary tables hide the real ones. They hold rows that the session's transaction has
+//! locked. The server executes the statement, with its checks, warnings and row counts. Each changed row is
+//! then written to its shard by primary key, or inserted there.
 
 mod added;
 mod changed;
@@ -15,11 +15,11 @@ mod reported;
 mod returned;
 mod writer;
 
-use self::reported::Reported;
-use super::all_or_nothing::all_or_nothing;
-use super::gather::answer::answer_by;
-use super::gather::fill::{create_of, target_of};
-use super::gather::scratch::{Scratch, copying};
+use self::reported::WriteResponse;
+use super::all_or_nothing::run_atomically;
+use super::gather::answer::run_request;
+use super::gather::fill::{read_table_ddl, target_definition};
+use super::gather::scratch::{GatherConn, copy_settings};
 use super::gather::source::Sources;
 use super::gather::{request, rows};
 use super::relay::{Part, RelayOptions, relay};
@@ -28,167 +28,170 @@ use super::{Run, leased};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
-use crate::session::waiting::{Ending, unless_ended};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::waiting::{StatementCanceller, cancellable};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::{Placement, ShardId, Table};
 use errors::{TransactionError, WriteError};
-use router::plan::staged::{Cascaded, Changing, StageRoute, Staged, StagedEffect};
+use router::plan::staged::{CascadeHandling, StagingTable, StageRoute, StagedWrite, StagedEffect};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
-/// Savepoint around the changes, where the client has a transaction open.
+/// Savepoint around the changes inside a client's open transaction.
 const SAVEPOINT: &str = "__shardwright_stage";
 
-/// Runs the statement.
-pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
+/// Runs a staged write and sends its response.
+pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> ExecResult {
     leased::check_local_file(s, run)?;
-    let mut reported = all_or_nothing(s, SAVEPOINT, async |s| to_limit(s, route, run).await).await;
-    if route.staged.ignores && reported.as_ref().is_err_and(differing::is_duplicate) {
-        // A row that was not copied is in the way of one that IGNORE would leave as it is.
+    let mut response = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, route, run).await).await;
+    if route.staged.ignores && response.as_ref().is_err_and(differing::is_duplicate) {
+        // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
         let whole = route.with_whole_targets();
-        let again = all_or_nothing(s, SAVEPOINT, async |s| to_limit(s, &whole, run).await);
-        reported = Box::pin(again).await;
+        let again = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, &whole, run).await);
+        response = Box::pin(again).await;
     }
-    let reported = reported.map_err(|stop| differing::unless_ignored(&route.staged, stop))?;
-    if let Some((mut scratch, request)) = reported.scratch {
+    let response = response.map_err(|error| differing::refuse_if_ignored(&route.staged, error))?;
+    if let Some((mut gather, request)) = response.returning {
         s.client.info.set_written(true);
-        let answered = answer_by(s, &mut scratch, (&request, reported.ok.warnings), run).await;
+        let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
         s.client.info.set_written(false);
-        let mut outcome = answered.map_err(behind_the_changes)?;
-        if reported.ok.warnings > 0 {
-            outcome.conditions = reported.diagnostics.into();
+        let mut outcome = result.map_err(error_after_apply)?;
+        if response.ok.warnings > 0 {
+            outcome.conditions = response.diagnostics.into();
         }
-        outcome.insert_id = reported.insert_id.or(outcome.insert_id);
-        outcome.bytes += reported.bytes;
-        outcome.shards = route.copies.shards();
-        scratch.close(&s.worker).await;
+        outcome.insert_id = response.insert_id.or(outcome.insert_id);
+        outcome.bytes += response.bytes;
+        outcome.shards = route.gather.shards();
+        gather.close(&s.worker).await;
         return Ok(outcome);
     }
     let outcome = Outcome {
-        path: Path::Several,
-        row_count: Some(reported.ok.affected_rows as i64),
-        insert_id: reported.insert_id,
-        conditions: reported.diagnostics.into(),
-        bytes: reported.bytes,
-        shards: route.copies.shards(),
+        path: Path::MultiShard,
+        row_count: Some(response.ok.affected_rows as i64),
+        insert_id: response.insert_id,
+        conditions: response.diagnostics.into(),
+        bytes: response.bytes,
+        shards: route.gather.shards(),
         ..Default::default()
     };
-    s.put_ok(reported.ok, run.more);
+    s.put_ok(response.ok, run.more);
     Ok(outcome)
 }
 
-/// Any other error would make a client repeat what is done.
-fn behind_the_changes(stop: Stop) -> Stop {
-    let cause = match stop {
-        Stop::Gone => return stop,
-        Stop::Server(err) => err.message,
-        Stop::Error(error) => error.to_string(),
+/// Reports a failure that came after the changes were applied. Any other error would make a client retry
+/// them.
+fn error_after_apply(error: ExecError) -> ExecError {
+    let cause = match error {
+        ExecError::Gone => return error,
+        ExecError::Server(err) => err.message,
+        ExecError::Error(error) => error.to_string(),
     };
     TransactionError::ReturnedRowsLost { cause }.into()
 }
 
-/// Where a cascade has taken rows of a DELETE with LIMIT, a server goes on to as many others.
-async fn to_limit(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<Reported, Stop> {
-    let mut reported = on_copies(s, route, run, u64::MAX).await?;
-    while reported.cascaded > 0 && route.staged.order.cascaded == Cascaded::Replaced {
-        let further = Box::pin(on_copies(s, route, run, reported.cascaded)).await?;
-        reported.ok.affected_rows += further.ok.affected_rows;
-        reported.bytes += further.bytes;
-        reported.cascaded = further.cascaded;
+/// Repeats a DELETE with LIMIT while cascades remove some of its rows, because a server would delete that
+/// many other rows instead.
+async fn run_to_limit(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<WriteResponse, ExecError> {
+    let mut response = run_once(s, route, run, u64::MAX).await?;
+    while response.cascaded > 0 && route.staged.order.cascaded == CascadeHandling::Replaced {
+        let further = Box::pin(run_once(s, route, run, response.cascaded)).await?;
+        response.ok.affected_rows += further.ok.affected_rows;
+        response.bytes += further.bytes;
+        response.cascaded = further.cascaded;
     }
-    Ok(reported)
+    Ok(response)
 }
 
-/// No more than `rows_max` of the rows that go from the copies go from the shards.
-async fn on_copies(
+/// Stages and applies the statement once. At most `rows_max` of the deleted rows are deleted on the shards.
+async fn run_once(
     s: &mut Session,
     route: &StageRoute,
     run: Run<'_>,
     rows_max: u64,
-) -> Result<Reported, Stop> {
+) -> Result<WriteResponse, ExecError> {
     check_read_only(s, route).await?;
-    let mut scratch = Scratch::open(s, route.copies.scratch, run.plan.traits).await?;
-    let (bytes, changing) = stand_ins(s, &mut scratch, route, run).await?;
-    let answered = match run.plan.traits.loads {
-        true => load(s, &mut scratch, run).await,
-        false => answer(s, &mut scratch, &route.staged, run).await,
+    let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
+    let (bytes, changing) = prepare_tables(s, &mut gather, route, run).await?;
+    let result = match run.plan.flags.loads {
+        true => load_data(s, &mut gather, run).await,
+        false => run_statement(s, &mut gather, &route.staged, run).await,
     };
-    let (mut ok, diagnostics) = differing::unless_for_trigger(&route.staged, answered)?;
+    let (mut ok, diagnostics) = differing::refuse_if_trigger(&route.staged, result)?;
     if route.staged.upsert.is_some() {
-        // It is the number of a row of the stand-in.
+        // This id is a row number of the temporary table.
         ok.last_insert_id = 0;
     }
-    // New rows of a stand-in have ids of their own.
+    // New rows of a temporary table have unrelated ids.
     let insert_id = match route.staged.effect {
-        StagedEffect::Changed if run.plan.traits.sets_last_insert_id => {
-            scratch.conn()?.last_insert_id().await?
+        StagedEffect::Changed if run.plan.flags.sets_last_insert_id => {
+            gather.conn()?.last_insert_id().await?
         }
         _ => None,
     };
-    let mut reported = Reported {
+    let mut response = WriteResponse {
         insert_id,
         ok,
         diagnostics,
         bytes,
         cascaded: 0,
-        scratch: None,
+        returning: None,
     };
-    let settings = copying(&s.worker);
-    scratch.conn()?.plan_session(&settings, None);
-    for one in &changing {
+    let settings = copy_settings(&s.worker);
+    gather.conn()?.plan_session(&settings, None);
+    for staging in &changing {
         match (&route.staged.effect, &route.staged.row_by_row) {
             (StagedEffect::Changed, Some(rows)) => {
-                in_turn::write(s, &mut scratch, one, (rows, run), &mut reported).await?;
+                in_turn::write(s, &mut gather, staging, (rows, run), &mut response).await?;
             }
             (StagedEffect::Changed, None) => {
                 let staged = (&route.staged, rows_max);
-                let written = changed::write(s, &mut scratch, one, staged, run).await;
-                // What cannot be taken back is not tried again.
-                reported.cascaded += written.map_err(|stop| {
+                let written = changed::write(s, &mut gather, staging, staged, run).await;
+                // Changes that cannot be rolled back are not retried.
+                response.cascaded += written.map_err(|error| {
                     match changing.iter().all(|c| c.target.is_transactional) {
-                        true => stop,
-                        false => differing::unless_ignored(&route.staged, stop),
+                        true => error,
+                        false => differing::refuse_if_ignored(&route.staged, error),
                     }
                 })?;
             }
             (StagedEffect::Added(added), _) => {
-                added::write(s, &mut scratch, one, (added, run), &mut reported).await?;
+                added::write(s, &mut gather, staging, (added, run), &mut response).await?;
             }
         }
     }
-    let affected = &mut reported.ok.affected_rows;
-    *affected = rows_max.min(*affected).saturating_sub(reported.cascaded);
-    with_returned(s, scratch, (route, &changing), run, reported).await
+    let affected = &mut response.ok.affected_rows;
+    *affected = rows_max.min(*affected).saturating_sub(response.cascaded);
+    finish_returning(s, gather, (route, &changing), run, response).await
 }
 
-/// Keeps the copies if the client gets rows of them.
-async fn with_returned(
+/// Keeps the temporary tables if RETURNING needs their rows, and drops them otherwise.
+async fn finish_returning(
     s: &mut Session,
-    mut scratch: Scratch,
-    (route, changing): (&StageRoute, &[Changing]),
+    mut gather: GatherConn,
+    (route, changing): (&StageRoute, &[StagingTable]),
     run: Run<'_>,
-    mut reported: Reported,
-) -> Result<Reported, Stop> {
+    mut response: WriteResponse,
+) -> Result<WriteResponse, ExecError> {
     let returned = match (&route.staged.effect, changing.first()) {
-        (StagedEffect::Added(added), Some(one)) => returned::request(one, added, run),
+        (StagedEffect::Added(added), Some(staging)) => returned::request(staging, added, run),
         _ if route.staged.returning => {
-            for sql in changing.iter().flat_map(Changing::keep_what_went) {
-                scratch.conn()?.run(&sql).await?;
+            for sql in changing.iter().flat_map(StagingTable::retain_deleted_rows) {
+                gather.conn()?.run(&sql).await?;
             }
-            let same = request::on_copies(s, &mut scratch, run).await?;
-            Some(returned::of_delete(s, same, run, &mut reported.ok)?)
+            let same = request::build(s, &mut gather, run).await?;
+            Some(returned::of_delete(s, same, run, &mut response.ok)?)
         }
         _ => None,
     };
     match returned {
-        Some(request) => reported.scratch = Some((scratch, request)),
-        None => scratch.close(&s.worker).await,
+        Some(request) => response.returning = Some((gather, request)),
+        None => gather.close(&s.worker).await,
     }
-    Ok(reported)
+    Ok(response)
 }
 
-/// In a READ ONLY transaction a server refuses a change even if no row would change, which the copies do not.
-async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Stop> {
+/// Fails in a READ ONLY transaction. A server refuses the write even if no row would change, but allows it on
+/// temporary tables.
+async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), ExecError> {
     let of_session = s.client.settings.all.get("tx_read_only");
     let of_session = of_session.or_else(|| s.client.settings.all.get("transaction_read_only"));
     let open = s
@@ -201,7 +204,7 @@ async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Stop
         return Ok(());
     }
     for table in &route.staged.targets {
-        let (shard, name) = (home(table, route.copies.scratch), table.name.quoted());
+        let (shard, name) = (shard_with(table, route.gather.gather_shard), table.name.quoted());
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;
@@ -209,8 +212,8 @@ async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Stop
     Ok(())
 }
 
-/// A shard that has a table.
-fn home(table: &Table, any: ShardId) -> ShardId {
+/// Returns a shard that has `table`; `any` if every shard does.
+fn shard_with(table: &Table, any: ShardId) -> ShardId {
     match &table.placement {
         Placement::Single(s) | Placement::View(s) => *s,
         Placement::Reference => any,
@@ -218,70 +221,70 @@ fn home(table: &Table, any: ShardId) -> ShardId {
     }
 }
 
-/// Copies the rows, and makes empty stand-ins of tables that are only written.
-async fn stand_ins(
+/// Copies the rows, and creates empty temporary tables for the tables that are only written.
+async fn prepare_tables(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &StageRoute,
     run: Run<'_>,
-) -> Result<(usize, Vec<Changing>), Stop> {
+) -> Result<(usize, Vec<StagingTable>), ExecError> {
     let staged = &route.staged;
-    let copies = &route.copies;
-    let mut filled = rows::copy(s, scratch, (copies, Some(staged)), run).await?;
-    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
+    let gather_route = &route.gather;
+    let mut gathered = rows::copy(s, gather, (gather_route, Some(staged)), run).await?;
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = async {
         for table in &staged.targets {
             let name = &table.name;
-            if filled.targets.iter().any(|(n, _)| n == name) {
+            if gathered.targets.iter().any(|(n, _)| n == name) {
                 continue;
             }
-            let shard = home(table, copies.scratch);
+            let shard = shard_with(table, gather_route.gather_shard);
             let mut sources = Sources::new(worker, client, branches, (1, false));
-            let create = create_of(&mut sources, shard, name).await?;
-            let target = target_of((&create, worker.flavor.get()), name, staged)?;
-            scratch
+            let create = read_table_ddl(&mut sources, shard, name).await?;
+            let target = target_definition((&create, worker.flavor.get()), name, staged)?;
+            gather
                 .create(name, &target.columns, &target.create)
                 .await?;
-            filled.targets.push((name.clone(), target));
+            gathered.targets.push((name.clone(), target));
         }
         let mut changing = Vec::new();
-        for (name, target) in filled.targets {
+        for (name, target) in gathered.targets {
             let Some(table) = staged.targets.iter().find(|t| t.name == name) else {
                 continue;
             };
-            let mut one = Changing {
+            let mut staging = StagingTable {
                 table: table.clone(),
                 target,
                 copied: 0,
             };
             let changes = staged.effect == StagedEffect::Changed;
             if changes {
-                changed::keep_before(scratch, &one, &staged.order).await?;
+                changed::save_before_images(gather, &staging, &staged.order).await?;
             }
             if !changes || staged.upsert.is_some() {
-                let last = scratch.conn()?.run(&one.last_row()).await?;
-                one.copied = last.number().unwrap_or(0);
+                let last = gather.conn()?.run(&staging.last_row()).await?;
+                staging.copied = last.number().unwrap_or(0);
             }
-            changing.push(one);
+            changing.push(staging);
         }
         changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
-        Ok((filled.bytes, changing))
+        Ok((gathered.bytes, changing))
     };
-    let done = steps.wait((worker, &s.io, client), thread, work).await;
-    s.branches.after_steps(client, done).await
+    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    s.branches.after_steps(client, result).await
 }
 
-/// LOAD DATA LOCAL: the client's file goes to the server that has the stand-in.
-async fn load(
+/// Runs LOAD DATA LOCAL: relays the client's file to the gather shard.
+async fn load_data(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     run: Run<'_>,
-) -> Result<(OkPacket, Diagnostics), Stop> {
-    let (pool, _) = scratch.origin()?;
-    let conn = scratch.conn()?;
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let (pool, _) = gather.pool_and_login()?;
+    let conn = gather.conn()?;
     conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
-    run.request().queue(conn).await?.map_err(Stop::Server)?;
+    run.request().queue(conn).await?.map_err(ExecError::Server)?;
     let max = s.worker.shared.pool.load_bytes_max;
     let options = RelayOptions {
         part: Part::File,
@@ -294,16 +297,16 @@ async fn load(
         return Err(WriteError::LoadLimit { max }.into());
     }
     match end.err {
-        Some(err) => Err(Stop::Server(err)),
-        None => told(conn, end.ok).await,
+        Some(err) => Err(ExecError::Server(err)),
+        None => with_diagnostics(conn, end.ok).await,
     }
 }
 
-/// The OK packet with the warnings behind it.
-async fn told(
+/// Returns the OK packet together with its warnings.
+async fn with_diagnostics(
     conn: &mut ServerConn,
     ok: Option<OkPacket>,
-) -> Result<(OkPacket, Diagnostics), Stop> {
+) -> Result<(OkPacket, Diagnostics), ExecError> {
     let ok = ok.unwrap_or_default();
     let diagnostics = match ok.warnings {
         0 => Diagnostics::default(),
@@ -312,48 +315,48 @@ async fn told(
     Ok((ok, diagnostics))
 }
 
-/// Runs the client's statement on the copies.
-async fn answer(
+/// Runs the client's statement on the temporary tables.
+async fn run_statement(
     s: &mut Session,
-    scratch: &mut Scratch,
-    staged: &Staged,
+    gather: &mut GatherConn,
+    staged: &StagedWrite,
     run: Run<'_>,
-) -> Result<(OkPacket, Diagnostics), Stop> {
-    let mut request = request::on_copies(s, scratch, run).await?;
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let mut request = request::build(s, gather, run).await?;
     if staged.row_by_row.is_some() {
         request = in_turn::request(s, &request, run)?;
-        // Its triggers will have the same.
-        scratch.set_time(common_time(s));
+        // The triggers on the shards will see the same time.
+        gather.set_time(common_time(s));
     }
-    let (_, login) = scratch.origin()?;
-    let conn = scratch.conn_for(&s.client)?;
-    if run.plan.traits.last_insert_id {
+    let (_, login) = gather.pool_and_login()?;
+    let conn = gather.conn_for(&s.client)?;
+    if run.plan.flags.last_insert_id {
         conn.plan_last_insert_id(s.client.last.insert_id);
     }
-    let queued = unless_ended(&s.worker, &s.io, &s.client.info, request.queue(conn)).await?;
-    queued?.map_err(Stop::Server)?;
-    let ending = Ending::with_client(login, conn.thread_id);
+    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await?;
+    queued?.map_err(ExecError::Server)?;
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
     conn.flush().await?;
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
-    let answer = async {
-        // Those of RETURNING come again, once their shards have the change.
+    let reading = async {
+        // RETURNING rows are read again once the shards have applied the change.
         let mut count = 0;
         while rows.next(conn).await? {
             count += 1;
         }
         Ok::<_, ShardError>(count)
     };
-    let affected_rows = ending.waits(&s.io, &s.client.info, answer).await?;
+    let affected_rows = ending.wait(&s.io, &s.client.info, reading).await?;
     match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
-        Some(StreamEnd::Ok(ok)) => told(conn, Some(ok.clone())).await,
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
+        Some(StreamEnd::Ok(ok)) => with_diagnostics(conn, Some(ok.clone())).await,
         Some(StreamEnd::Rows(end)) => {
             let ok = OkPacket {
                 affected_rows,
                 warnings: end.warnings,
                 ..OkPacket::default()
             };
-            told(conn, Some(ok)).await
+            with_diagnostics(conn, Some(ok)).await
         }
         None => Ok(Default::default()),
     }

@@ -1,4 +1,5 @@
-//! Queries on tables that no shard has: rows stand in for them, and a shard's server does the rest.
+//! Replaces system tables that no shard has with derived tables of their rows, so that a shard can run the
+//! query.
 
 use super::Run;
 use router::account_tables::NameRole;
@@ -6,30 +7,30 @@ use sql::ident::quote_name;
 use sql::splice::Splices;
 use std::ops::Range;
 
-/// The name of a table in a query, and the query that takes its place.
-pub(super) struct Place {
+/// A reference to a table in a query, and the subquery that replaces it.
+pub(super) struct Substitution {
     pub(super) tokens: Range<usize>,
-    /// Its name without the database.
+    /// The table's name without the database.
     pub(super) name: &'static str,
-    /// What it does there.
+    /// How the name is used at this position.
     pub(super) role: NameRole,
-    /// Gives its rows.
+    /// The query that returns the table's rows.
     pub(super) rows: String,
 }
 
-/// The query with others in the places of its tables.
-pub(super) fn text_with(places: Vec<Place>, run: Run<'_>) -> Vec<u8> {
+/// Returns the statement's text with the substitutions applied.
+pub(super) fn substitute_tables(substitutions: Vec<Substitution>, run: Run<'_>) -> Vec<u8> {
     let mut splices = Splices::default();
-    for place in places {
-        let tokens = run.lexed.tokens.get(place.tokens);
+    for substitution in substitutions {
+        let tokens = run.lexed.tokens.get(substitution.tokens);
         let Some([first, .., last] | [first @ last]) = tokens else {
             continue;
         };
-        let (own, rows) = (quote_name(place.name), place.rows);
-        let with = match place.role {
-            NameRole::OfColumn => own,
+        let (alias, rows) = (quote_name(substitution.name), substitution.rows);
+        let with = match substitution.role {
+            NameRole::ColumnQualifier => alias,
             NameRole::Aliased => format!("({rows})"),
-            NameRole::Plain => format!("({rows}) AS {own}"),
+            NameRole::Plain => format!("({rows}) AS {alias}"),
         };
         splices.replace(first.start as usize..last.end as usize, with);
     }

@@ -1,15 +1,15 @@
-//! A statement changed its session by something that its text does not show: a procedure, a function or a
-//! trigger did. The session takes over what can be read, and keeps the connection for the rest.
+//! Session state changed by a stored procedure, function or trigger. The session copies the variables that
+//! can be read back, and pins the connection for the rest.
 
-use crate::session::allowed::refuse_unsafe;
-use crate::session::{Session, Stop};
+use crate::session::allowed::check_supported;
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
 use shard::Settings;
 use shard::verbs::read_back::system_variables;
 use wire::session_state::{StateEntry, entries};
 
-/// Read where a server does not name all that changed.
-const USUAL: [&str; 9] = [
+/// Variables that are read back when a server does not report all changes.
+const COMMON_VARIABLES: [&str; 9] = [
     "autocommit",
     "character_set_client",
     "character_set_results",
@@ -20,9 +20,9 @@ const USUAL: [&str; 9] = [
     "time_zone",
     "unique_checks",
 ];
-/// Not read as the others are: it goes on where it is not set.
+/// The session clock, which is read separately because it advances unless it is set.
 const CLOCK: &str = "timestamp";
-/// These are a connection's own, or reading them does not give what was set.
+/// Variables that are specific to a connection, or that do not read back as the value that was set.
 const NEVER_READ: [&str; 7] = [
     "identity",
     "insert_id",
@@ -33,71 +33,71 @@ const NEVER_READ: [&str; 7] = [
     "timestamp",
 ];
 
-/// Takes over the system variables that the last statement on a shard's connection changed; `state` is what
-/// its OK packet says of them, if it had one. Where that is all that it may have changed, besides user
-/// variables, the connection is anybody's again; else it is the session's until it is closed.
-pub(super) async fn absorb(s: &mut Session, shard: ShardId, state: &[u8]) -> Result<(), Stop> {
+/// Copies to the session the system variables changed by the last statement on a shard's connection. `state`
+/// is the session state of its OK packet, if any. If only these and user variables may have changed, the
+/// connection can be shared again; otherwise it stays pinned until it is closed.
+pub(super) async fn sync_variables(s: &mut Session, shard: ShardId, state: &[u8]) -> Result<(), ExecError> {
     let changed = changed_variables(s, shard, state).await?;
     let conn = s.branches.held(shard)?.conn()?;
     let readable = |n: &&String| !NEVER_READ.contains(&n.as_str());
     let names: Vec<String> = changed.iter().filter(readable).cloned().collect();
-    // A function's change is named with the value from before: what counts is what is there now.
+    // A function's change is reported with the old value, so read the current one.
     let mut readings = system_variables(conn, &names).await?;
     if changed.iter().any(|n| n == CLOCK) {
         readings.push((CLOCK.to_string(), conn.clock().await?));
     }
     let all_read = readings.len() == changed.len();
-    let is_known = conn.changed_variables_alone().await? && all_read;
-    let (mut session, mut there) = ((*s.client.settings.all).clone(), (*conn.settings).clone());
+    let is_known = conn.only_variables_changed().await? && all_read;
+    let (mut session, mut on_conn) = ((*s.client.settings.all).clone(), (*conn.settings).clone());
     for (name, value) in &readings {
-        if is_fresh(name, value, &session, conn.names_all_changes()) {
+        if is_initial_value(name, value, &session, conn.tracks_all_variables()) {
             continue;
         }
         session.set(name, value);
-        there.set(name, value);
+        on_conn.set(name, value);
     }
-    if refuse_unsafe(&session).is_err() {
-        // The client has its answer: what the proxy cannot work under is taken back, and the rest stays.
-        tracing::warn!("stored code set what a session cannot have here; it is set back");
+    if check_supported(&session).is_err() {
+        // The client already has its response, so no error can be returned: revert the variables instead.
+        tracing::warn!("stored code set a session variable to an unsupported value; reverting it");
         session = (*s.client.settings.all).clone();
-        if let Some(back) = there.change_to(&session) {
+        if let Some(back) = on_conn.change_to(&session) {
             conn.run(&back).await?;
         }
-        there = session.clone();
+        on_conn = session.clone();
     }
-    conn.settings = s.worker.intern(there);
+    conn.settings = s.worker.intern(on_conn);
     match is_known {
-        true => conn.state_is_known(),
-        false => conn.state_is_doubtful(),
+        true => conn.mark_state_known(),
+        false => conn.mark_state_unknown(),
     }
     s.client.settings.put(&s.worker, session);
     Ok(())
 }
 
-/// The names of the system variables that may have changed.
+/// Returns the names of the system variables that may have changed.
 async fn changed_variables(
     s: &mut Session,
     shard: ShardId,
     state: &[u8],
-) -> Result<Vec<String>, Stop> {
+) -> Result<Vec<String>, ExecError> {
     let mariadb = s.worker.flavor.get().mariadb;
     let conn = s.branches.held(shard)?.conn()?;
-    let untold = match state.is_empty() {
-        true => conn.untold_changes().await?,
+    let reported = match state.is_empty() {
+        true => conn.unreported_changes().await?,
         false => state.to_vec(),
     };
-    let entries = entries(&untold).map_err(|e| conn.broken(e))?;
+    let entries = entries(&reported).map_err(|e| conn.broken(e))?;
     let mut names: Vec<String> = entries.iter().filter_map(variable).collect();
-    if !conn.names_all_changes() {
+    if !conn.tracks_all_variables() {
         let known = s.client.settings.plain.names();
         names.extend(known.filter(|n| *n != "names").map(str::to_string));
-        names.extend(USUAL.map(str::to_string));
+        names.extend(COMMON_VARIABLES.map(str::to_string));
         let transaction = if mariadb { "tx" } else { "transaction" };
         names.push(format!("{transaction}_isolation"));
         names.push(format!("{transaction}_read_only"));
     }
     if names.iter().any(|n| n == "character_set_connection") {
-        // The collation says it too.
+        // The collation implies the character set.
         names.push("collation_connection".to_string());
     }
     names.retain(|n| n != "character_set_connection" && !n.starts_with("session_track_"));
@@ -117,11 +117,11 @@ fn variable(entry: &StateEntry<'_>) -> Option<String> {
     }
 }
 
-/// True if a session that has not set a variable finds what a fresh connection has, or what its SET NAMES
-/// says.
+/// Returns true if the session has not set the variable and `value` is the default of a new connection, or
+/// follows from SET NAMES.
 ///
-/// `is_named` says that the server named it as changed.
-fn is_fresh(name: &str, value: &str, settings: &Settings, is_named: bool) -> bool {
+/// `is_named` means that the server reported the variable as changed.
+fn is_initial_value(name: &str, value: &str, settings: &Settings, is_named: bool) -> bool {
     let set = settings.get(name);
     let value = value.trim_matches('\'');
     let charset = settings.client_charset();

@@ -1,36 +1,36 @@
-//! Variables that a session has for one statement: those of SET STATEMENT and of SET_VAR hints.
+//! Session variables that last for one statement, from SET STATEMENT and `SET_VAR` hints.
 
-use crate::session::allowed::refuse_unsafe;
-use crate::session::{Done, Session};
+use crate::session::allowed::check_supported;
+use crate::session::{ExecResult, Session};
 use crate::worker::texts::Assigned;
 
-/// Texts whose values a worker remembers.
-const KNOWN_MAX: usize = 256;
+/// Maximum number of texts whose values a worker caches.
+const CACHE_ENTRIES_MAX: usize = 256;
 
-/// Keeps what a server has said of a text whose values are the same for every session.
-pub(crate) fn remember(s: &Session, text: &[u8], assigned: &Assigned) {
-    let mut known = s.worker.statement_variables.borrow_mut();
-    if known.len() >= KNOWN_MAX {
-        known.clear();
+/// Caches the values that a server computed for a text. They must be the same for every session.
+pub(crate) fn cache_values(s: &Session, text: &[u8], assigned: &Assigned) {
+    let mut cache = s.worker.statement_variables.borrow_mut();
+    if cache.len() >= CACHE_ENTRIES_MAX {
+        cache.clear();
     }
-    known.insert(text.into(), assigned.clone());
+    cache.insert(text.into(), assigned.clone());
 }
 
-/// Runs a statement while the session has the variables: whatever shards it needs have them too.
-pub(crate) async fn while_set(
+/// Runs a statement with the variables set on the session, and so on every shard that it uses.
+pub(crate) async fn run_with_variables(
     s: &mut Session,
     assigned: &Assigned,
-    statement: impl AsyncFnOnce(&mut Session) -> Done,
-) -> Done {
+    statement: impl AsyncFnOnce(&mut Session) -> ExecResult,
+) -> ExecResult {
     let before = s.client.settings.all.clone();
     let mut with = (*before).clone();
     assigned
         .iter()
         .for_each(|(name, value)| with.set(name, value));
-    refuse_unsafe(&with)?;
+    check_supported(&with)?;
     s.client.settings.put(&s.worker, with);
     let done = Box::pin(statement(s)).await;
-    // The statement may have changed others.
+    // The statement may have changed other variables.
     let mut after = (*s.client.settings.all).clone();
     for (name, _) in assigned.iter() {
         after.restore(name, &before);

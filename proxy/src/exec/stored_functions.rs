@@ -1,12 +1,12 @@
-//! Stored functions in a statement that needs several shards: their definitions say whether it can run.
+//! Stored functions in cross-shard statements: their definitions determine whether the statement can run.
 //!
-//! They are read for each execution. The catalog does not change with a function, so nothing that was kept
-//! could be known to be true still.
+//! The definitions are read for every execution. Changing a function does not change the catalog, so a cache
+//! could not be invalidated.
 
 use super::{Run, new_plan};
 use crate::plans::CachedPlan;
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ErrorClass;
 use router::Plan;
@@ -17,13 +17,13 @@ use sql::ident::quote_qualified;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-/// Functions that a statement may call, also through others.
+/// Maximum number of functions that a statement may call, including indirect calls.
 const CALLED_MAX: usize = 100;
 
-/// Another plan for a statement that is refused, if its stored functions turn out to allow one.
-pub(super) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPlan>>, Stop> {
+/// Replans a refused statement if the definitions of its stored functions allow it to run.
+pub(super) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPlan>>, ExecError> {
     let is_refused = match &run.plan.plan {
-        Plan::Forward(f) if f.traits.stored_code => {
+        Plan::Query(f) if f.flags.stored_code => {
             let routed = f.route(&run.route_context(s));
             routed.is_err_and(|refusal| refusal.class() == ErrorClass::Unsupported)
         }
@@ -37,9 +37,9 @@ pub(super) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
     let Some(names) = names.filter(|names| !names.is_empty()) else {
         return Ok(None);
     };
-    let looking_up = allowed_by(s, run.catalog, names);
-    let calls = unless_ended(&s.worker, &s.io, &s.client.info, looking_up).await??;
-    let again = || {
+    let looking_up = classify_calls(s, run.catalog, names);
+    let calls = cancellable(&s.worker, &s.io, &s.client.info, looking_up).await??;
+    let replan = || {
         new_plan(
             &s.worker,
             &s.client,
@@ -48,38 +48,39 @@ pub(super) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
             calls,
         )
     };
-    Ok((calls != StoredCalls::Unknown).then(again))
+    Ok((calls != StoredCalls::Unknown).then(replan))
 }
 
-/// What these functions allow, with the routines that they call.
-async fn allowed_by(
+/// Classifies these functions together with the routines that they call.
+async fn classify_calls(
     s: &Session,
     catalog: &Catalog,
     functions: Vec<TableName>,
-) -> Result<StoredCalls, Stop> {
-    let mut left = Vec::from_iter(functions.into_iter().map(|f| ("FUNCTION", f)));
-    let (mut allowed, mut seen) = (StoredCalls::ByRow, BTreeSet::new());
-    while let Some((kind, name)) = left.pop() {
+) -> Result<StoredCalls, ExecError> {
+    let mut pending = Vec::from_iter(functions.into_iter().map(|f| ("FUNCTION", f)));
+    let (mut allowed, mut seen) = (StoredCalls::PerRow, BTreeSet::new());
+    while let Some((kind, name)) = pending.pop() {
         if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let function = of_every_shard(s, catalog, (kind, &name)).await?;
+        let function = load_routine(s, catalog, (kind, &name)).await?;
         let Some(function) = function.filter(|_| seen.len() <= CALLED_MAX) else {
             return Ok(StoredCalls::Unknown);
         };
         allowed = allowed.min(function.allows);
-        left.extend(function.calls.into_iter().map(|f| ("FUNCTION", f)));
-        left.extend(function.procedures.into_iter().map(|p| ("PROCEDURE", p)));
+        pending.extend(function.calls.into_iter().map(|f| ("FUNCTION", f)));
+        pending.extend(function.procedures.into_iter().map(|p| ("PROCEDURE", p)));
     }
     Ok(allowed)
 }
 
-/// A routine that all shards define alike, and that uses its arguments alone.
-async fn of_every_shard(
+/// Loads a routine. Returns `None` unless all shards define it identically and it depends only on its
+/// arguments.
+async fn load_routine(
     s: &Session,
     catalog: &Catalog,
     (kind, name): (&str, &TableName),
-) -> Result<Option<StoredFunction>, Stop> {
+) -> Result<Option<StoredFunction>, ExecError> {
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
     for shard in catalog.shard_ids() {
@@ -96,8 +97,8 @@ async fn of_every_shard(
         .and_then(|(create, mode)| StoredFunction::read((&create, &mode), &name.database, flavor)))
 }
 
-/// A connection of the proxy's own account, which sees every definition.
-pub(super) async fn own_lease(s: &Session, shard: ShardId) -> Result<Lease, Stop> {
+/// Leases a connection with the proxy's own account, which can see every definition.
+pub(super) async fn own_lease(s: &Session, shard: ShardId) -> Result<Lease, ExecError> {
     let class = ConnClass {
         account: AccountId::OWN,
         ..s.client.class

@@ -1,47 +1,47 @@
-//! Answers of several shards that are read at once, row by row.
+//! Reads the result sets of several shards concurrently, row by row.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::ShardId;
 use shard::{RowStream, ServerConn, StreamEnd};
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// How often a wait looks at the health of the instances.
-const LOOK: Duration = Duration::from_millis(500);
+/// Interval for checking instance health while waiting for rows.
+const HEALTH_POLL: Duration = Duration::from_millis(500);
 
-/// Where the connections are that the answers come on.
+/// A source of the connections on which the results arrive.
 pub(super) trait ServerConns {
-    /// That to a shard.
-    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop>;
+    /// Returns the connection to a shard.
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError>;
 }
 
-/// The answers.
+/// The row streams of several shards.
 #[derive(Default)]
 pub(super) struct Streams {
     all: Vec<(ShardId, RowStream)>,
-    /// Where the last row came from.
+    /// Index of the stream that produced the last row.
     last: usize,
 }
 
 impl Streams {
-    /// One more.
+    /// Adds a shard's stream.
     pub(super) fn add(&mut self, shard: ShardId, stream: RowStream) {
         self.all.push((shard, stream));
     }
 
-    /// How many there are.
+    /// Returns the number of streams.
     pub(super) fn len(&self) -> usize {
         self.all.len()
     }
 
-    /// The shard and the answer of number `n`.
+    /// Returns stream `n` and its shard.
     pub(super) fn get(&self, n: usize) -> (ShardId, &RowStream) {
         let (shard, stream) = &self.all[n];
         (*shard, stream)
     }
 
-    /// Warnings of those that have ended.
+    /// Returns the total warning count of the streams that have ended.
     pub(super) fn warnings(&self) -> u32 {
         let ends = self.all.iter().filter_map(|(_, s)| match s.end() {
             Some(StreamEnd::Rows(end)) => Some(u32::from(end.warnings)),
@@ -50,12 +50,12 @@ impl Streams {
         ends.sum()
     }
 
-    /// Reads on to the columns of number `n`.
+    /// Reads the column definitions of stream `n`.
     pub(super) async fn open(
         &mut self,
         n: usize,
         conns: &mut impl ServerConns,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let (shard, stream) = &mut self.all[n];
         stream.open(conns.server_conn(*shard)?).await?;
         match stream.end() {
@@ -64,24 +64,25 @@ impl Streams {
         }
     }
 
-    /// Reads an answer to its end; what comes is dropped.
+    /// Reads stream `n` to its end, discarding the rows.
     pub(super) async fn drain(
         &mut self,
         n: usize,
         conns: &mut impl ServerConns,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let (shard, stream) = &mut self.all[n];
         let conn = conns.server_conn(*shard)?;
         while stream.next(conn).await? {}
         Ok(())
     }
 
-    /// The next row of number `n`, if it has come.
+    /// Advances stream `n` without waiting. Returns `None` if no row has arrived yet, `Some(false)` at the
+    /// end.
     pub(super) async fn try_next_of(
         &mut self,
         n: usize,
         conns: &mut impl ServerConns,
-    ) -> Result<Option<bool>, Stop> {
+    ) -> Result<Option<bool>, ExecError> {
         let (shard, stream) = &mut self.all[n];
         let conn = conns.server_conn(*shard)?;
         match poll_fn(|cx| Poll::Ready(stream.poll_next(cx, conn))).await {
@@ -92,12 +93,12 @@ impl Streams {
         }
     }
 
-    /// The next row of number `n`; false at its end. An answer that is an error is this one's.
+    /// Advances stream `n`; returns false at its end. An ERR packet from the shard becomes the error.
     pub(super) async fn next_of(
         &mut self,
         n: usize,
         conns: &mut impl ServerConns,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, ExecError> {
         let (shard, stream) = &mut self.all[n];
         let more = stream.next(conns.server_conn(*shard)?).await?;
         if !more {
@@ -106,18 +107,18 @@ impl Streams {
         Ok(more)
     }
 
-    /// Moves whichever has a row to it; `None` when all are over.
+    /// Advances any stream that has a row and returns its index, or `None` when all have ended.
     pub(super) async fn next_of_any(
         &mut self,
         conns: &mut impl ServerConns,
-    ) -> Result<Option<usize>, Stop> {
-        // Nearly always there is something: no timer is made then.
+    ) -> Result<Option<usize>, ExecError> {
+        // A row is nearly always ready, which avoids creating a timer.
         if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(self.poll_any(cx, conns))).await {
             return done;
         }
         loop {
             let next = poll_fn(|cx| self.poll_any(cx, conns));
-            if let Ok(done) = tokio::time::timeout(LOOK, next).await {
+            if let Ok(done) = tokio::time::timeout(HEALTH_POLL, next).await {
                 return done;
             }
             for (shard, _) in self.all.iter().filter(|(_, s)| s.end().is_none()) {
@@ -132,7 +133,7 @@ impl Streams {
         &mut self,
         cx: &mut Context<'_>,
         conns: &mut impl ServerConns,
-    ) -> Poll<Result<Option<usize>, Stop>> {
+    ) -> Poll<Result<Option<usize>, ExecError>> {
         let (count, mut waits) = (self.all.len(), false);
         for n in (self.last..count).chain(0..self.last) {
             let (shard, stream) = &mut self.all[n];
@@ -163,15 +164,15 @@ impl Streams {
         }
     }
 
-    /// What ended without rows where rows were due is an error.
-    fn check_end(&self, n: usize, conns: &mut impl ServerConns) -> Result<(), Stop> {
+    /// Fails if stream `n` ended with an error or without a result set.
+    fn check_end(&self, n: usize, conns: &mut impl ServerConns) -> Result<(), ExecError> {
         let (shard, stream) = &self.all[n];
         match stream.end() {
             Some(StreamEnd::Rows(_)) => Ok(()),
-            Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
             _ => Err(conns
                 .server_conn(*shard)?
-                .broken("a SELECT without rows")
+                .broken("a SELECT without a result set")
                 .into()),
         }
     }

@@ -1,7 +1,7 @@
-//! Which temporary tables a session has: its connections are asked.
+//! Detects a session's temporary tables by querying its connections.
 
 use super::Run;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
 use router::Plan;
@@ -9,17 +9,17 @@ use shard::ShardError;
 use sql::ObjectName;
 use sql::ddl::Ddl;
 
-/// Errors of a statement that was ended, or ran out of time or memory, before it had an answer.
+/// Errors of a statement that was killed, or ran out of time or memory, before it had a result.
 const INTERRUPTED: [u16; 8] = [1037, 1041, 1053, 1290, 1317, 1927, 1969, 3024];
 
-/// The shards where the session may have temporary tables.
-pub(crate) fn homes(s: &Session) -> Vec<ShardId> {
+/// Returns the shards on which the session may have temporary tables.
+pub(crate) fn owning_shards(s: &Session) -> Vec<ShardId> {
     let all = s.branches.iter().filter(|b| b.pins.may_have_tables());
     all.map(|b| b.shard).collect()
 }
 
-/// The tables that are there already if the statement makes sense.
-pub(crate) fn named(ddl: &Ddl) -> Vec<&ObjectName> {
+/// Returns the tables that must already exist for a DDL statement to succeed.
+pub(crate) fn existing_tables(ddl: &Ddl) -> Vec<&ObjectName> {
     match ddl {
         Ddl::DropTable { tables, .. } => tables.iter().collect(),
         Ddl::RenameTable { pairs, .. } => pairs.iter().map(|(from, _)| from).collect(),
@@ -32,21 +32,21 @@ pub(crate) fn named(ddl: &Ddl) -> Vec<&ObjectName> {
     }
 }
 
-/// Who may write may make temporary tables, and change them: `refused` stays unless the statement is about
-/// such tables alone, and one connection has all of the session's.
-pub(crate) async fn authorize_own(
+/// Lets a user with write privileges alter temporary tables. Returns `refused` unless the statement affects
+/// only temporary tables and all of the session's are on one connection.
+pub(crate) async fn authorize_temporary(
     s: &mut Session,
     run: Run<'_>,
-    refused: Stop,
-) -> Result<(), Stop> {
+    refused: ExecError,
+) -> Result<(), ExecError> {
     let tables = match &run.plan.plan {
         Plan::Ddl(d) => match &d.ddl {
             Ddl::CreateTable(_) => Vec::new(),
-            // MySQL renames permanent tables alone; a later pair may mean one that is uncovered by then.
+            // MySQL renames only permanent tables, and a later pair may name one that is no longer shadowed.
             Ddl::RenameTable { pairs, .. } if pairs.len() > 1 || !s.worker.flavor.get().mariadb => {
                 Vec::new()
             }
-            other => named(other),
+            other => existing_tables(other),
         },
         _ => Vec::new(),
     };
@@ -54,65 +54,65 @@ pub(crate) async fn authorize_own(
     if tables.is_empty() || s.client.authorize(run.catalog, &needed).is_err() {
         return Err(refused);
     }
-    let [home] = homes(s)[..] else {
+    let [owner] = owning_shards(s)[..] else {
         return Err(refused);
     };
     for table in tables {
-        if definition(s, home, table).await?.is_none() {
+        if definition(s, owner, table).await?.is_none() {
             return Err(refused);
         }
     }
     Ok(())
 }
 
-/// The definition of a table, if it is a temporary one.
+/// Returns a table's definition if it is a temporary table.
 pub(crate) async fn definition(
     s: &mut Session,
     shard: ShardId,
     table: &ObjectName,
-) -> Result<Option<String>, Stop> {
+) -> Result<Option<String>, ExecError> {
     let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
     acquired.await?;
-    definition_there(s, shard, table).await
+    read_definition(s, shard, table).await
 }
 
-/// The same on a connection as the session left it; the table has its database.
-async fn definition_there(
+/// Like [`definition`], but uses the connection in its current state. `table` must include its database.
+async fn read_definition(
     s: &mut Session,
     shard: ShardId,
     table: &ObjectName,
-) -> Result<Option<String>, Stop> {
+) -> Result<Option<String>, ExecError> {
     let conn = s.branches.held(shard)?.conn()?;
     match conn.table_definition(&table.quoted()).await {
         Ok(text) => {
             Ok(schema::shown::is_temporary_table(&text).then(|| schema::with_backticks(text)))
         }
-        // Taken for "no temporary table", it would turn the statement on the permanent one.
+        // Treating this as "not temporary" would direct the statement at the permanent table.
         Err(ShardError::Server { err, .. }) if INTERRUPTED.contains(&err.code) => {
-            Err(Stop::Server(err))
+            Err(ExecError::Server(err))
         }
         Err(ShardError::Server { .. }) => Ok(None),
         Err(e) => Err(s.branches.lost(shard, e).await),
     }
 }
 
-/// A temporary table hides the permanent one of its name, also one that another session made later. A
-/// statement that does not run beside it, with all its tables, would reach that.
-pub(crate) async fn check_hidden(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
-    for home in homes(s) {
-        check_hidden_on(s, home, run).await?;
+/// Refuses a statement that would bypass a temporary table. A temporary table shadows the permanent table of
+/// the same name, even one created later, but only if all the statement's tables are on its shard.
+pub(crate) async fn check_shadowed(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    for owner in owning_shards(s) {
+        check_shadowed_on(s, owner, run).await?;
     }
     Ok(())
 }
 
-async fn check_hidden_on(s: &mut Session, home: ShardId, run: Run<'_>) -> Result<(), Stop> {
-    let is_home = |name: &TableName| {
+async fn check_shadowed_on(s: &mut Session, owner: ShardId, run: Run<'_>) -> Result<(), ExecError> {
+    let is_on_owner = |name: &TableName| {
         let table = run.catalog.table(&name.database, &name.table);
         table.is_some_and(
-            |t| matches!(t.placement, Placement::Single(s) | Placement::View(s) if s == home),
+            |t| matches!(t.placement, Placement::Single(s) | Placement::View(s) if s == owner),
         )
     };
-    if run.plan.tables.iter().all(is_home) {
+    if run.plan.tables.iter().all(is_on_owner) {
         return Ok(());
     }
     for name in run.plan.tables.iter() {
@@ -120,9 +120,9 @@ async fn check_hidden_on(s: &mut Session, home: ShardId, run: Run<'_>) -> Result
             database: Some(name.database.clone()),
             name: name.table.clone(),
         };
-        // It only looks: the shard must not become a part of the transaction for that.
-        if definition_there(s, home, &object).await?.is_some() {
-            return Err(DdlError::TemporaryApart.into());
+        // This is only a check, so the shard must not join the transaction.
+        if read_definition(s, owner, &object).await?.is_some() {
+            return Err(DdlError::TemporaryTableShard.into());
         }
     }
     Ok(())

@@ -1,44 +1,46 @@
-//! Texts beyond ASCII as keys under collations that fold: a server says once how it weighs each.
+//! Fetches collation weights for non-ASCII string sharding keys under case- or accent-insensitive collations.
+//! A server is queried once per string.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId};
-use router::args::text_keys::{Canonical, Folded};
-use schema::weights::{self, ASKED_MAX};
+use router::args::text_keys::{CanonicalForm, CollatedText};
+use schema::weights::{self, WEIGHT_BATCH_MAX};
 use std::collections::HashMap;
 
-/// Asks about the texts that routing has missed; true if there were any, so that it is worth another look.
-/// Where no server answers, they stay unknown: reads then ask every shard, and changes say what is missing.
-pub(super) async fn learn(worker: &Worker, catalog: &Catalog, first: ShardId) -> bool {
+/// Fetches the weights that routing lacked. Returns true if any were fetched, so that routing should be
+/// retried. If no server responds, they stay unknown: reads then go to every shard, and writes fail with an
+/// error.
+pub(super) async fn fetch_missing(worker: &Worker, catalog: &Catalog, first: ShardId) -> bool {
     let missing = worker.text_keys.take_missing();
     if missing.is_empty() {
         return false;
     }
-    let mut of_collation: HashMap<Box<str>, Vec<Box<[u8]>>> = HashMap::new();
+    let mut by_collation: HashMap<Box<str>, Vec<Box<[u8]>>> = HashMap::new();
     for (collation, text) in missing {
-        of_collation.entry(collation).or_default().push(text);
+        by_collation.entry(collation).or_default().push(text);
     }
     let others = catalog.shards.keys().copied();
     let shards = std::iter::once(first).chain(others.filter(|o| *o != first));
     for shard in shards {
-        match ask_all(worker, shard, &of_collation).await {
+        match fetch_all(worker, shard, &by_collation).await {
             Ok(()) => return true,
-            Err(stop) => tracing::debug!(?stop, "no weights of texts from a shard"),
+            Err(stop) => tracing::debug!(?stop, "failed to fetch collation weights from a shard"),
         }
     }
     false
 }
 
-async fn ask_all(
+async fn fetch_all(
     worker: &Worker,
     shard: ShardId,
-    of_collation: &HashMap<Box<str>, Vec<Box<[u8]>>>,
-) -> Result<(), Stop> {
-    for (collation, texts) in of_collation {
-        for some in texts.chunks(ASKED_MAX) {
-            let canonical = ask(worker, shard, collation, some).await?;
-            for (text, canonical) in some.iter().zip(canonical) {
-                let key: Folded = (collation.clone(), text.clone());
+    by_collation: &HashMap<Box<str>, Vec<Box<[u8]>>>,
+) -> Result<(), ExecError> {
+    for (collation, texts) in by_collation {
+        for chunk in texts.chunks(WEIGHT_BATCH_MAX) {
+            let canonical = fetch_weights(worker, shard, collation, chunk).await?;
+            for (text, canonical) in chunk.iter().zip(canonical) {
+                let key: CollatedText = (collation.clone(), text.clone());
                 worker.text_keys.learn(key, canonical);
             }
         }
@@ -46,12 +48,12 @@ async fn ask_all(
     Ok(())
 }
 
-async fn ask(
+async fn fetch_weights(
     worker: &Worker,
     shard: ShardId,
     collation: &str,
     texts: &[Box<[u8]>],
-) -> Result<Vec<Canonical>, Stop> {
+) -> Result<Vec<CanonicalForm>, ExecError> {
     let pool = worker.pool(shard)?;
     let mut lease = pool.lease(Default::default(), &worker.fresh, None).await?;
     let conn = lease.conn()?;

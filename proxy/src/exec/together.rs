@@ -1,118 +1,118 @@
-//! Statements of several shards, whose answers the proxy puts together. What it works on them itself is
-//! timed: that is no shard's fault.
+//! Runs cross-shard operators, whose results the proxy combines. The proxy's own processing time is measured
+//! separately, so that it is not attributed to a shard.
 
-use super::merge::Merged;
+use super::merge::MergeOutcome;
 use super::write::Write;
 use super::{
     Run, any_shard, gather, key_moves, leased, lock_by_keys, lock_everywhere, merge, partial,
     scatter, snapshot, stage, write,
 };
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::{AvailabilityError, Cause, ReadError};
-use router::{Forward, Operator};
+use router::{QueryPlan, Operator};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-/// Runs an operator that has several shards.
-pub(super) async fn run(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
-    let is_cut =
+/// Runs a cross-shard operator.
+pub(super) async fn run(s: &mut Session, f: &QueryPlan, operator: Operator, run: Run<'_>) -> ExecResult {
+    let has_snapshot =
         s.client.transactions.consistent_read && snapshot::open_for_read(s, f, run).await?;
-    let (done, worked) = match key_moves::begin(s, (f, &operator), run).await {
-        Ok(()) => timed(of_several(s, f, operator, run)).await,
+    let (done, busy) = match key_moves::begin(s, (f, &operator), run).await {
+        Ok(()) => timed(run_operator(s, f, operator, run)).await,
         Err(stop) => (Err(stop), Duration::ZERO),
     };
     key_moves::end(s, &done).await;
-    s.branches.merged += worked;
-    if is_cut {
-        // It has changed nothing, and an error of COMMIT could not follow its rows.
+    s.branches.merged += busy;
+    if has_snapshot {
+        // The transaction changed nothing, and a COMMIT error could not follow the rows anyway.
         s.branches.rollback_all().await;
     }
     done
 }
 
-/// How long `work` itself runs, without what it waits for.
+/// Runs `work` and measures the time spent polling it, which excludes waits.
 async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
-    let (mut work, mut worked) = (pin!(work), Duration::ZERO);
+    let (mut work, mut busy) = (pin!(work), Duration::ZERO);
     let done = poll_fn(|cx| {
         let began = Instant::now();
         let polled = work.as_mut().poll(cx);
-        worked += began.elapsed();
+        busy += began.elapsed();
         polled
     });
-    (done.await, worked)
+    (done.await, busy)
 }
 
-/// Some locking reads run on copies only to lock less, and do without where the binary log forbids them.
-/// Nothing was read by then.
-fn without_copies(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option<Operator> {
-    let Err(Stop::Error(error)) = done else {
+/// Routes again without a gather if the binlog format forbids one. Some locking reads gather only to lock
+/// fewer rows. Nothing has been read at that point.
+fn route_without_gather(s: &Session, f: &QueryPlan, done: &ExecResult, run: Run<'_>) -> Option<Operator> {
+    let Err(ExecError::Error(error)) = done else {
         return None;
     };
-    if !matches!(error.cause(), Cause::Read(ReadError::GatherLogged { .. })) {
+    if !matches!(error.cause(), Cause::Read(ReadError::GatherBinlogFormat { .. })) {
         return None;
     }
     let mut cx = run.route_context(s);
-    cx.session.has_no_copies = true;
+    cx.session.gather_unavailable = true;
     f.route(&cx).ok().filter(|o| {
         !matches!(
             o,
-            Operator::Gather(_) | Operator::Partial(_) | Operator::Resolve(_) | Operator::Find(_)
+            Operator::Gather(_) | Operator::Partial(_) | Operator::Resolve(_) | Operator::Lookup(_)
         )
     })
 }
 
-async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
+async fn run_operator(s: &mut Session, f: &QueryPlan, operator: Operator, run: Run<'_>) -> ExecResult {
     match operator {
-        Operator::Resolve(both) => Box::pin(of_several(s, f, both.1, run)).await,
-        Operator::Find(both) => Box::pin(of_several(s, f, both.1, run)).await,
+        Operator::Resolve(both) => Box::pin(run_operator(s, f, both.1, run)).await,
+        Operator::Lookup(both) => Box::pin(run_operator(s, f, both.1, run)).await,
         Operator::Gather(route) => {
             let done = gather::run(s, &route, run).await;
-            match without_copies(s, f, &done, run) {
-                Some(other) => Box::pin(of_several(s, f, other, run)).await,
+            match route_without_gather(s, f, &done, run) {
+                Some(other) => Box::pin(run_operator(s, f, other, run)).await,
                 None => done,
             }
         }
         Operator::Stage(route) => stage::run(s, &route, run).await,
         Operator::Scatter(shards) => scatter::run(s, &shards, run).await,
         operator @ (Operator::Merge(_) | Operator::Partial(_)) => {
-            if !run.plan.is_unfit_to_merge.get() {
+            if !run.plan.is_unmergeable.get() {
                 let merged = match &operator {
                     Operator::Partial(route) => partial::run(s, route, run).await?,
                     Operator::Merge(route) => merge::run(s, route, run).await?,
-                    _ => Merged::NotThisTime,
+                    _ => MergeOutcome::Declined,
                 };
                 match merged {
-                    Merged::Done(outcome) => return Ok(*outcome),
-                    Merged::NoRows(shard) => {
+                    MergeOutcome::Done(outcome) => return Ok(*outcome),
+                    MergeOutcome::NoRows(shard) => {
                         key_moves::check(s)?;
                         return leased::run(s, shard, f.pin, run).await;
                     }
-                    Merged::Unfit => run.plan.is_unfit_to_merge.set(true),
-                    Merged::NotThisTime => {}
+                    MergeOutcome::Unsupported => run.plan.is_unmergeable.set(true),
+                    MergeOutcome::Declined => {}
                 }
             }
-            // Nobody waits for connections while holding others that nothing keeps.
+            // Never wait for connections while holding idle ones.
             s.branches.release_idle();
-            match f.route_together(&run.route_context(s))? {
+            match f.route_by_gather(&run.route_context(s))? {
                 Operator::Gather(route) => gather::run(s, &route, run).await,
                 _ => Err(AvailabilityError::Disconnected.into()),
             }
         }
         Operator::Write(shards) => {
-            let write = Write::same(&shards, leased::request(s, run), false, f.traits);
+            let write = Write::same(&shards, leased::request(s, run), false, f.flags);
             let (outcome, _) = write::run(s, write, run.more).await?;
             Ok(Outcome {
-                // A shard's own id is not the statement's.
+                // A shard's local insert id is not the statement's.
                 insert_id: None,
                 ..outcome
             })
         }
         Operator::Replicate(shards) => {
-            let write = Write::same(&shards, leased::request(s, run), true, f.traits);
+            let write = Write::same(&shards, leased::request(s, run), true, f.flags);
             Ok(write::run(s, write, run.more).await?.0)
         }
-        Operator::LockEverywhere(shards) => lock_everywhere::run(s, &shards, run).await,
+        Operator::LockAllShards(shards) => lock_everywhere::run(s, &shards, run).await,
         Operator::LockByKeys(route) => Box::pin(lock_by_keys::run(s, &route, run)).await,
         Operator::One(shard) => leased::run(s, shard, f.pin, run).await,
         Operator::Any => {

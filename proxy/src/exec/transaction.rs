@@ -1,20 +1,21 @@
-//! Transaction control: branches open when a shard is first touched, and end together.
+//! Transaction control statements. A branch opens when its shard is first used, and all branches end
+//! together.
 
 pub(crate) use super::commit::commit_all;
 use super::{Run, lock_tables, snapshot};
-use crate::session::transaction::{Open, Transaction};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::transaction::{OpenTransaction, Transaction};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::SameName;
 use errors::TransactionError;
 use shard::{Begin, NextTransaction, ServerConn, ShardError};
 use sql::transaction::{Completion, Transaction as Statement};
 use wire::reply::OkPacket;
 
-/// Savepoints of one transaction.
+/// Maximum number of savepoints per transaction.
 const SAVEPOINTS_MAX: usize = 1_000;
 
-/// Runs a statement of transaction control.
-pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> Done {
+/// Runs a transaction control statement.
+pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> ExecResult {
     let mut outcome = Outcome::nothing();
     match t {
         Statement::Begin {
@@ -40,14 +41,14 @@ pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> Done {
         }
         Statement::Savepoint(name) => savepoint(s, name).await?,
         Statement::RollbackTo(name) => {
-            let kept = find_savepoint(s, name).await?;
+            let index = find_savepoint(s, name).await?;
             on_open_branches(s, async |conn| conn.rollback_to(name).await).await?;
-            truncate_savepoints(s, kept + 1);
+            truncate_savepoints(s, index + 1);
         }
         Statement::Release(name) => {
-            let kept = find_savepoint(s, name).await?;
+            let index = find_savepoint(s, name).await?;
             on_open_branches(s, async |conn| conn.release_savepoint(name).await).await?;
-            truncate_savepoints(s, kept);
+            truncate_savepoints(s, index);
         }
         // Refused by the planner.
         Statement::Xa => {}
@@ -61,8 +62,8 @@ async fn begin(
     snapshot: bool,
     read_only: Option<bool>,
     run: Run<'_>,
-) -> Result<(), Stop> {
-    // What SET TRANSACTION says is of the one that begins now.
+) -> Result<(), ExecError> {
+    // A preceding SET TRANSACTION applies to the transaction that begins now.
     let next = s.branches.next.take();
     let next = next.filter(|_| !s.branches.in_transaction());
     commit_all(s).await?;
@@ -73,18 +74,18 @@ async fn begin(
         snapshot: snapshot || s.client.transactions.consistent_read,
         read_only,
     };
-    s.branches.transaction = Transaction::Open(Open::by(begin));
+    s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
     match begin.snapshot {
-        // It is taken when the statement says so, not when a shard is first read.
+        // The snapshot is taken now, not when a shard is first read.
         true => Box::pin(snapshot::open(s, run)).await,
         false => Ok(()),
     }
 }
 
-/// With autocommit off, the first statement on tables begins a transaction; `shardwright_consistent_read`
-/// has it begin with one moment of all shards.
+/// Begins the implicit transaction of `autocommit=0` with a consistent snapshot of all shards, as
+/// `shardwright_consistent_read` requires.
 #[cold]
-pub(super) async fn begin_consistently(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
+pub(super) async fn begin_with_snapshot(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
     if s.client.settings.autocommit || s.branches.in_transaction() {
         return Ok(());
     }
@@ -92,33 +93,34 @@ pub(super) async fn begin_consistently(s: &mut Session, run: Run<'_>) -> Result<
         snapshot: true,
         read_only: None,
     };
-    s.branches.transaction = Transaction::Open(Open::by(begin));
+    s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
     snapshot::open(s, run).await
 }
 
-/// AND CHAIN begins the next transaction as the one that has ended, SET TRANSACTION included.
+/// Applies AND CHAIN and RELEASE. A chained transaction has the same characteristics as the one that ended,
+/// including those of SET TRANSACTION.
 fn complete(
     s: &mut Session,
     c: Completion,
-    (open, next): (Option<Open>, Option<NextTransaction>),
+    (open, next): (Option<OpenTransaction>, Option<NextTransaction>),
     outcome: &mut Outcome,
 ) {
     if c.chain {
         s.branches.next = next;
         let begin = open.map_or_else(Begin::default, |o| o.begin);
-        s.branches.transaction = Transaction::Open(Open::by(begin));
+        s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
     }
     outcome.release = c.release;
 }
 
-/// Runs something on each open branch; what fails ends the transaction.
+/// Runs a command on each open branch. A failure aborts the transaction.
 async fn on_open_branches(
     s: &mut Session,
     run: impl AsyncFn(&mut ServerConn) -> Result<(), ShardError>,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     let mut done = Ok(());
     for branch in s.branches.iter_mut().filter(|b| b.open) {
-        done = match branch.clean() {
+        done = match branch.idle_conn() {
             Ok(conn) => run(conn).await,
             Err(e) => Err(e),
         };
@@ -132,23 +134,23 @@ async fn on_open_branches(
     }
 }
 
-/// Goes back to a savepoint of the proxy's own, and forgets it.
-pub(crate) async fn back_to_savepoint(s: &mut Session, name: &str) -> Result<(), Stop> {
-    let kept = find_savepoint(s, name).await?;
+/// Rolls back to an internal savepoint and forgets it.
+pub(crate) async fn rollback_to_savepoint(s: &mut Session, name: &str) -> Result<(), ExecError> {
+    let index = find_savepoint(s, name).await?;
     on_open_branches(s, async |conn| conn.rollback_to(name).await).await?;
-    truncate_savepoints(s, kept);
+    truncate_savepoints(s, index);
     Ok(())
 }
 
-/// Forgets a savepoint of the proxy's own; the next of its name takes its place on the shards.
-pub(crate) async fn forget_savepoint(s: &mut Session, name: &str) -> Result<(), Stop> {
-    let kept = find_savepoint(s, name).await?;
-    truncate_savepoints(s, kept);
+/// Forgets an internal savepoint. On the shards it remains until the next one of that name replaces it.
+pub(crate) async fn forget_savepoint(s: &mut Session, name: &str) -> Result<(), ExecError> {
+    let index = find_savepoint(s, name).await?;
+    truncate_savepoints(s, index);
     Ok(())
 }
 
 /// Sets a savepoint on every branch.
-pub(crate) async fn savepoint(s: &mut Session, name: &str) -> Result<(), Stop> {
+pub(crate) async fn savepoint(s: &mut Session, name: &str) -> Result<(), ExecError> {
     if !s.branches.in_transaction() && s.client.settings.autocommit {
         return Ok(());
     }
@@ -161,7 +163,7 @@ pub(crate) async fn savepoint(s: &mut Session, name: &str) -> Result<(), Stop> {
         }
         .into());
     }
-    // It travels with the next request of each branch: nothing happens there before.
+    // The savepoint is sent with each branch's next request; nothing happens there before that.
     for branch in s.branches.iter_mut().filter(|b| b.open) {
         branch.conn()?.plan_transaction_savepoint(name);
     }
@@ -172,8 +174,8 @@ pub(crate) async fn savepoint(s: &mut Session, name: &str) -> Result<(), Stop> {
     Ok(())
 }
 
-/// A savepoint's place in the list.
-async fn find_savepoint(s: &mut Session, name: &str) -> Result<usize, Stop> {
+/// Returns a savepoint's index in the list, or an error if it does not exist.
+async fn find_savepoint(s: &mut Session, name: &str) -> Result<usize, ExecError> {
     s.branches.check_aborted().await?;
     let known = s.branches.transaction.savepoints();
     let at = known.and_then(|list| list.iter().position(|s| s.is_name(name)));

@@ -1,5 +1,5 @@
-//! Queries on tables of the database `shardwright`: what the proxies know becomes rows in the places of the
-//! tables, and a shard's server does the rest.
+//! Queries on the virtual tables of the `shardwright` database. The proxies' data is embedded as derived
+//! tables, and a shard runs the query.
 
 mod cell;
 pub(crate) mod columns;
@@ -8,65 +8,65 @@ mod rows;
 use self::cell::{Cell, Rows};
 use self::columns::Columns;
 use super::Run;
-use super::stand_in::{Place, text_with};
-use crate::session::{Session, Stop};
-use errors::RightsError;
-use peers::Whose;
+use super::stand_in::{Substitution, substitute_tables};
+use crate::session::{Session, ExecError};
+use errors::PrivilegeError;
+use peers::SessionScope;
 use router::listing;
 use router::virtual_tables::{VirtualName, VirtualTable};
 use sql::ident::quote_string;
 
-/// The query with the rows in the places of the tables.
-pub(super) async fn text(
+/// Returns the query with each virtual table replaced by its rows.
+pub(super) async fn rewrite_query(
     s: &mut Session,
     names: &[VirtualName],
     run: Run<'_>,
-) -> Result<Vec<u8>, Stop> {
-    let whose = s.client.may_watch(run.catalog)?;
+) -> Result<Vec<u8>, ExecError> {
+    let visibility = s.client.view_scope(run.catalog)?;
     let raw = s.client.settings.mode.no_backslash_escapes;
     let mariadb = s.worker.flavor.get().mariadb;
     let mut known: Vec<(VirtualTable, String)> = Vec::new();
-    let mut places = Vec::new();
+    let mut substitutions = Vec::new();
     for name in names {
         let query = match known.iter().find(|(table, _)| *table == name.table) {
             Some((_, query)) => query.clone(),
             None => {
-                check(&whose, name.table)?;
-                let rows = rows::of(s, name.table, &whose, run.catalog).await?;
-                let query = query(columns::of(name.table), &rows, raw, mariadb);
+                check_access(&visibility, name.table)?;
+                let rows = rows::of(s, name.table, &visibility, run.catalog).await?;
+                let query = rows_query(columns::of(name.table), &rows, raw, mariadb);
                 known.push((name.table, query.clone()));
                 query
             }
         };
-        places.push(Place {
+        substitutions.push(Substitution {
             tokens: name.tokens.clone(),
             name: name.table.name(),
             role: name.role,
             rows: query,
         });
     }
-    Ok(text_with(places, run))
+    Ok(substitute_tables(substitutions, run))
 }
 
-/// Who may not see everything sees what is their own, where a row is somebody's.
-fn check(whose: &Whose, table: VirtualTable) -> Result<(), RightsError> {
-    match (whose, table) {
-        (Whose::Anybodys, _) | (_, VirtualTable::Sessions | VirtualTable::SlowLog) => Ok(()),
-        (Whose::User(user), _) => Err(RightsError::OwnRowsAlone {
+/// Limits a user who may not see everything to the tables whose rows belong to a user.
+fn check_access(visibility: &SessionScope, table: VirtualTable) -> Result<(), PrivilegeError> {
+    match (visibility, table) {
+        (SessionScope::All, _) | (_, VirtualTable::Sessions | VirtualTable::SlowLog) => Ok(()),
+        (SessionScope::User(user), _) => Err(PrivilegeError::VirtualTableDenied {
             table: table.name(),
             user: user.clone(),
         }),
     }
 }
 
-/// A query that gives the rows.
-fn query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String {
+/// Builds a query that returns the rows.
+fn rows_query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String {
     let cell = |cell: &Cell| match cell {
         Cell::Text(text) => quote_string(text, raw),
         Cell::Number(n) => n.to_string(),
-        // A moment as a server keeps one, so that it can be compared and added to.
-        Cell::Moment(ms) => {
-            let text = stats::Moment(*ms).to_string();
+        // Use the server's temporal type, so that comparisons and date arithmetic work.
+        Cell::Timestamp(ms) => {
+            let text = stats::UtcTimestamp(*ms).to_string();
             format!(
                 "TIMESTAMP({})",
                 quote_string(&text[..23].replace('T', " "), raw)
@@ -85,11 +85,11 @@ fn query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String {
         let nothing = vec![Cell::Null; columns.len()];
         return format!("{} LIMIT 0", named(&nothing));
     };
-    // One UNION, however many there are: parsers and servers nest them.
+    // Use a single UNION for any number of rows: parsers and servers nest each one.
     let row = |cells: &Vec<Cell>| {
         let cells: Vec<_> = cells.iter().map(cell).collect();
-        let of_mysql = if mariadb { "" } else { "ROW" };
-        format!("{of_mysql}({})", cells.join(", "))
+        let keyword = if mariadb { "" } else { "ROW" };
+        format!("{keyword}({})", cells.join(", "))
     };
     let others: Vec<_> = others.iter().map(row).collect();
     match others.is_empty() {

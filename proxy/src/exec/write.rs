@@ -1,47 +1,47 @@
-//! A write on several shards: all parts succeed, or nothing stays.
+//! Atomic cross-shard writes: either all parts succeed or all are rolled back.
 
-use super::leased::Answered;
+use super::leased::ResponseInfo;
 use super::request::Request;
 use super::{key_moves, row_locks, row_numbers, transaction};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::transaction::Transaction;
-use crate::session::waiting::{Ending, unless_ended};
-use crate::session::{Outcome, Session, Stop, err_packet};
+use crate::session::waiting::{StatementCanceller, cancellable};
+use crate::session::{Outcome, Session, ExecError, err_packet};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{TransactionError, WriteError};
-use router::Traits;
+use router::StatementFlags;
 use router::plan::insert::ExistingRows;
 use shard::ShardError;
-use shard::conn::ServerAnswer;
+use shard::conn::ServerResponse;
 use smallvec::SmallVec;
 use std::ops::Range;
 use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
 
-/// Savepoint around a statement that writes several shards. It is not released: the next statement's takes
-/// its place, and nothing goes back to one that is not its own.
+/// The savepoint set before a cross-shard write. It is never released: the next statement's replaces it, and
+/// a statement rolls back only to its own.
 const STATEMENT_SAVEPOINT: &str = "__shardwright_statement";
 
 /// ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION.
 const READ_ONLY: u16 = 1792;
 
-/// Errors that are not about the statement: a lock wait, a deadlock, KILL, and max_statement_time.
-pub(super) const CUT_SHORT: [u16; 4] = [1205, 1213, 1317, 1969];
+/// Errors that interrupt a statement but are not caused by it: lock wait timeout, deadlock, KILL and
+/// `max_statement_time`.
+pub(super) const INTERRUPTIONS: [u16; 4] = [1205, 1213, 1317, 1969];
 
-/// What a server counts as a duplicate among rows that it inserts (mysql_insert of MariaDB's
-/// sql_insert.cc).
+/// Which inserted rows a server counts as duplicates (`mysql_insert` in MariaDB's `sql_insert.cc`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Duplicates {
-    /// Rows that replaced or changed one.
+    /// Rows that replaced or updated an existing row.
     Changed,
-    /// IGNORE: rows that came to nothing.
+    /// Rows skipped by IGNORE.
     Ignored,
 }
 
 impl Duplicates {
-    /// Those of a statement with IGNORE, or without.
+    /// Returns the rule for a statement with or without IGNORE.
     pub(super) fn of(ignores: bool) -> Self {
         match ignores {
             true => Self::Ignored,
@@ -52,32 +52,33 @@ impl Duplicates {
 
 /// A write to several shards.
 pub(crate) struct Write {
-    /// What goes where, ascending by shard.
+    /// The request for each shard, in ascending shard order.
     pub parts: Vec<(ShardId, Request)>,
-    /// Every shard does the same: the effects are counted once.
+    /// Every shard performs the same write, so its effects are counted once.
     pub replicated: bool,
-    /// The insert id that the client is given, if rows are inserted; where all shards do the same, it is
-    /// what they say.
+    /// The insert id to report if any row is inserted. Without one, a replicated write reports the shards'
+    /// id.
     pub insert_id: Option<u64>,
-    /// What the statement asks of its connections.
-    pub traits: Traits,
-    /// Several rows are inserted: the client is told how many in all.
+    /// The statement's requirements for its connections.
+    pub flags: StatementFlags,
+    /// Set for a multi-row INSERT, whose response reports the total row counts.
     pub inserts: Option<Duplicates>,
-    /// Places that the rows of each part have in the statement, from 0; none where parts have no rows.
+    /// For each part, the zero-based positions of its rows in the statement. Empty if the parts carry no
+    /// rows.
     pub rows: Vec<Vec<usize>>,
-    /// Seconds since the epoch for NOW() and defaults, so that all shards agree.
+    /// Unix time in seconds for NOW() and column defaults, so that all shards agree.
     pub timestamp: Option<String>,
-    /// Rows that must be there, and are locked first.
+    /// Rows that must exist; they are locked first.
     pub existing: Vec<ExistingRows>,
 }
 
 impl Write {
-    /// The same request on each shard.
+    /// Creates a write that sends the same request to each shard.
     pub(crate) fn same(
         shards: &[ShardId],
         request: Request,
         replicated: bool,
-        traits: Traits,
+        flags: StatementFlags,
     ) -> Self {
         Self {
             parts: shards.iter().map(|s| (*s, request.clone())).collect(),
@@ -85,18 +86,18 @@ impl Write {
             insert_id: None,
             inserts: None,
             rows: Vec::new(),
-            traits,
+            flags,
             timestamp: now_text(),
             existing: Vec::new(),
         }
     }
 
-    /// The row that a text of part `n` is about, as the statement counts.
-    fn put_right(&self, n: usize, text: &mut String) -> Option<usize> {
-        row_numbers::put_right(text, self.rows.get(n)?)
+    /// Rewrites the row number in a message of part `n` to the statement's numbering, and returns it.
+    fn renumber(&self, n: usize, text: &mut String) -> Option<usize> {
+        row_numbers::renumber(text, self.rows.get(n)?)
     }
 
-    /// True if each shard goes through rows of its own, and counts them.
+    /// Returns true if each shard scans and numbers its own rows.
     fn counts_by_shard(&self) -> bool {
         self.rows.is_empty() && !self.replicated && self.parts.len() > 1
     }
@@ -106,7 +107,7 @@ impl Write {
     }
 }
 
-/// The time as SET timestamp takes it.
+/// Returns the current time in the format of `SET timestamp`.
 pub(crate) fn now_text() -> Option<String> {
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
@@ -114,7 +115,8 @@ pub(crate) fn now_text() -> Option<String> {
     Some(format!("{}.{:06}", now.as_secs(), now.subsec_micros()))
 }
 
-/// One time for all shards and steps of a statement, unless the session has set its clock, which all have.
+/// Returns one timestamp for all shards and steps of a statement, or `None` if the session has set
+/// `timestamp`, which all shards then have.
 pub(crate) fn common_time(s: &Session) -> Option<String> {
     let clock = s.client.settings.all.get("timestamp");
     let clock = clock.and_then(|t| t.parse::<f64>().ok());
@@ -122,41 +124,41 @@ pub(crate) fn common_time(s: &Session) -> Option<String> {
     time.filter(|_| clock.is_none_or(|t| t <= 0.0))
 }
 
-/// What the shards answered, when all parts are done.
-pub(super) struct Carried {
+/// The combined result of all parts of a write.
+pub(super) struct WriteResult {
     pub ok: OkPacket,
-    /// Each part's answer.
-    pub answers: Vec<ServerAnswer>,
+    /// The response of each part.
+    pub responses: Vec<ServerResponse>,
     pub warnings: Diagnostics,
 }
 
-/// Runs the parts and answers with one OK packet.
+/// Runs the parts and sends the client one OK packet.
 pub(crate) async fn run(
     s: &mut Session,
     write: Write,
     more: u16,
-) -> Result<(Outcome, Answered), Stop> {
+) -> Result<(Outcome, ResponseInfo), ExecError> {
     let shards = write.shards().collect();
-    let carried = carry_out(s, write).await?;
-    Ok(answer(s, shards, carried, more))
+    let result = execute(s, write).await?;
+    Ok(respond(s, shards, result, more))
 }
 
-/// Answers with one OK packet for what these shards did.
-pub(super) fn answer(
+/// Sends the client one OK packet for the write on these shards.
+pub(super) fn respond(
     s: &mut Session,
     shards: SmallVec<[ShardId; 2]>,
-    Carried { ok, warnings, .. }: Carried,
+    WriteResult { ok, warnings, .. }: WriteResult,
     more: u16,
-) -> (Outcome, Answered) {
+) -> (Outcome, ResponseInfo) {
     let outcome = Outcome {
-        path: Path::Several,
+        path: Path::MultiShard,
         row_count: Some(ok.affected_rows as i64),
         insert_id: Some(ok.last_insert_id).filter(|id| *id != 0),
         conditions: warnings.into(),
         shards,
         ..Default::default()
     };
-    let answered = Answered {
+    let response = ResponseInfo {
         micros: 0,
         bytes: 0,
         warnings: ok.warnings,
@@ -165,62 +167,62 @@ pub(super) fn answer(
         insert_id: ok.last_insert_id,
     };
     s.put_ok(ok, more);
-    (outcome, answered)
+    (outcome, response)
 }
 
-/// Rolls back the transaction that was opened for a statement which has failed.
-pub(super) async fn undo_own(s: &mut Session, stop: &Stop) {
+/// Rolls back the implicit transaction of a failed statement.
+pub(super) async fn rollback_implicit(s: &mut Session, stop: &ExecError) {
     let next = s.branches.next.take();
     s.branches.rollback_all().await;
-    // No transaction began: what was said of the next one holds of the one that comes.
-    let is_refused = matches!(stop, Stop::Server(err) if err.code == READ_ONLY);
+    // No transaction began, so SET TRANSACTION still applies to the next one.
+    let is_refused = matches!(stop, ExecError::Server(err) if err.code == READ_ONLY);
     s.branches.next = next.filter(|_| is_refused);
 }
 
-/// Runs the parts; the client has no answer yet.
-pub(super) async fn carry_out(s: &mut Session, mut write: Write) -> Result<Carried, Stop> {
-    let own = !s.branches.in_transaction() && s.client.settings.autocommit;
+/// Runs the parts without responding to the client.
+pub(super) async fn execute(s: &mut Session, mut write: Write) -> Result<WriteResult, ExecError> {
+    let implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
     if common_time(s).is_none() {
         write.timestamp = None;
     }
     s.branches.check_aborted().await?;
     s.branches.transaction.open_explicitly();
-    let carried = match parts(s, &write, own).await {
-        Ok(carried) => carried,
+    let result = match run_parts(s, &write, implicit).await {
+        Ok(result) => result,
         Err(stop) => {
-            if own {
-                undo_own(s, &stop).await;
+            if implicit {
+                rollback_implicit(s, &stop).await;
             }
             return Err(stop);
         }
     };
-    if own {
+    if implicit {
         transaction::commit_all(s).await?;
     }
-    Ok(carried)
+    Ok(result)
 }
 
-/// Sends these parts, up to one that its shard does not prepare: where those that went out end, and that
-/// error.
+/// Sends the given parts, stopping at one that its shard fails to prepare. Returns the end index of the parts
+/// sent, and that error.
 async fn send(
     s: &mut Session,
-    (write, own): (&Write, bool),
+    (write, implicit): (&Write, bool),
     parts: Range<usize>,
-) -> Result<(usize, Option<ErrPacket>), Stop> {
+) -> Result<(usize, Option<ErrPacket>), ExecError> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let sending = async {
-        // All before one is sent: what cannot be changed on one shard must not have begun on another.
+        // Acquire all connections first: a write that one shard refuses must not have started on another.
         for (shard, _) in write.parts.iter().filter(|_| parts.start == 0) {
-            let variables = write.traits.reads_user_variables;
+            let variables = write.flags.reads_user_variables;
             let acquired = branches.acquire(worker, client, *shard, variables);
             acquired.await?;
         }
         for (n, (shard, request)) in parts.clone().zip(&write.parts[parts.clone()]) {
             let conn = branches.held(*shard)?.conn()?;
-            if write.traits.last_insert_id {
+            if write.flags.last_insert_id {
                 conn.plan_last_insert_id(client.last.insert_id);
             }
-            if !own {
+            if !implicit {
                 conn.plan_savepoint(STATEMENT_SAVEPOINT);
             }
             if let Some(now) = &write.timestamp {
@@ -229,119 +231,119 @@ async fn send(
             if let Err(err) = request.queue(conn).await? {
                 return Ok((n, Some(err)));
             }
-            conn.expect_code(write.traits.stored_code);
+            conn.expect_code(write.flags.stored_code);
             conn.flush().await?;
         }
         Ok((parts.end, None))
     };
-    unless_ended(worker, &s.io, &client.info, sending).await?
+    cancellable(worker, &s.io, &client.info, sending).await?
 }
 
-/// Runs the next parts at once, up to `end`, and adds their answers. Gives the error that counts.
-async fn at_once(
+/// Runs the next parts, up to `end`, in parallel and appends their responses. Returns the error to report.
+async fn run_parallel(
     s: &mut Session,
-    (write, own): (&Write, bool),
+    (write, implicit): (&Write, bool),
     end: usize,
-    answers: &mut Vec<ServerAnswer>,
-) -> Result<Option<ErrPacket>, Stop> {
-    let (sent, mut failed) = send(s, (write, own), answers.len()..end).await?;
-    let sent = &write.parts[answers.len()..sent];
+    responses: &mut Vec<ServerResponse>,
+) -> Result<Option<ErrPacket>, ExecError> {
+    let (sent, mut failed) = send(s, (write, implicit), responses.len()..end).await?;
+    let sent = &write.parts[responses.len()..sent];
     let (watch, mut first_row) = (s.watch_lock_waits(), None);
     for (shard, _) in sent {
         let branch = s.branches.held(*shard)?;
         let login = branch.lease.login();
         let conn = branch.conn()?;
-        let ending = Ending::with_kill(login, conn.thread_id);
-        let answer = conn.own_answer(Expect::Result);
+        let ending = StatementCanceller::with_kill(login, conn.thread_id);
+        let response = conn.read_response(Expect::Result);
         match ending
-            .or_ended(&s.worker, &s.io, &s.client.info, answer)
+            .wait_with_grace(&s.worker, &s.io, &s.client.info, response)
             .await
         {
-            Ok(Ok(mut answer)) => {
-                if let Some(err) = &mut answer.err {
-                    let row = write.put_right(answers.len(), &mut err.message);
+            Ok(Ok(mut response)) => {
+                if let Some(err) = &mut response.err {
+                    let row = write.renumber(responses.len(), &mut err.message);
                     if write.counts_by_shard() {
-                        row_numbers::name_in_error(err, s.worker.catalog().shard_name(*shard));
+                        row_numbers::add_shard_to_error(err, s.worker.catalog().shard_name(*shard));
                     }
-                    // One server would have stopped at the first.
+                    // A single server would have stopped at the first failing row.
                     let is_first = row.is_some_and(|row| first_row.is_some_and(|f| row < f));
                     if failed.is_none() || is_first {
                         (failed, first_row) = (Some(err.clone()), row);
                     }
                 }
-                answers.push(answer);
+                responses.push(response);
             }
             // The branch is lost, and the transaction with it.
             Ok(Err(e)) => {
-                lock_waits::gave_way(watch).await;
+                lock_waits::was_victim(watch).await;
                 return Err(s.branches.abort(e).await);
             }
             Err(ended) => return Err(ended),
         }
     }
-    let gave_way = lock_waits::gave_way(watch).await;
-    if gave_way && failed.is_some() {
+    let was_victim = lock_waits::was_victim(watch).await;
+    if was_victim && failed.is_some() {
         s.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
     }
     Ok(failed)
 }
 
-async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Stop> {
+async fn run_parts(s: &mut Session, write: &Write, implicit: bool) -> Result<WriteResult, ExecError> {
     if !write.existing.is_empty() {
         Box::pin(row_locks::lock_existing(s, &write.existing)).await?;
     }
-    let (all, mut answers) = (write.parts.len(), Vec::new());
-    // Sessions queue for a reference row on the first shard, and hold nothing elsewhere meanwhile.
+    let (all, mut responses) = (write.parts.len(), Vec::new());
+    // Sessions queue for a reference row on the first shard, holding no locks elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };
-    let mut failed = at_once(s, (write, own), ahead, &mut answers).await?;
-    // A table without transactions keeps what was changed in front of an error: every shard must come as far.
-    let is_cut_short = failed.as_ref().is_some_and(|e| CUT_SHORT.contains(&e.code));
-    if !is_cut_short && answers.len() == ahead && ahead < all {
-        let rest = at_once(s, (write, own), all, &mut answers).await;
-        if rest.is_err() && !own && s.branches.in_transaction() {
-            // The first shard has the change, and no answer due that would end its connection.
+    let mut failed = run_parallel(s, (write, implicit), ahead, &mut responses).await?;
+    // A non-transactional table keeps the changes made before an error, so every shard must get equally far.
+    let is_interrupted = failed.as_ref().is_some_and(|e| INTERRUPTIONS.contains(&e.code));
+    if !is_interrupted && responses.len() == ahead && ahead < all {
+        let rest = run_parallel(s, (write, implicit), all, &mut responses).await;
+        if rest.is_err() && !implicit && s.branches.in_transaction() {
+            // The first shard has the change, and no pending response that would close its connection.
             s.branches.transaction = Transaction::Aborted;
         }
         failed = failed.or(rest?);
     }
-    let warnings = warnings(s, write, &answers).await?;
-    let counts = answers.iter().filter_map(|a| a.ok.as_ref());
+    let warnings = collect_warnings(s, write, &responses).await?;
+    let counts = responses.iter().filter_map(|a| a.ok.as_ref());
     let mut counts = counts.map(|ok| ok.affected_rows);
     let first = counts.next();
     if write.replicated && failed.is_none() && counts.any(|n| Some(n) != first) {
-        failed = Some(err_packet(&WriteError::ReferenceApart.into()));
+        failed = Some(err_packet(&WriteError::ReferenceMismatch.into()));
     }
     if let Some(err) = failed {
-        let sent: Vec<_> = write.shards().take(answers.len()).collect();
-        return Err(undo(s, own, &sent, err).await);
+        let sent: Vec<_> = write.shards().take(responses.len()).collect();
+        return Err(rollback_statement(s, implicit, &sent, err).await);
     }
     key_moves::check(s)?;
-    Ok(Carried {
-        ok: together(write, &answers),
-        answers,
+    Ok(WriteResult {
+        ok: combine_ok(write, &responses),
+        responses,
         warnings,
     })
 }
 
-/// What the shards warned of; where all did the same, what one did.
-async fn warnings(
+/// Collects the shards' warnings; for a replicated write, those of one shard.
+async fn collect_warnings(
     s: &mut Session,
     write: &Write,
-    answers: &[ServerAnswer],
+    responses: &[ServerResponse],
 ) -> Result<Diagnostics, ShardError> {
     let mut out = Diagnostics::default();
-    for (n, (shard, answer)) in write.shards().zip(answers).enumerate() {
-        let warned = answer.warnings > 0;
+    for (n, (shard, response)) in write.shards().zip(responses).enumerate() {
+        let warned = response.warnings > 0;
         if let (true, Some(branch)) = (warned, s.branches.get(shard)) {
-            let mut said = diagnostics::fetch(branch.conn()?).await?;
-            for (_, _, text) in &mut said.conditions {
-                write.put_right(n, text);
+            let mut shard_warnings = diagnostics::fetch(branch.conn()?).await?;
+            for (_, _, text) in &mut shard_warnings.conditions {
+                write.renumber(n, text);
             }
             if write.counts_by_shard() {
-                row_numbers::name_in_warnings(&mut said, s.worker.catalog().shard_name(shard));
+                row_numbers::add_shard_to_warnings(&mut shard_warnings, s.worker.catalog().shard_name(shard));
             }
-            out.add(said);
+            out.add(shard_warnings);
             if write.replicated {
                 break;
             }
@@ -353,11 +355,11 @@ async fn warnings(
     Ok(out)
 }
 
-/// Takes back what the parts of the statement did that were sent, and keeps the transaction it ran in. The
-/// other branches may have a savepoint of an earlier statement.
-async fn undo(s: &mut Session, own: bool, sent: &[ShardId], err: ErrPacket) -> Stop {
-    if own {
-        return Stop::Server(err);
+/// Rolls back the sent parts to the statement savepoint, keeping the transaction open. Other branches may
+/// still have an earlier statement's savepoint.
+async fn rollback_statement(s: &mut Session, implicit: bool, sent: &[ShardId], err: ErrPacket) -> ExecError {
+    if implicit {
+        return ExecError::Server(err);
     }
     let open: Vec<ShardId> = s
         .branches
@@ -367,17 +369,17 @@ async fn undo(s: &mut Session, own: bool, sent: &[ShardId], err: ErrPacket) -> S
         .collect();
     for shard in open {
         if !sent.contains(&shard) {
-            // The statement did not touch it, and a savepoint may still wait to be sent there.
+            // The statement did not reach this shard, where a savepoint may still be unsent.
             continue;
         }
         let is_final = s.branches.is_final_timeout(shard, &err);
         let autocommit = s.client.settings.autocommit;
         s.branches.check_after_error(shard, autocommit).await;
         let Some(branch) = s.branches.get(shard).filter(|b| b.open) else {
-            // The whole transaction is over, which the client must not miss. This error says so.
+            // The whole transaction was rolled back, and the error must tell the client so.
             s.branches.rollback_all().await;
             if err.code == 1213 || is_final {
-                return Stop::Server(err);
+                return ExecError::Server(err);
             }
             let cause = err.message;
             return TransactionError::RolledBack { cause }.into();
@@ -390,35 +392,35 @@ async fn undo(s: &mut Session, own: bool, sent: &[ShardId], err: ErrPacket) -> S
             return s.branches.abort(e).await;
         }
     }
-    Stop::Server(err)
+    ExecError::Server(err)
 }
 
-/// The OK packet of all parts together.
-fn together(write: &Write, answers: &[ServerAnswer]) -> OkPacket {
+/// Combines the OK packets of all parts.
+fn combine_ok(write: &Write, responses: &[ServerResponse]) -> OkPacket {
     let mut out = OkPacket::default();
-    let counted = if write.replicated { 1 } else { answers.len() };
-    let each = answers.iter().filter_map(|a| a.ok.as_ref());
+    let counted = if write.replicated { 1 } else { responses.len() };
+    let each = responses.iter().filter_map(|a| a.ok.as_ref());
     for ok in each.take(counted) {
         out.warnings = out.warnings.saturating_add(ok.warnings);
         out.info = match write.inserts.filter(|_| ok.info.is_empty()) {
-            Some(duplicates) => add_info(&out.info, &one_row(ok, duplicates)),
+            Some(duplicates) => add_info(&out.info, &single_row_info(ok, duplicates)),
             None => add_info(&out.info, &ok.info),
         };
         out.affected_rows = out.affected_rows.saturating_add(ok.affected_rows);
     }
-    let said = answers
+    let shard_id = responses
         .first()
         .and_then(|a| a.ok.as_ref())
         .map(|ok| ok.last_insert_id);
     out.last_insert_id = match write.insert_id.filter(|_| out.affected_rows > 0) {
         Some(id) => id,
-        None => said.filter(|_| write.replicated).unwrap_or(0),
+        None => shard_id.filter(|_| write.replicated).unwrap_or(0),
     };
     out
 }
 
-/// What a server would have said of a single row, had it been one of several.
-pub(super) fn one_row(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> {
+/// Builds the info string that a server would report for a single row in a multi-row INSERT.
+pub(super) fn single_row_info(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> {
     let duplicates = match duplicates {
         Duplicates::Changed => u8::from(ok.affected_rows == 2),
         Duplicates::Ignored => u8::from(ok.affected_rows == 0),
@@ -430,7 +432,7 @@ pub(super) fn one_row(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Adds up the numbers of two texts such as "Rows matched: 1  Changed: 1  Warnings: 0".
+/// Sums the numbers in two info strings such as "Rows matched: 1  Changed: 1  Warnings: 0".
 pub(crate) fn add_info(a: &[u8], b: &[u8]) -> Vec<u8> {
     if a.is_empty() {
         return b.to_vec();
@@ -464,24 +466,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_counts_as_a_duplicate_as_a_server_counts() {
-        let told = |affected_rows, duplicates| {
+    fn counts_duplicates_like_a_server() {
+        let info = |affected_rows, duplicates| {
             let ok = OkPacket {
                 affected_rows,
                 ..Default::default()
             };
-            String::from_utf8(one_row(&ok, duplicates)).unwrap()
+            String::from_utf8(single_row_info(&ok, duplicates)).unwrap()
         };
         let expected = [(0, "0", "1"), (1, "0", "0"), (2, "1", "0")];
         for (affected, changed, ignored) in expected {
             let text = |n| format!("Records: 1  Duplicates: {n}  Warnings: 0");
-            assert_eq!(told(affected, Duplicates::Changed), text(changed));
-            assert_eq!(told(affected, Duplicates::Ignored), text(ignored));
+            assert_eq!(info(affected, Duplicates::Changed), text(changed));
+            assert_eq!(info(affected, Duplicates::Ignored), text(ignored));
         }
     }
 
     #[test]
-    fn infos_add_up() {
+    fn sums_info_strings() {
         let sum = add_info(
             b"Rows matched: 2  Changed: 1  Warnings: 0",
             b"Rows matched: 10  Changed: 9  Warnings: 1",

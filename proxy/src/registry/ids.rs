@@ -1,26 +1,26 @@
-//! Ids of sessions: CONNECTION_ID(), unique among the proxies of a cluster.
+//! Session ids (CONNECTION_ID()), unique across the proxies of a cluster.
 //!
 //! ```text
-//! | number of the proxy, 10 bits | count of its sessions, 22 bits |
+//! | proxy number, 10 bits | session counter, 22 bits |
 //! ```
-//! The metadata service gives the number with the registration. 0 is for a proxy without others, and for
-//! one that has not registered yet: its ids are unique in the proxy alone.
+//! The metadata service assigns the proxy number at registration. A standalone proxy, or one that has not
+//! registered yet, uses 0; its ids are unique only within the proxy.
 
 use catalog::incarnation::NUMBER_MAX;
 
-/// Bits of the count.
+/// Width of the session counter.
 const COUNT_BITS: u32 = 22;
-/// Largest count; the next one is 1 again.
+/// Maximum counter value, after which it wraps to 1.
 const COUNT_MAX: u32 = (1 << COUNT_BITS) - 1;
 
 const _: () = assert!((NUMBER_MAX as u32) < 1 << (u32::BITS - COUNT_BITS));
 
-/// The number of the proxy that gave an id.
+/// Returns the number of the proxy that issued an id.
 pub(crate) fn number_of(id: u32) -> u16 {
     (id >> COUNT_BITS) as u16
 }
 
-/// Gives ids.
+/// Allocates session ids.
 #[derive(Debug, Default)]
 pub(super) struct Ids {
     number: u16,
@@ -28,17 +28,17 @@ pub(super) struct Ids {
 }
 
 impl Ids {
-    /// The number that new ids begin with.
+    /// Returns the proxy number that prefixes new ids.
     pub(super) fn number(&self) -> u16 {
         self.number
     }
 
-    /// Goes on with another number.
+    /// Sets the proxy number for new ids.
     pub(super) fn set_number(&mut self, number: u16) {
         self.number = number;
     }
 
-    /// An id that is not in use; `None` if all are.
+    /// Returns an unused id, or `None` if all are in use.
     pub(super) fn next(&mut self, in_use: impl Fn(u32) -> bool) -> Option<u32> {
         for _ in 0..COUNT_MAX {
             self.last = self.last % COUNT_MAX + 1;
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proxy_alone_counts_from_one_and_others_have_their_number_in_front() {
+    fn ids_count_from_one_and_are_prefixed_with_the_proxy_number() {
         let mut ids = Ids::default();
         assert_eq!(ids.next(|_| false), Some(1));
         assert_eq!((ids.next(|_| false), number_of(2)), (Some(2), 0));
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn after_the_last_count_ids_in_use_are_skipped() {
+    fn ids_in_use_are_skipped_after_wraparound() {
         let mut ids = Ids {
             number: 5,
             last: COUNT_MAX - 1,

@@ -1,47 +1,47 @@
-//! What others may know of a session, and how they end it. The mutexes are the session's own: only a
-//! reader of all sessions ever waits for one, or makes it wait.
+//! The session state that other threads can read, and the means to kill a session. The mutexes are per
+//! session, so they are contended only while all sessions are being listed.
 
-use super::secrets::without_secrets;
-use peers::call::{KeptReshard, SessionView};
+use super::secrets::redact_passwords;
+use peers::call::{BlockedReshard, SessionView};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
-/// Bytes of a statement that are kept for people.
+/// Maximum bytes of a statement that are stored for display.
 const STATEMENT_BYTES_MAX: usize = 1024;
 
-/// What somebody wants to end.
+/// A pending kill request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kill {
-    /// Nothing.
+    /// No kill is pending.
     No,
-    /// The running statement.
+    /// Kill the running statement.
     Query,
-    /// The session, because nothing came for too long.
+    /// Close the session because of an idle timeout.
     Idle,
-    /// The session.
+    /// Close the session.
     Connection,
 }
 
-/// What others may know of a session.
+/// The state of a session that is visible to other threads.
 #[derive(Debug)]
 pub struct SessionInfo {
-    /// Its number, CONNECTION_ID().
+    /// The session id, CONNECTION_ID().
     pub id: u32,
     /// Peer address.
     pub host: String,
-    /// The worker that serves it.
+    /// Index of the worker that serves the session.
     pub worker: usize,
     text: Mutex<Text>,
     running: AtomicBool,
     has_progress: AtomicBool,
     since_ms: AtomicU64,
     in_transaction: AtomicBool,
-    /// The redistribution that its transaction keeps from switching, and since when; 0 is none.
-    keeps: AtomicU64,
-    keeps_since_ms: AtomicU64,
-    /// Its own wait_timeout; 0 is the configured one.
+    /// The resharding job whose cutover the transaction blocks (0 for none), and since when.
+    blocked_job: AtomicU64,
+    blocked_since_ms: AtomicU64,
+    /// The session's wait_timeout; 0 means the configured default.
     idle_limit_ms: AtomicU64,
     kill: AtomicU8,
     cleans_up: AtomicBool,
@@ -56,7 +56,7 @@ struct Text {
     command: &'static str,
     statement: Vec<u8>,
     pins: String,
-    /// How far a long statement is.
+    /// Progress of a long-running statement.
     progress: String,
 }
 
@@ -75,8 +75,8 @@ impl SessionInfo {
             has_progress: AtomicBool::new(false),
             since_ms: AtomicU64::new(now_ms),
             in_transaction: AtomicBool::new(false),
-            keeps: AtomicU64::new(0),
-            keeps_since_ms: AtomicU64::new(0),
+            blocked_job: AtomicU64::new(0),
+            blocked_since_ms: AtomicU64::new(0),
             idle_limit_ms: AtomicU64::new(0),
             kill: AtomicU8::new(0),
             cleans_up: AtomicBool::new(false),
@@ -85,42 +85,42 @@ impl SessionInfo {
         }
     }
 
-    /// When the command began that runs, or the last one ended, by the registry's clock.
+    /// Returns when the running command started or the last one ended, on the registry's clock.
     pub fn since_ms(&self) -> u64 {
         self.since_ms.load(Ordering::Relaxed)
     }
 
-    /// Milliseconds since the last command ended; `None` while one runs.
+    /// Returns the milliseconds since the last command ended, or `None` while one is running.
     pub(super) fn idle_ms(&self, now_ms: u64) -> Option<u64> {
         let since = self.since_ms.load(Ordering::Relaxed);
         (!self.running.load(Ordering::Relaxed)).then(|| now_ms.saturating_sub(since))
     }
 
-    /// How long it may send nothing, if it has said so itself.
+    /// Returns the session's wait_timeout, if it has set one.
     pub(super) fn idle_limit_ms(&self) -> Option<u64> {
         let limit = self.idle_limit_ms.load(Ordering::Relaxed);
         (limit > 0).then_some(limit)
     }
 
-    /// Notes its own wait_timeout.
+    /// Records the session's wait_timeout.
     pub(crate) fn set_idle_limit(&self, limit: Option<Duration>) {
         let limit = limit.map_or(0, |l| l.as_millis() as u64);
         self.idle_limit_ms.store(limit, Ordering::Relaxed);
     }
 
-    /// Notes who and where.
+    /// Records the user and the current database.
     pub(crate) fn set_identity(&self, user: &str, database: Option<&str>) {
         let mut t = lock(&self.text);
         t.user = user.to_string();
         t.database = database.unwrap_or_default().to_string();
     }
 
-    /// Who it is.
+    /// Returns the user name.
     pub fn user(&self) -> String {
         lock(&self.text).user.clone()
     }
 
-    /// Notes that a command starts.
+    /// Records the start of a command.
     pub fn begin(&self, command: &'static str, statement: &[u8], now_ms: u64) {
         let mut t = lock(&self.text);
         t.command = command;
@@ -130,23 +130,23 @@ impl SessionInfo {
         drop(t);
         self.since_ms.store(now_ms, Ordering::Relaxed);
         if !self.running.swap(true, Ordering::Relaxed) {
-            // It came while nothing ran.
+            // Ignore a KILL QUERY that arrived while the session was idle.
             self.forget_kill_query();
         }
     }
 
-    /// The statement that runs, or the last one, cut at what is kept of it.
-    pub(crate) fn statement_without_secrets(&self) -> String {
-        without_secrets(&lock(&self.text).statement)
+    /// Returns the running or last statement, truncated and with passwords redacted.
+    pub(crate) fn redacted_statement(&self) -> String {
+        redact_passwords(&lock(&self.text).statement)
     }
 
-    /// Notes how far a long statement is.
+    /// Records the progress of a long-running statement.
     pub(crate) fn set_progress(&self, progress: String) {
         lock(&self.text).progress = progress;
         self.has_progress.store(true, Ordering::Relaxed);
     }
 
-    /// Notes that a command ended.
+    /// Records the end of a command.
     pub fn end(&self, now_ms: u64) {
         if self.has_progress.load(Ordering::Relaxed) {
             self.has_progress.store(false, Ordering::Relaxed);
@@ -156,12 +156,12 @@ impl SessionInfo {
         self.running.store(false, Ordering::Relaxed);
     }
 
-    /// Notes transaction and pins, and the redistribution that the transaction keeps from switching.
-    pub(crate) fn set_state(&self, in_transaction: bool, pins: &str, keeps: u64) {
-        if self.keeps.load(Ordering::Relaxed) != keeps {
+    /// Records the transaction state, the pin reasons, and the resharding job whose cutover is blocked.
+    pub(crate) fn set_state(&self, in_transaction: bool, pins: &str, job: u64) {
+        if self.blocked_job.load(Ordering::Relaxed) != job {
             let since = self.since_ms();
-            self.keeps_since_ms.store(since, Ordering::Relaxed);
-            self.keeps.store(keeps, Ordering::Relaxed);
+            self.blocked_since_ms.store(since, Ordering::Relaxed);
+            self.blocked_job.store(job, Ordering::Relaxed);
         }
         self.in_transaction.store(in_transaction, Ordering::Relaxed);
         let mut t = lock(&self.text);
@@ -170,17 +170,17 @@ impl SessionInfo {
         }
     }
 
-    /// Notes that no redistribution is kept from switching any more.
-    pub(crate) fn keeps_none(&self) {
-        self.keeps.store(0, Ordering::Relaxed);
+    /// Records that the session no longer blocks a cutover.
+    pub(crate) fn clear_blocked_job(&self) {
+        self.blocked_job.store(0, Ordering::Relaxed);
     }
 
-    /// True if a transaction was open when the last statement ended.
+    /// Returns true if a transaction was open when the last statement ended.
     pub fn in_transaction(&self) -> bool {
         self.in_transaction.load(Ordering::Relaxed)
     }
 
-    /// Asks the session to end its statement or itself.
+    /// Asks the session to abort its statement or to close.
     pub fn kill(&self, what: Kill) {
         let new = match what {
             Kill::No => 0,
@@ -192,14 +192,14 @@ impl SessionInfo {
         self.wake();
     }
 
-    /// Lets the session look again at what it waits for.
+    /// Wakes the session so that it rechecks what it is waiting for.
     pub(super) fn wake(&self) {
         if let Some(w) = lock(&self.waker).take() {
             w.wake();
         }
     }
 
-    /// What somebody asked for.
+    /// Returns the pending kill request.
     pub(crate) fn kill_state(&self) -> Kill {
         match self.kill.load(Ordering::Acquire) {
             0 => Kill::No,
@@ -210,30 +210,30 @@ impl SessionInfo {
         }
     }
 
-    /// While half of a statement is taken back, neither KILL nor the client's leaving ends that.
+    /// Marks the rollback of a partly applied statement, which neither KILL nor a disconnect may interrupt.
     pub(crate) fn set_cleaning_up(&self, yes: bool) {
         self.cleans_up.store(yes, Ordering::Relaxed);
     }
 
-    /// True while that is so.
+    /// Returns true while a partly applied statement is being rolled back.
     pub(crate) fn is_cleaning_up(&self) -> bool {
         self.cleans_up.load(Ordering::Relaxed)
     }
 
-    /// While a statement answers whose changes stay, KILL QUERY comes too late: its error would say that
-    /// nothing was changed.
+    /// Marks that the statement's changes are final. KILL QUERY is then ignored, because its error would
+    /// imply that nothing was changed.
     pub(crate) fn set_written(&self, yes: bool) {
         self.has_written.store(yes, Ordering::Relaxed);
     }
 
-    /// The statement is over: a KILL QUERY that came too late is forgotten.
+    /// Discards a KILL QUERY that arrived too late for its statement.
     pub(crate) fn forget_kill_query(&self) {
         let _ = self
             .kill
             .compare_exchange(1, 0, Ordering::AcqRel, Ordering::Relaxed);
     }
 
-    /// Calls `waker` at the next kill, and at once if the session is to end.
+    /// Registers `waker` for the next kill. Wakes it immediately if the session must close.
     pub fn register(&self, waker: &Waker) {
         let mut w = lock(&self.waker);
         match w.as_ref() {
@@ -241,7 +241,7 @@ impl SessionInfo {
             _ => *w = Some(waker.clone()),
         }
         drop(w);
-        // Who looked for a KILL before it registered would sleep through one that came in between.
+        // A caller that checked for a KILL before registering would miss one that arrived in between.
         if matches!(self.kill_state(), Kill::Idle | Kill::Connection) {
             waker.wake_by_ref();
         }
@@ -249,14 +249,14 @@ impl SessionInfo {
 }
 
 impl SessionInfo {
-    /// The session for people.
+    /// Returns a snapshot of the session for display.
     pub(super) fn view(&self, now_ms: u64) -> SessionView {
         let t = lock(&self.text).clone();
         let running = self.running.load(Ordering::Relaxed);
         let since = self.since_ms.load(Ordering::Relaxed);
         let command = if running { t.command } else { "Sleep" };
-        let job = self.keeps.load(Ordering::Relaxed);
-        let for_ms = now_ms.saturating_sub(self.keeps_since_ms.load(Ordering::Relaxed));
+        let job = self.blocked_job.load(Ordering::Relaxed);
+        let for_ms = now_ms.saturating_sub(self.blocked_since_ms.load(Ordering::Relaxed));
         SessionView {
             id: self.id,
             user: t.user,
@@ -264,12 +264,12 @@ impl SessionInfo {
             database: t.database,
             command: command.to_string(),
             seconds: now_ms.saturating_sub(since) / 1000,
-            statement: running.then(|| without_secrets(&t.statement)),
+            statement: running.then(|| redact_passwords(&t.statement)),
             pins: t.pins,
             progress: t.progress,
             in_transaction: self.in_transaction.load(Ordering::Relaxed),
             worker: self.worker,
-            keeps: (job > 0).then_some(KeptReshard { job, for_ms }),
+            blocks: (job > 0).then_some(BlockedReshard { job, for_ms }),
         }
     }
 }

@@ -1,14 +1,14 @@
-//! What others may not read in a session's statement: passwords.
+//! Redacts passwords from the statements shown in session lists.
 
-/// Words behind which one stands.
-const BEFORE_SECRETS: [&str; 2] = ["identified", "password"];
+/// Keywords that may be followed by a password.
+const PASSWORD_KEYWORDS: [&str; 2] = ["identified", "password"];
 
-/// A statement as lists of sessions show it. It ends at the first word behind which a password may stand,
-/// since one inside of another text (EXECUTE IMMEDIATE) cannot be told from what follows it.
-pub(super) fn without_secrets(statement: &[u8]) -> String {
+/// Truncates a statement after the first keyword that may be followed by a password. The rest is dropped
+/// because a password nested in a string (EXECUTE IMMEDIATE) cannot be told apart from what follows it.
+pub(super) fn redact_passwords(statement: &[u8]) -> String {
     let text = String::from_utf8_lossy(statement).into_owned();
     let lower = text.to_ascii_lowercase();
-    let found = BEFORE_SECRETS.iter().filter_map(|word| {
+    let found = PASSWORD_KEYWORDS.iter().filter_map(|word| {
         let at = lower.find(word)?;
         Some(at + word.len())
     });
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_shown_behind_a_word_for_passwords() {
+    fn everything_after_a_password_keyword_is_redacted() {
         for (sql, shown) in [
             (
                 "CREATE USER a Identified BY 'x'",
@@ -36,7 +36,7 @@ mod tests {
             ),
             ("SELECT 1", "SELECT 1"),
         ] {
-            assert_eq!(without_secrets(sql.as_bytes()), shown);
+            assert_eq!(redact_passwords(sql.as_bytes()), shown);
         }
     }
 }

@@ -1,93 +1,93 @@
-//! This proxy's answers: to other proxies, and to itself when all are asked.
+//! Handles peer RPCs, from other proxies and from this proxy's own broadcasts.
 
 mod contenders;
 mod epochs;
 mod statistics;
 
 use crate::process_state::Shared;
-use crate::registry::Kill as Ending;
+use crate::registry::Kill as KillKind;
 use meta_client::BoxFuture;
-use peers::call::epochs::Behind;
+use peers::call::epochs::EpochLag;
 use peers::call::{
-    Counters, FAILING_TASK, KillAsked, Killed, POOL_STATES, SessionView, SessionsAsked,
+    Counters, FAILING_TASK, KillRequest, KillOutcome, POOL_STATES, SessionView, SessionsRequest,
 };
-use peers::{Answering, PeerAnswer, PeerCall, Whose};
+use peers::{CallHandler, PeerReply, PeerCall, SessionScope};
 use shard::PoolCounts;
 use stats::audit::AuditEvent;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-/// Answers from what the workers share, or asks them.
-pub(super) struct Answers(Weak<Shared>);
+/// Serves peer RPCs from the shared state, or by querying the workers.
+pub(super) struct RpcHandler(Weak<Shared>);
 
-impl Answers {
+impl RpcHandler {
     pub(super) fn of(shared: &Arc<Shared>) -> Self {
         Self(Arc::downgrade(shared))
     }
 }
 
-impl Answering for Answers {
-    fn answer(&self, call: PeerCall) -> BoxFuture<PeerAnswer> {
+impl CallHandler for RpcHandler {
+    fn handle(&self, call: PeerCall) -> BoxFuture<PeerReply> {
         let shared = self.0.upgrade();
         Box::pin(async move {
             match (call, shared) {
-                (PeerCall::Sessions(asked), Some(s)) => PeerAnswer::Sessions(s.sessions(&asked)),
-                (PeerCall::Kill(kill), Some(s)) => PeerAnswer::Kill(s.kill(&kill)),
-                (PeerCall::Counters(_), Some(s)) => PeerAnswer::Counters(s.counters()),
-                (PeerCall::Epoch(asked), Some(s)) => PeerAnswer::Epoch(s.behind(asked).await),
-                (PeerCall::Contenders(_), Some(s)) => PeerAnswer::Contenders(s.contenders().await),
-                (PeerCall::GiveWay(one), Some(s)) => PeerAnswer::GiveWay(s.give_way(one).await),
-                (PeerCall::Commits(asked), Some(s)) => {
-                    PeerAnswer::Commits(s.recovery.own.answer(asked))
+                (PeerCall::Sessions(request), Some(s)) => PeerReply::Sessions(s.sessions(&request)),
+                (PeerCall::Kill(kill), Some(s)) => PeerReply::Kill(s.kill(&kill)),
+                (PeerCall::Counters(_), Some(s)) => PeerReply::Counters(s.counters()),
+                (PeerCall::Epoch(request), Some(s)) => PeerReply::Epoch(s.epoch_lag(request).await),
+                (PeerCall::Contenders(_), Some(s)) => PeerReply::Contenders(s.contenders().await),
+                (PeerCall::AbortVictim(one), Some(s)) => PeerReply::AbortVictim(s.kill_victim(one).await),
+                (PeerCall::Commits(request), Some(s)) => {
+                    PeerReply::Commits(s.recovery.local.reply(request))
                 }
                 (PeerCall::HoldCommits(h), Some(s)) => {
-                    let time = h.time.min(s.transactions.snapshot_time());
-                    PeerAnswer::HoldCommits(s.commits.hold(h.holder, time).await)
+                    let time = h.time.min(s.transactions.snapshot_hold());
+                    PeerReply::HoldCommits(s.commits.hold(h.holder, time).await)
                 }
                 (PeerCall::ReleaseCommits(r), Some(s)) => {
                     s.commits.release(r.holder);
-                    PeerAnswer::ReleaseCommits(())
+                    PeerReply::ReleaseCommits(())
                 }
                 (PeerCall::KeyMove(one), Some(s)) => {
                     s.key_moves.begin(one);
-                    PeerAnswer::KeyMove(())
+                    PeerReply::KeyMove(())
                 }
                 (PeerCall::KeyMoveEnded(one), Some(s)) => {
                     s.key_moves.end(&one.gid);
-                    PeerAnswer::KeyMoveEnded(())
+                    PeerReply::KeyMoveEnded(())
                 }
-                (PeerCall::KeyMoves(_), Some(s)) => PeerAnswer::KeyMoves(s.key_moves.own()),
-                (PeerCall::Digests(asked), Some(s)) => PeerAnswer::Digests(s.digests(asked).await),
-                (PeerCall::Slow(asked), Some(s)) => PeerAnswer::Slow(s.slow_statements(&asked)),
-                (PeerCall::Load(asked), Some(s)) => {
-                    PeerAnswer::Load(s.statistics.seconds_behind(asked.behind_s))
+                (PeerCall::KeyMoves(_), Some(s)) => PeerReply::KeyMoves(s.key_moves.local()),
+                (PeerCall::Digests(request), Some(s)) => PeerReply::Digests(s.digests(request).await),
+                (PeerCall::Slow(request), Some(s)) => PeerReply::Slow(s.slow_statements(&request)),
+                (PeerCall::Load(request), Some(s)) => {
+                    PeerReply::Load(s.statistics.seconds_after(request.after_s))
                 }
-                (PeerCall::Partitions(_), Some(s)) => PeerAnswer::Partitions(s.partitions().await),
-                (PeerCall::Log(asked), Some(s)) => PeerAnswer::Log(s.log.change(asked.filter)),
-                // The proxy has ended, and with it every session.
-                (PeerCall::Sessions(_), None) => PeerAnswer::Sessions(Vec::new()),
-                (PeerCall::Kill(_), None) => PeerAnswer::Kill(Killed::Unknown),
-                (PeerCall::Counters(_), None) => PeerAnswer::Counters(Counters::default()),
-                (PeerCall::Epoch(_), None) => PeerAnswer::Epoch(Behind::default()),
-                (PeerCall::Contenders(_), None) => PeerAnswer::Contenders(Vec::new()),
-                (PeerCall::GiveWay(_), None) => PeerAnswer::GiveWay(false),
-                (PeerCall::Commits(_), None) => PeerAnswer::Commits(Vec::new()),
-                (PeerCall::HoldCommits(_), None) => PeerAnswer::HoldCommits(true),
-                (PeerCall::ReleaseCommits(_), None) => PeerAnswer::ReleaseCommits(()),
-                (PeerCall::KeyMove(_), None) => PeerAnswer::KeyMove(()),
-                (PeerCall::KeyMoveEnded(_), None) => PeerAnswer::KeyMoveEnded(()),
-                (PeerCall::KeyMoves(_), None) => PeerAnswer::KeyMoves(Vec::new()),
-                (PeerCall::Digests(_), None) => PeerAnswer::Digests(Default::default()),
-                (PeerCall::Slow(_), None) => PeerAnswer::Slow(Vec::new()),
-                (PeerCall::Load(_), None) => PeerAnswer::Load(Vec::new()),
-                (PeerCall::Partitions(_), None) => PeerAnswer::Partitions(Vec::new()),
-                (PeerCall::Log(_), None) => PeerAnswer::Log(Ok(String::new())),
+                (PeerCall::Partitions(_), Some(s)) => PeerReply::Partitions(s.partitions().await),
+                (PeerCall::Log(request), Some(s)) => PeerReply::Log(s.log.change(request.filter)),
+                // The proxy has shut down, so it has no sessions.
+                (PeerCall::Sessions(_), None) => PeerReply::Sessions(Vec::new()),
+                (PeerCall::Kill(_), None) => PeerReply::Kill(KillOutcome::Unknown),
+                (PeerCall::Counters(_), None) => PeerReply::Counters(Counters::default()),
+                (PeerCall::Epoch(_), None) => PeerReply::Epoch(EpochLag::default()),
+                (PeerCall::Contenders(_), None) => PeerReply::Contenders(Vec::new()),
+                (PeerCall::AbortVictim(_), None) => PeerReply::AbortVictim(false),
+                (PeerCall::Commits(_), None) => PeerReply::Commits(Vec::new()),
+                (PeerCall::HoldCommits(_), None) => PeerReply::HoldCommits(true),
+                (PeerCall::ReleaseCommits(_), None) => PeerReply::ReleaseCommits(()),
+                (PeerCall::KeyMove(_), None) => PeerReply::KeyMove(()),
+                (PeerCall::KeyMoveEnded(_), None) => PeerReply::KeyMoveEnded(()),
+                (PeerCall::KeyMoves(_), None) => PeerReply::KeyMoves(Vec::new()),
+                (PeerCall::Digests(_), None) => PeerReply::Digests(Default::default()),
+                (PeerCall::Slow(_), None) => PeerReply::Slow(Vec::new()),
+                (PeerCall::Load(_), None) => PeerReply::Load(Vec::new()),
+                (PeerCall::Partitions(_), None) => PeerReply::Partitions(Vec::new()),
+                (PeerCall::Log(_), None) => PeerReply::Log(Ok(String::new())),
             }
         })
     }
 }
 
-/// One number for each name: each worker has its own pools.
+/// Sums the counts by name, since each worker has its own pools.
 fn summed(counts: impl Iterator<Item = (String, u64)>) -> BTreeMap<String, u64> {
     let mut out = BTreeMap::new();
     counts.for_each(|(name, n)| *out.entry(name).or_default() += n);
@@ -95,39 +95,39 @@ fn summed(counts: impl Iterator<Item = (String, u64)>) -> BTreeMap<String, u64> 
 }
 
 impl Shared {
-    /// True if a session is one of those. A user of this proxy's configuration file is another than one
-    /// of the cluster with the same name.
-    fn is_among(&self, whose: &Whose, user: &str) -> bool {
+    /// Returns true if `whose` covers the sessions of `user`. A user from this proxy's configuration file is
+    /// distinct from a catalog user with the same name.
+    fn is_in_scope(&self, whose: &SessionScope, user: &str) -> bool {
         match whose {
-            Whose::Anybodys => true,
-            Whose::User(name) => name == user && !self.users.is_of_file(name),
+            SessionScope::All => true,
+            SessionScope::User(name) => name == user && !self.users.is_config_user(name),
         }
     }
 
-    /// The sessions here.
-    fn sessions(&self, asked: &SessionsAsked) -> Vec<SessionView> {
+    /// Lists this proxy's sessions that are visible to the caller.
+    fn sessions(&self, request: &SessionsRequest) -> Vec<SessionView> {
         let mut views = self.registry.views();
-        views.retain(|v| self.is_among(&asked.visible_to, &v.user));
+        views.retain(|v| self.is_in_scope(&request.visible_to, &v.user));
         views
     }
 
-    /// Ends a session here, or its statement.
-    pub(crate) fn kill(&self, kill: &KillAsked) -> Killed {
+    /// Kills a local session or its statement.
+    pub(crate) fn kill(&self, kill: &KillRequest) -> KillOutcome {
         let Some(target) = self.registry.get(kill.id) else {
-            return Killed::Unknown;
+            return KillOutcome::Unknown;
         };
-        if !self.is_among(&kill.by, &target.user()) {
-            return Killed::NotOwner;
+        if !self.is_in_scope(&kill.by, &target.user()) {
+            return KillOutcome::NotOwner;
         }
-        let (ending, what) = match kill.query {
-            true => (Ending::Query, "its statement is ended"),
-            false => (Ending::Connection, "its session is ended"),
+        let (kind, what) = match kill.query {
+            true => (KillKind::Query, "statement killed"),
+            false => (KillKind::Connection, "session killed"),
         };
-        target.kill(ending);
+        target.kill(kind);
         let whose = (&*target.user(), &*target);
         let what = || (what.to_string(), None);
         self.statistics.audit(AuditEvent::Kill, whose, what);
-        Killed::Done
+        KillOutcome::Done
     }
 
     fn counters(&self) -> Counters {
@@ -149,7 +149,7 @@ impl Shared {
         Counters {
             uptime_s: self.registry.now_ms() / 1_000,
             sessions: self.registry.count() as u64,
-            epoch: self.epoch_of_all(),
+            epoch: self.min_worker_epoch(),
             prepared,
             prepared_oldest_ms,
             blocked: self.recovery.blocked(),

@@ -1,15 +1,15 @@
-//! Which settings a session may have.
+//! Validates and stores session settings.
 
 use super::Session;
-use super::stop::Stop;
+use super::stop::ExecError;
 use errors::SettingError;
 use shard::Settings;
 use sql::LexMode;
 
-/// Bytes of all settings and user variables of one session.
+/// Maximum total size of a session's settings and user variables.
 pub(crate) const SETTINGS_BYTES_MAX: usize = 1 << 20;
 
-pub(crate) fn check_size(settings: &shard::Settings) -> Result<(), Stop> {
+pub(crate) fn check_size(settings: &shard::Settings) -> Result<(), ExecError> {
     if settings.bytes() > SETTINGS_BYTES_MAX {
         let max_bytes = SETTINGS_BYTES_MAX;
         return Err(SettingError::SettingsTooLarge { max_bytes }.into());
@@ -17,15 +17,16 @@ pub(crate) fn check_size(settings: &shard::Settings) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Under some settings a statement's text cannot be read here as the server reads it.
-pub(crate) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
+/// Rejects settings that the proxy cannot support, such as those under which it would parse statements
+/// differently from the server.
+pub(crate) fn check_supported(settings: &Settings) -> Result<(), ExecError> {
     let charset = settings.client_charset().to_ascii_lowercase();
     if !wire::charset::is_ascii_safe(&charset) {
-        return Err(SettingError::CharacterSet { name: charset }.into());
+        return Err(SettingError::ClientCharacterSet { name: charset }.into());
     }
     let name = settings.connection_charset().to_ascii_lowercase();
-    if !wire::charset::keeps_ascii(&name) {
-        return Err(SettingError::WideStrings { name }.into());
+    if !wire::charset::preserves_ascii(&name) {
+        return Err(SettingError::ConnectionCharacterSet { name }.into());
     }
     let mode = settings.get("sql_mode").unwrap_or_default();
     if LexMode::has_bracket_quotes(mode.trim_matches('\'')) {
@@ -34,10 +35,10 @@ pub(crate) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
     if mode.to_ascii_uppercase().contains("EMPTY_STRING_IS_NULL") {
         return Err(SettingError::EmptyIsNull.into());
     }
-    if keeps_texts(settings) {
-        return Err(SettingError::KeepsTexts.into());
+    if retains_query_text(settings) {
+        return Err(SettingError::Profiling.into());
     }
-    // The proxy ends transactions itself.
+    // The proxy controls how transactions end.
     let ends = settings.get("completion_type").unwrap_or("'NO_CHAIN'");
     if !["0", "'NO_CHAIN'"].contains(&ends) {
         return Err(SettingError::CompletionType.into());
@@ -48,8 +49,8 @@ pub(crate) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
     }
 }
 
-/// The session has these from here on, and every connection gets them with the next statement.
-pub(crate) fn keep(s: &mut Session, pairs: &[(String, String)]) -> Result<(), Stop> {
+/// Stores settings in the session. Each connection receives them with its next statement.
+pub(crate) fn store_settings(s: &mut Session, pairs: &[(String, String)]) -> Result<(), ExecError> {
     let mut settings = (*s.client.settings.all).clone();
     for (name, value) in pairs {
         settings.set(name, value);
@@ -59,8 +60,8 @@ pub(crate) fn keep(s: &mut Session, pairs: &[(String, String)]) -> Result<(), St
     Ok(())
 }
 
-/// True if a server keeps texts of statements on its connection, which other sessions have later.
-pub(crate) fn keeps_texts(settings: &Settings) -> bool {
+/// Returns true if the server would retain statement texts on the connection, which other sessions use later.
+pub(crate) fn retains_query_text(settings: &Settings) -> bool {
     let traces = |v: &str| v.contains("enabled=on");
     settings.get("optimizer_trace").is_some_and(traces) || settings.get("profiling") == Some("1")
 }

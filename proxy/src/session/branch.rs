@@ -1,10 +1,10 @@
-//! A server connection that stays with a session, and why it does.
+//! A shard connection held by a session, and the reasons it is pinned.
 
 use crate::session::settings::is_on;
-use crate::session::transaction::Open;
-use crate::session::waiting::end_unawaited;
+use crate::session::transaction::OpenTransaction;
+use crate::session::waiting::kill_abandoned;
 use catalog::{ShardId, TableName};
-use shard::verbs::status::{Counted, Scope};
+use shard::verbs::status::{StatusVariables, Scope};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use tokio::sync::OwnedSemaphorePermit;
@@ -13,7 +13,7 @@ fn is_autocommit(settings: &Settings) -> bool {
     settings.get("autocommit").is_none_or(is_on)
 }
 
-/// Why a connection stays with its session outside of transactions.
+/// The reasons why a connection stays pinned to its session outside of transactions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Pins {
     pub temporary_tables: bool,
@@ -23,32 +23,32 @@ pub(crate) struct Pins {
     pub locked_tables: bool,
     /// User variables assigned inside a statement.
     pub user_variables: bool,
-    /// User variables that other connections do not know: the server does not say which there are, or they
-    /// are too large to travel.
-    pub variables_apart: bool,
+    /// User variables that exist only on this connection: the server cannot list them, or they are too large
+    /// to replay on another.
+    pub local_variables: bool,
     /// PREPARE as an SQL statement.
     pub sql_prepare: bool,
     pub handler: bool,
     /// An open cursor.
     pub cursor: bool,
-    /// Stored code changed something of the session, or may have.
+    /// A stored program changed the session state, or may have.
     pub stored_code: bool,
-    /// The session has asked for what servers count of its connections.
+    /// The session has requested per-connection status counters.
     pub counters: bool,
 }
 
 impl Pins {
-    /// The reasons, for people.
+    /// Returns the reasons for display.
     pub(crate) fn reasons(&self) -> impl Iterator<Item = &'static str> + use<> {
         [
             (self.temporary_tables, "temporary table"),
             (self.named_locks, "GET_LOCK"),
             (self.locked_tables, "LOCK TABLES"),
-            (self.user_variables || self.variables_apart, "user variable"),
+            (self.user_variables || self.local_variables, "user variable"),
             (self.sql_prepare, "PREPARE"),
             (self.handler, "HANDLER"),
             (self.cursor, "cursor"),
-            (self.stored_code, "stored code"),
+            (self.stored_code, "stored program"),
             (self.counters, "SHOW STATUS"),
         ]
         .into_iter()
@@ -56,17 +56,17 @@ impl Pins {
         .map(|(_, why)| why)
     }
 
-    /// Temporary tables may be there: the session has made some, or stored code may have.
+    /// Returns true if temporary tables may exist, created by the session or by a stored program.
     pub(crate) fn may_have_tables(&self) -> bool {
         self.temporary_tables || self.stored_code
     }
 
-    /// True if there is none.
+    /// Returns true if nothing pins the connection.
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Adds what a statement asks for by its kind.
+    /// Adds the pin that a statement's kind requires.
     pub(crate) fn add(&mut self, pin: router::plan::Pin) {
         match pin {
             router::plan::Pin::LockedTables => self.locked_tables = true,
@@ -76,36 +76,38 @@ impl Pins {
     }
 }
 
-/// A server connection that stays with the session: the part of its transaction on one shard, or pinned.
+/// A shard connection held by a session, either for its transaction's branch on that shard or because it is
+/// pinned.
 pub(crate) struct Branch {
     pub shard: ShardId,
-    /// The connection.
+    /// The leased connection.
     pub lease: Lease,
-    /// A transaction is open on it.
+    /// A transaction is open on the connection.
     pub open: bool,
-    /// Something that may have changed rows was sent in that transaction.
+    /// The transaction has sent a statement that may have changed rows.
     pub wrote: bool,
-    /// Images of what changes in that transaction are kept, from its first statement on.
-    pub keeps_images: bool,
-    /// Tables of which images may have been kept in that transaction.
-    pub kept: Vec<TableName>,
-    /// Why it stays besides.
+    /// The transaction's changes are undo-logged, starting with its first statement.
+    pub is_undo_logged: bool,
+    /// Tables for which the transaction may have written undo log entries.
+    pub undo_tables: Vec<TableName>,
+    /// The reasons to hold the connection apart from the transaction.
     pub pins: Pins,
-    /// Names of PREPARE as an SQL statement that it knows, in lower case.
+    /// Lower-case names of the SQL prepared statements on this connection.
     pub prepared_names: Vec<String>,
-    /// SET TRANSACTION was sent for a statement outside of transactions. If that began none, the server
-    /// keeps it for the next one.
+    /// SET TRANSACTION was sent for a statement outside a transaction. If that statement started none, the
+    /// server applies it to the next transaction.
     has_next: bool,
-    /// No statement of the session ran here yet: what the last one left is another session's.
+    /// The session has not run a statement here yet, so the diagnostics area belongs to another session.
     is_new: bool,
-    /// What its server had counted of it when the session's counting began.
-    counted_before: Option<Box<Counted>>,
-    /// Its place among the connections that one user may hold, where these are limited.
-    pub place: Option<OwnedSemaphorePermit>,
+    /// The connection's status counters when counting began for this session.
+    counted_before: Option<Box<StatusVariables>>,
+    /// The permit for this connection, if connections per user are limited.
+    pub user_permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Drop for Branch {
-    /// A connection with a transaction, a lock or a table of its own must never serve somebody else.
+    /// Discards a connection with a transaction, lock or temporary table, which must never serve another
+    /// session.
     fn drop(&mut self) {
         if self.open || self.has_next || !self.pins.is_empty() {
             self.lease.discard();
@@ -114,88 +116,89 @@ impl Drop for Branch {
 }
 
 impl Branch {
-    /// A connection without anything that keeps it.
+    /// Creates a branch with no transaction and no pins.
     pub(crate) fn new(shard: ShardId, lease: Lease) -> Self {
         Self {
             shard,
             lease,
             open: false,
             wrote: false,
-            keeps_images: false,
-            kept: Vec::new(),
+            is_undo_logged: false,
+            undo_tables: Vec::new(),
             pins: Pins::default(),
             prepared_names: Vec::new(),
             has_next: false,
             is_new: true,
             counted_before: None,
-            place: None,
+            user_permit: None,
         }
     }
 
-    /// True if what its server counts of it is the session's.
+    /// Returns true if the connection's status counters are attributed to the session.
     pub(crate) fn is_counted(&self) -> bool {
         self.counted_before.is_some()
     }
 
-    /// What its server counts from now on is the session's, so it stays with it.
-    pub(crate) async fn count_from_here(&mut self) -> Result<(), ShardError> {
-        let now = self.clean()?.counted(Scope::Session, None).await?;
+    /// Attributes the connection's status counters to the session from now on, which pins the connection.
+    pub(crate) async fn start_counting(&mut self) -> Result<(), ShardError> {
+        let now = self.idle_conn()?.counted(Scope::Session, None).await?;
         self.counted_before = Some(Box::new(now));
         self.pins.counters = true;
         Ok(())
     }
 
-    /// What was counted for the session, by a reading of now.
-    pub(crate) fn counted_since(&self, now: &Counted) -> Counted {
+    /// Returns the session's part of the current counter values `now`.
+    pub(crate) fn counted_since(&self, now: &StatusVariables) -> StatusVariables {
         let before = self.counted_before.as_ref();
         before.map_or_else(|| now.clone(), |before| now.since(before))
     }
 
-    /// What was counted since a reading was not the session's doing.
-    pub(crate) async fn leave_out(&mut self, reading: &Counted) -> Result<(), ShardError> {
-        let now = self.clean()?.counted(Scope::Session, None).await?;
+    /// Excludes from the session's counters everything that was counted since `reading`.
+    pub(crate) async fn exclude_from_counters(&mut self, reading: &StatusVariables) -> Result<(), ShardError> {
+        let now = self.idle_conn()?.counted(Scope::Session, None).await?;
         if let Some(before) = &mut self.counted_before {
             before.add(&now.since(reading));
         }
         Ok(())
     }
 
-    /// The connection.
+    /// Returns the connection.
     pub(crate) fn conn(&mut self) -> Result<&mut ServerConn, ShardError> {
         self.lease.conn()
     }
 
-    /// Notes if something changed on the connection that nobody has accounted for: it stays with the session.
+    /// Pins the connection if its state has changed in a way that the proxy does not track.
     pub(crate) fn note_unknown_state(&mut self) {
         self.pins.stored_code |= self.lease.state_is_unknown();
     }
 
-    /// True if its part of the transaction can be prepared before it commits.
+    /// Returns true if this branch can be prepared before it commits.
     pub(crate) fn can_prepare(&self) -> bool {
         self.lease.is_branch()
     }
 
-    /// A statement of the session comes next. If it runs code, which may ask for the conditions of the
-    /// statement before it, that finds none of another session.
-    pub(crate) fn plan_first(&mut self, runs_code: bool) -> Result<(), ShardError> {
+    /// Call before each statement of the session. If the first one runs a stored program, which may read the
+    /// previous statement's diagnostics, clears those left by another session.
+    pub(crate) fn clear_foreign_warnings(&mut self, runs_code: bool) -> Result<(), ShardError> {
         if std::mem::take(&mut self.is_new) && runs_code {
             self.conn()?.plan_no_warnings();
         }
         Ok(())
     }
 
-    /// The connection is of no use any more. What still runs there is ended: a server notices that nobody
-    /// waits for it only when it is done, and keeps its locks until then. True if the session cannot go on
-    /// without what it had there: locks, variables, and temporary tables, which may hide others.
-    pub(crate) fn give_up(&mut self) -> bool {
-        end_unawaited(&mut self.lease);
+    /// Discards the connection and kills any statement still running on it: the server would notice the
+    /// disconnect only when the statement finishes, and hold its locks until then. Returns true if the
+    /// session cannot continue without the lost state: locks, user variables, or temporary tables, which may
+    /// shadow other tables.
+    pub(crate) fn abandon(&mut self) -> bool {
+        kill_abandoned(&mut self.lease);
         self.lease.discard();
         let pins = &self.pins;
-        pins.locked_tables || pins.named_locks || pins.may_have_tables() || pins.variables_apart
+        pins.locked_tables || pins.named_locks || pins.may_have_tables() || pins.local_variables
     }
 
-    /// The connection, if no answer is due on it.
-    pub(crate) fn clean(&mut self) -> Result<&mut ServerConn, ShardError> {
+    /// Returns the connection, or an error if a response is still outstanding on it.
+    pub(crate) fn idle_conn(&mut self) -> Result<&mut ServerConn, ShardError> {
         let conn = self.lease.conn()?;
         match conn.dirty {
             true => Err(conn.lost()),
@@ -203,16 +206,16 @@ impl Branch {
         }
     }
 
-    /// Plans what the session's next request needs of the connection: settings, database, and its part of the
-    /// transaction, if one is open and it has none yet. All of it travels with the request.
+    /// Queues the prefix for the session's next request: settings, database, and the start of the transaction
+    /// branch if one is needed. The prefix is sent in the same write as the request.
     pub(crate) fn plan(
         &mut self,
         (all, wanted): (&Rc<Settings>, &Rc<Settings>),
         database: Option<&Rc<str>>,
-        (open, name): (Option<&Open>, Option<BranchName>),
+        (open, name): (Option<&OpenTransaction>, Option<BranchName>),
         next: Option<&NextTransaction>,
     ) -> Result<(), ShardError> {
-        // User variables that only the pinned connection knows must not be reset.
+        // User variables that exist only on the pinned connection must not be reset.
         let settings = match self.pins.is_empty() {
             true => wanted,
             false => all,
@@ -222,9 +225,9 @@ impl Branch {
         if !self.open {
             let savepoints = open.map_or(&[][..], |o| &o.savepoints);
             let is_named = open.is_some() && !self.pins.locked_tables;
-            self.keeps_images = is_named && matches!(name, Some(BranchName::Kept(_)));
+            self.is_undo_logged = is_named && matches!(name, Some(BranchName::UndoLogged(_)));
             match (open, name) {
-                // START TRANSACTION would end the locks.
+                // START TRANSACTION would release the table locks.
                 (Some(_), _) if self.pins.locked_tables => {
                     conn.plan_transaction_under_locks(is_autocommit(all), savepoints);
                 }
@@ -235,8 +238,8 @@ impl Branch {
             }
             self.has_next |= open.is_none() && next.is_some();
             self.wrote = false;
-            self.kept.clear();
-            // Whether it begins or not: nothing but its end may come between.
+            self.undo_tables.clear();
+            // Treat the branch as open even if BEGIN fails: only its end may follow.
             self.open = open.is_some();
         }
         Ok(())

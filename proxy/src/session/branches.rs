@@ -1,15 +1,14 @@
-//! The server connections of a session, at most one a shard, and the transaction over them.
+//! A session's shard connections, at most one per shard, and the transaction that spans them.
 
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
 use super::move_watch::MoveWatch;
-use super::outcome::Outcome;
 use super::steps::Steps;
-use super::stop::{Stop, without_account};
+use super::stop::{ExecError, ExecResult, without_account};
 use super::transaction::Transaction;
-use crate::plans::MayChange;
+use crate::plans::WriteSet;
 use crate::worker::Worker;
-use crate::worker::in_use::Using;
+use crate::worker::in_use::EpochGuard;
 use crate::worker::lock_waits::{self, Watch};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
@@ -24,58 +23,57 @@ use wire::caps::SERVER_STATUS_IN_TRANS;
 /// ER_LOCK_DEADLOCK.
 const DEADLOCK: u16 = 1213;
 
-/// The server connections of a session.
+/// The shard connections of a session.
 #[derive(Default)]
 pub(crate) struct Branches {
     list: SmallVec<[Branch; 2]>,
     pub transaction: Transaction,
-    /// SET TRANSACTION of the next transaction.
+    /// SET TRANSACTION characteristics for the next transaction.
     pub next: Option<NextTransaction>,
-    /// Rows that statements of the transaction have changed.
+    /// Number of rows changed by the transaction.
     pub changed: u64,
-    /// How long the statement has waited for connections.
+    /// Time that the statement has spent waiting for connections.
     pub waited: Duration,
-    /// How long the proxy itself has worked on putting answers of several shards together.
+    /// Time that the proxy has spent merging the results of several shards.
     pub merged: Duration,
-    /// What the statement asked of which shard.
+    /// The statement's requests to shards, with their timings.
     pub calls: Rc<ShardCalls>,
-    /// The catalog's epoch when the open transaction began on a server, or that of the next one.
+    /// The catalog epoch at which the open transaction began on a server, or the next one will.
     pub began: u64,
-    /// Redistributions whose tables it has named: none of them switches while it is here.
-    pub claims: Vec<(JobId, Using)>,
-    /// Bytes of the images that are kept of them.
-    pub kept_bytes: u64,
-    /// Bytes of an image of a row that the running statement changes, if images are kept.
+    /// The resharding jobs whose tables the transaction has used, which blocks their cutover.
+    pub claims: Vec<(JobId, EpochGuard)>,
+    /// Estimated size of the transaction's undo log, in bytes.
+    pub undo_bytes: u64,
+    /// Size of one row image for the running statement, if it is undo-logged.
     pub image_bytes: u64,
-    /// Watches a statement that reads and writes shards in several steps, until it ends.
+    /// Registers a multi-step cross-shard statement for deadlock detection until it ends.
     pub watch: Option<Watch>,
-    /// How such a statement is ended without losing its branches.
+    /// Interrupts a multi-step statement without losing its branches.
     pub steps: Rc<Steps>,
-    /// Set while a statement runs whose rows must not move to other shards.
+    /// Set while a statement runs whose rows must not be moved by a sharding key update.
     pub move_watch: Option<Box<MoveWatch>>,
-    /// What the statement may change that runs.
-    pub may_change: MayChange,
-    /// A connection with locks of the session is gone: others may have them by now, so it must end.
+    /// The tables that the running statement may modify.
+    pub write_set: WriteSet,
+    /// A connection with the session's locks was lost. Others may hold them now, so the session must close.
     pub lost_locks: bool,
 }
 
 impl Branches {
-    /// True between BEGIN and its end, or while a branch is open under autocommit=0.
+    /// Returns true after BEGIN, or while a branch is open under autocommit=0.
     pub(crate) fn in_transaction(&self) -> bool {
         self.transaction != Transaction::Idle || self.list.iter().any(|b| b.open)
     }
 
-    /// True if a server has begun a transaction: it may have a snapshot, and keeps the tables that it has
-    /// used.
+    /// Returns true if a server has begun the transaction, and so may hold a snapshot and metadata locks.
     pub(crate) fn is_begun(&self) -> bool {
         self.list.iter().any(|b| b.open)
     }
 
-    /// Before a statement reads several shards: under autocommit=0 a server opens its part by itself, and
-    /// says so when it is too late for the parts to belong together.
-    pub(crate) fn read_together(&mut self, client: &ClientState) {
+    /// Opens the transaction explicitly before a cross-shard read under autocommit=0. Otherwise each server
+    /// would open its branch implicitly, and report it too late to join the branches.
+    pub(crate) fn begin_cross_shard_read(&mut self, client: &ClientState) {
         let mode = client.transactions.mode.unwrap_or(client.default_mode);
-        // A read that changes nothing may see several shards there.
+        // Mode `single` still allows a read-only statement to use several shards.
         let is_single = mode == TransactionMode::Single;
         let begins = !client.settings.autocommit && !is_single;
         if begins && self.transaction == Transaction::Idle {
@@ -83,68 +81,69 @@ impl Branches {
         }
     }
 
-    /// Notes the epoch of a statement that may begin a transaction.
+    /// Records the epoch of a statement that may begin a transaction.
     pub(crate) fn note_epoch(&mut self, epoch: u64) {
         if !self.is_begun() {
             self.began = epoch;
         }
     }
 
-    /// True if nothing of the session lives on a connection, and nothing is said about the next one.
+    /// Returns true if the session has no connection, no transaction and no pending SET TRANSACTION.
     pub(crate) fn are_unused(&self) -> bool {
         self.list.is_empty() && self.transaction == Transaction::Idle && self.next.is_none()
     }
 
-    /// The connection to a shard.
+    /// Returns the branch on a shard.
     pub(crate) fn get(&mut self, shard: ShardId) -> Option<&mut Branch> {
         self.list.iter_mut().find(|b| b.shard == shard)
     }
 
-    /// Takes a connection out; it comes back by [`Branches::put`].
+    /// Removes a branch from the list; return it with [`Branches::put`].
     pub(crate) fn take(&mut self, shard: ShardId) -> Option<Branch> {
         let at = self.list.iter().position(|b| b.shard == shard)?;
         Some(self.list.remove(at))
     }
 
-    /// Puts one back.
+    /// Returns a branch to the list.
     pub(crate) fn put(&mut self, branch: Branch) {
         self.list.push(branch);
     }
 
-    /// The connection to a shard that must be there.
-    pub(crate) fn held(&mut self, shard: ShardId) -> Result<&mut Branch, Stop> {
-        // Only a lost one is missing, and what it did is rolled back when the statement ends.
+    /// Returns the branch on a shard, or an error if it has been lost.
+    pub(crate) fn held(&mut self, shard: ShardId) -> Result<&mut Branch, ExecError> {
+        // Only a lost branch can be missing; its work is rolled back when the statement ends.
         let lost = || AvailabilityError::Disconnected.into();
         self.get(shard).ok_or_else(lost)
     }
 
-    /// All connections.
+    /// Iterates over all branches.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Branch> + Clone {
         self.list.iter()
     }
 
-    /// Databases other than the session's that its connections are in. They can change it, but not leave it.
-    pub(crate) fn databases_left(&mut self, client: &ClientState) -> Vec<Rc<str>> {
+    /// Returns the databases that the connections are in, other than the session's. A connection can switch
+    /// databases but cannot return to having none.
+    pub(crate) fn other_databases(&mut self, client: &ClientState) -> Vec<Rc<str>> {
         let conns = self.list.iter_mut().filter_map(|b| b.conn().ok());
         let left = conns.filter_map(|c| c.database.clone());
         left.filter(|d| Some(&**d) != client.database.name())
             .collect()
     }
 
-    /// Shards on which LOCK TABLES holds.
+    /// Returns the shards on which LOCK TABLES is in effect.
     pub(crate) fn locked(&self) -> impl Iterator<Item = ShardId> {
         let locked = self.list.iter().filter(|b| b.pins.locked_tables);
         locked.map(|b| b.shard)
     }
 
-    /// True if named locks were on a shard that has left the cluster: others can have them by now.
+    /// Returns true if the session held named locks on a removed shard. Others may hold them by now.
     pub(crate) fn has_lost_locks(&self, catalog: &Catalog) -> bool {
         let is_gone = |b: &Branch| !catalog.shards.contains_key(&b.shard);
         self.list.iter().any(|b| b.pins.named_locks && is_gone(b))
     }
 
-    /// Closes tables that HANDLER has open, where nothing else lives on their connections: DDL on another
-    /// connection would wait for them. A server closes those of the table that changes.
+    /// Closes connections that are pinned only by HANDLER, because DDL on another connection would wait for
+    /// their open tables. A server likewise closes the handlers of a table that is altered.
     pub(crate) fn close_handlers(&mut self) {
         let only_handler = Pins {
             handler: true,
@@ -153,28 +152,28 @@ impl Branches {
         self.list.retain(|b| b.open || b.pins != only_handler);
     }
 
-    /// All connections, to change them.
+    /// Iterates mutably over all branches.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Branch> {
         self.list.iter_mut()
     }
 
-    /// True if a branch besides that of `shard` is open.
+    /// Returns true if a branch is open on a shard other than `shard`.
     pub(crate) fn others_open(&self, shard: ShardId) -> bool {
         self.list.iter().any(|b| b.shard != shard && b.open)
     }
 
-    /// Why connections stay with the session, for people.
+    /// Returns the reasons why connections are pinned, for display.
     pub(crate) fn pin_reasons(&self) -> impl Iterator<Item = &'static str> {
         self.list.iter().flat_map(|b| b.pins.reasons())
     }
 
-    /// Takes the open branches out; pinned connections without one stay.
+    /// Removes and returns the open branches. Pinned connections without a transaction stay.
     pub(crate) fn take_open(&mut self) -> Vec<Branch> {
-        (self.changed, self.kept_bytes) = (0, 0);
+        (self.changed, self.undo_bytes) = (0, 0);
         self.steps.forget_branches();
         let mut open = Vec::new();
         for branch in std::mem::take(&mut self.list) {
-            // One that a server has rolled back by itself has an end to come still.
+            // A branch that the server rolled back on its own must still be ended.
             match branch.open || branch.can_prepare() {
                 true => open.push(branch),
                 false => self.list.push(branch),
@@ -183,71 +182,70 @@ impl Branches {
         open
     }
 
-    /// Puts a branch back whose part of the transaction is over, if something else keeps it.
+    /// Puts back a branch whose transaction has ended, if its connection is pinned.
     pub(crate) fn keep_if_pinned(&mut self, mut branch: Branch) {
         branch.open = false;
         branch.note_unknown_state();
-        // An undecided branch is recovery's: the session's next COMMIT must not end it.
-        let is_left = branch.conn().is_ok_and(|c| c.has_prepared_branch());
-        match (branch.pins.is_empty(), branch.lease.is_dirty() || is_left) {
+        // An in-doubt branch belongs to recovery: the session's next COMMIT must not end it.
+        let is_in_doubt = branch.conn().is_ok_and(|c| c.has_prepared_branch());
+        match (branch.pins.is_empty(), branch.lease.is_dirty() || is_in_doubt) {
             (false, false) => self.list.push(branch),
-            (_, true) => self.lost_locks |= branch.give_up(),
+            (_, true) => self.lost_locks |= branch.abandon(),
             (true, false) => {}
         }
     }
 
-    /// The connection to `shard`, for a request that may change rows. What the session needs of it, its
-    /// branch of the transaction included, is planned and travels with the next request.
+    /// Returns the branch on `shard` for a request that may change rows. Session state and the start of the
+    /// transaction branch are queued and sent with the next request.
     pub(crate) async fn acquire(
         &mut self,
         worker: &Worker,
         client: &ClientState,
         shard: ShardId,
         user_variables: bool,
-    ) -> Result<&mut Branch, Stop> {
-        let kept = self.keep_images(worker, client, shard).await?;
-        let amounts = self.may_change.amounts;
-        let writes = self.may_change.others || !self.may_change.tables.is_empty();
+    ) -> Result<&mut Branch, ExecError> {
+        let logged_tables = self.ensure_undo_log(worker, client, shard).await?;
+        let is_relative = self.write_set.is_relative;
+        let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
         branch.wrote = true;
         if writes && worker.flavor.get().mariadb {
-            // The triggers of mode `compensating` need it, whatever this session's mode is (decision 41).
+            // The triggers of mode `compensating` need this, whatever this session's mode is (decision 41).
             let settings = match branch.pins.is_empty() {
                 true => client.settings.wanted(user_variables),
                 false => &client.settings.all,
             };
             branch.conn()?.plan_no_bulk(settings);
         }
-        if !kept.is_empty() {
-            branch.conn()?.plan_amounts(amounts);
+        if !logged_tables.is_empty() {
+            branch.conn()?.plan_relative_updates(is_relative);
         }
-        for table in kept.iter() {
-            if !branch.kept.contains(table) {
-                branch.kept.push(table.clone());
+        for table in logged_tables.iter() {
+            if !branch.undo_tables.contains(table) {
+                branch.undo_tables.push(table.clone());
             }
         }
         Ok(branch)
     }
 
-    /// Refuses to read user variables elsewhere than on the only connection that knows them.
-    pub(crate) fn check_variables(&self, shard: Option<ShardId>) -> Result<(), Stop> {
-        let mut apart = self.list.iter().filter(|b| b.pins.variables_apart);
-        match apart.any(|b| Some(b.shard) != shard) {
-            true => Err(SettingError::VariablesApart.into()),
+    /// Fails if user variables would be read anywhere but on the only connection that has them.
+    pub(crate) fn check_variables(&self, shard: Option<ShardId>) -> Result<(), ExecError> {
+        let mut pinned = self.list.iter().filter(|b| b.pins.local_variables);
+        match pinned.any(|b| Some(b.shard) != shard) {
+            true => Err(SettingError::VariablesPinned.into()),
             false => Ok(()),
         }
     }
 
-    /// The same for a request that changes nothing on the shard: a branch that has seen no others need not be
-    /// prepared.
+    /// Like `acquire`, for a read-only request. A branch that has only read need not be prepared.
     pub(crate) async fn acquire_to_read(
         &mut self,
         worker: &Worker,
         client: &ClientState,
         shard: ShardId,
         user_variables: bool,
-    ) -> Result<&mut Branch, Stop> {
+    ) -> Result<&mut Branch, ExecError> {
         self.check_aborted().await?;
         if user_variables {
             self.check_variables(Some(shard))?;
@@ -255,22 +253,22 @@ impl Branches {
         let name = self.name_branch(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);
         let database = client.database.on_servers();
-        if client.database.is_own()
+        if client.database.is_virtual()
             && let Some(branch) = self.get(shard)
             && branch.conn().is_ok_and(|c| c.database.is_some())
         {
-            // A statement prepared in another database has brought it there, and it cannot leave.
+            // A statement prepared in another database selected it there, and it cannot be deselected.
             let database = VIRTUAL_DATABASE;
-            return Err(NameError::OwnDatabaseLater { database }.into());
+            return Err(NameError::VirtualDatabasePinned { database }.into());
         }
         if self.get(shard).is_none() {
             let pool = worker.pool(shard)?;
-            let asked = Instant::now();
+            let started = Instant::now();
             let leased = self.lease((worker, client), (shard, &pool), wanted).await;
-            self.waited += asked.elapsed();
+            self.waited += started.elapsed();
             match leased {
                 Ok(branch) => self.list.push(branch),
-                // No driver takes 1040 for a rollback, so the transaction stays open.
+                // No driver treats error 1040 as a rollback, so the transaction stays open.
                 Err(e) if e.is_exhaustion() => return Err(e.into()),
                 Err(e) => return Err(self.abort(e).await),
             }
@@ -294,7 +292,7 @@ impl Branches {
         wanted: &Rc<Settings>,
     ) -> Result<Branch, ShardError> {
         let shares = &worker.user_shares;
-        let place = match shares.are_limited() {
+        let permit = match shares.are_limited() {
             true => Some(Box::pin(shares.take(&client.user.name, (shard, pool))).await?),
             false => None,
         };
@@ -302,31 +300,31 @@ impl Branches {
         let mut lease = pool.lease(client.class, wanted, database).await?;
         lease.note_calls(&self.calls, shard.0);
         let mut branch = Branch::new(shard, lease);
-        branch.place = place;
-        if client.counters.of_connections {
-            Box::pin(branch.count_from_here()).await?;
+        branch.user_permit = permit;
+        if client.counters.tracks_connections {
+            Box::pin(branch.start_counting()).await?;
         }
         Ok(branch)
     }
 
-    /// What a new branch of the transaction is called, if it can be prepared. The first one cannot: it costs
-    /// nothing, and commits last.
+    /// Returns the name for a new branch of the transaction, if it is a participant that can be prepared. The
+    /// first branch is the coordinator: it is a plain transaction with no overhead, and commits last.
     pub(super) fn name_branch(
         &mut self,
         worker: &Worker,
         client: &ClientState,
         shard: ShardId,
-    ) -> Result<Option<BranchName>, Stop> {
+    ) -> Result<Option<BranchName>, ExecError> {
         let is_open = self.get(shard).is_some_and(|b| b.open);
-        let Some(home) = self.list.iter().find(|b| b.open && !b.can_prepare()) else {
+        let Some(coordinator_id) = self.list.iter().find(|b| b.open && !b.can_prepare()) else {
             return Ok(None);
         };
-        let home = home.shard;
-        if is_open || home == shard {
+        let coordinator_id = coordinator_id.shard;
+        if is_open || coordinator_id == shard {
             return Ok(None);
         }
         if self.transaction == Transaction::Idle {
-            // A server opened it by itself: autocommit=0, or stored code.
+            // A server opened the transaction implicitly, under autocommit=0 or in a stored program.
             self.transaction.open_explicitly();
         }
         let locked = self.locked().next().is_some();
@@ -337,7 +335,7 @@ impl Branches {
         if locked || open.begin.read_only.or(next) == Some(true) {
             return Ok(None);
         }
-        // One transaction has one mode, whatever becomes of the shards meanwhile.
+        // The mode is fixed for the whole transaction, even if the shards change meanwhile.
         let mode = *open
             .mode
             .get_or_insert_with(|| client.transaction_mode(worker));
@@ -346,31 +344,29 @@ impl Branches {
             TransactionMode::Single => {
                 let catalog = worker.catalog();
                 let name = |s| catalog.shard_name(s).to_string();
-                let (home, shard) = (name(home), name(shard));
-                return Err(TransactionError::SecondShard { home, shard }.into());
+                let (coordinator, shard) = (name(coordinator_id), name(shard));
+                return Err(TransactionError::SecondShard { coordinator, shard }.into());
             }
             TransactionMode::Xa | TransactionMode::Auto | TransactionMode::Compensating => {}
         }
         let gid = match open.gid {
             Some(gid) => gid,
             None => {
-                txn::driver::new_gid(&worker.catalog(), home).ok_or(TransactionError::NoName)?
+                txn::driver::new_gid(&worker.catalog(), coordinator_id).ok_or(TransactionError::NoTransactionId)?
             }
         };
         open.gid = Some(gid);
         Ok(Some(match mode {
-            TransactionMode::Compensating => BranchName::Kept(gid.to_string().into()),
+            TransactionMode::Compensating => BranchName::UndoLogged(gid.to_string().into()),
             _ => BranchName::Xa(Xid { gid, shard }.to_string().into()),
         }))
     }
 
-    /// After a statement: what a server says of its transaction is noted, and connections that nothing
-    /// keeps are given back.
+    /// Records each server's transaction state, and releases connections with no transaction and no pin.
     pub(crate) fn release_idle(&mut self) {
         for branch in &mut self.list {
             branch.open |= branch.lease.in_transaction();
-            // A statement that was cut off left nothing that the session knows of, and settings ahead of it
-            // are no change.
+            // An aborted statement left no state that the session relies on, and its prefix is not a change.
             if !branch.lease.is_dirty() {
                 branch.note_unknown_state();
             }
@@ -381,20 +377,19 @@ impl Branches {
         self.list.retain(|b| b.open || !b.pins.is_empty());
     }
 
-    /// A connection was lost while the session looked for what it has there: the error that says what went
-    /// with it.
-    pub(crate) async fn lost(&mut self, shard: ShardId, cause: ShardError) -> Stop {
+    /// Handles a connection lost while its session state was being read. The error says what was lost.
+    pub(crate) async fn lost(&mut self, shard: ShardId, cause: ShardError) -> ExecError {
         let idle = |b: &Branch| b.shard == shard && !b.open && !b.can_prepare();
         if let Some(at) = self.list.iter().position(idle) {
-            self.lost_locks |= self.list.remove(at).give_up();
+            self.lost_locks |= self.list.remove(at).abandon();
         }
         match self.lost_locks {
-            true => SessionError::LocksLost.into(),
+            true => SessionError::SessionStateLost.into(),
             false => self.abort(cause).await,
         }
     }
 
-    /// Closes connections whose answer did not come.
+    /// Closes connections that still have an outstanding response.
     #[cold]
     fn drop_lost(&mut self) {
         for mut branch in std::mem::take(&mut self.list) {
@@ -405,11 +400,11 @@ impl Branches {
             if branch.open {
                 self.transaction = Transaction::Aborted;
             }
-            self.lost_locks |= branch.give_up();
+            self.lost_locks |= branch.abandon();
         }
     }
 
-    /// Notes what the answer of a shard says of its transaction.
+    /// Records the transaction state from the status flags of a shard's response.
     pub(crate) fn note_status(&mut self, shard: ShardId, status: u16) {
         let Some(branch) = self.get(shard) else {
             return;
@@ -417,22 +412,21 @@ impl Branches {
         let (was_open, under_locks) = (branch.open, branch.pins.locked_tables);
         branch.open = status & SERVER_STATUS_IN_TRANS != 0;
         if was_open && !branch.open {
-            // The statement ended it by itself (a routine, an implicit commit). What other shards have of it
-            // must not stay alone.
-            // Under LOCK TABLES a branch counts as open before it is.
+            // The statement itself ended the branch (a routine or an implicit commit), so the other branches
+            // must not continue alone. Under LOCK TABLES a branch counts as open before it really is.
             self.transaction = match self.others_open(shard) && !under_locks {
                 true => Transaction::Aborted,
                 false => Transaction::Idle,
             };
         }
         if !self.in_transaction() {
-            // SET TRANSACTION was for this statement.
+            // SET TRANSACTION applied to this statement.
             self.next = None;
         }
     }
 
-    /// A transaction that lost a branch is rolled back everywhere, and says so before anything else.
-    pub(crate) async fn check_aborted(&mut self) -> Result<(), Stop> {
+    /// If the transaction has lost a branch, rolls it back on all shards and returns an error.
+    pub(crate) async fn check_aborted(&mut self) -> Result<(), ExecError> {
         if self.transaction != Transaction::Aborted {
             return Ok(());
         }
@@ -440,54 +434,53 @@ impl Branches {
         Err(TransactionError::LostBranch.into())
     }
 
-    /// One branch is lost, so the transaction is: everything is rolled back, and the client told.
-    pub(crate) async fn abort(&mut self, cause: ShardError) -> Stop {
+    /// Rolls back the whole transaction after a branch failed, and returns the error for the client.
+    pub(crate) async fn abort(&mut self, cause: ShardError) -> ExecError {
         if !self.in_transaction() {
             return cause.into();
         }
         self.rollback_all().await;
         let cause = match cause {
-            // That says by itself that nothing is left.
-            ShardError::Server { err, .. } if err.code == DEADLOCK => return Stop::Server(err),
+            // A deadlock error already implies a full rollback.
+            ShardError::Server { err, .. } if err.code == DEADLOCK => return ExecError::Server(err),
             ShardError::Server { err, .. } => err.message,
             ShardError::Unusable(e) => without_account(e).to_string(),
         };
         TransactionError::RolledBack { cause }.into()
     }
 
-    /// An ERR packet of a shard is only an error; a broken connection ends the transaction.
-    pub(crate) async fn abort_unless_server(&mut self, e: ShardError) -> Stop {
+    /// Passes a shard's ERR packet through; aborts the transaction if the connection broke.
+    pub(crate) async fn abort_unless_server(&mut self, e: ShardError) -> ExecError {
         match e {
-            ShardError::Server { err, .. } => Stop::Server(err),
+            ShardError::Server { err, .. } => ExecError::Server(err),
             e => self.abort(e).await,
         }
     }
 
-    /// Rolls every branch back and ends the transaction. What cannot be reached is closed, and the
-    /// server rolls it back.
+    /// Rolls back every branch and ends the transaction. Closing an unreachable connection rolls it back.
     pub(crate) async fn rollback_all(&mut self) {
-        // Boxed: every statement may come to this, and few do.
+        // Boxed to keep the future of every statement small; few get here.
         Box::pin(self.roll_back()).await;
     }
 
     async fn roll_back(&mut self) {
         if let Some(watch) = &self.watch {
-            watch.gave_way().await;
+            watch.was_victim().await;
         }
         if self.in_transaction() {
             self.next = None;
         }
         self.transaction = Transaction::Idle;
-        // All are on their way before one is waited for: none is held up by another.
+        // Send all rollbacks before waiting for any, so that no shard delays another.
         let mut sent = Vec::new();
         for mut branch in self.take_open() {
-            let is_sent = match branch.clean() {
+            let is_sent = match branch.idle_conn() {
                 Ok(conn) => conn.send_rollback().await.is_ok(),
                 Err(_) => false,
             };
             match is_sent {
                 true => sent.push(branch),
-                false => self.lost_locks |= branch.give_up(),
+                false => self.lost_locks |= branch.abandon(),
             }
         }
         for mut branch in sent {
@@ -497,14 +490,14 @@ impl Branches {
             };
             match done {
                 Ok(_) => self.keep_if_pinned(branch),
-                Err(_) => self.lost_locks |= branch.give_up(),
+                Err(_) => self.lost_locks |= branch.abandon(),
             }
         }
     }
 
-    /// After an error that may have come inside a transaction: asks the server whether one is open. If
-    /// it is gone on one shard (a deadlock), it is ended on all. Under autocommit=0 the statement that
-    /// failed may have opened it.
+    /// After an error, asks the server whether a transaction is open. If the branch was rolled back (by a
+    /// deadlock, for example), rolls back all others. Under autocommit=0 the failed statement may also have
+    /// opened a transaction.
     pub(crate) async fn check_after_error(&mut self, shard: ShardId, autocommit: bool) {
         let Some(branch) = self.get(shard) else {
             return;
@@ -513,7 +506,7 @@ impl Branches {
         if !was_open && autocommit {
             return;
         }
-        let open = match branch.clean() {
+        let open = match branch.idle_conn() {
             Ok(conn) => conn.is_transaction_open().await,
             Err(e) => Err(e),
         };
@@ -522,41 +515,41 @@ impl Branches {
         if !branch.open && was_open {
             self.rollback_all().await;
             if is_lost {
-                // No server has ended it, so the error at hand does not say that it is gone.
+                // The server did not roll back, so the current error does not tell the client.
                 self.transaction = Transaction::Aborted;
             }
         }
     }
 
-    /// After a statement has failed with `stop`. A deadlock ends the transaction on its shard; then it ends
-    /// on all of them, which the client must not miss.
+    /// Checks all branches after a statement has failed with `failure`. A deadlock rolls back one shard's
+    /// branch; the others are then rolled back too, and the returned error tells the client.
     pub(crate) async fn check_transaction(
         &mut self,
         client: &ClientState,
-        stop: &Stop,
-    ) -> Result<(), Stop> {
+        failure: &ExecError,
+    ) -> Result<(), ExecError> {
         let open: Vec<ShardId> = self.iter().filter(|b| b.open).map(|b| b.shard).collect();
         for shard in open {
-            // A savepoint may still wait to be sent, and is forgotten by the question that follows.
-            let confirmed = match self.held(shard)?.clean() {
+            // Flush a queued savepoint first, because the check below would discard it.
+            let confirmed = match self.held(shard)?.idle_conn() {
                 Ok(conn) => conn.confirm().await,
-                // The question finds that out too.
+                // The check below detects this too.
                 Err(_) => Ok(()),
             };
             if let Err(e) = confirmed {
                 return Err(self.abort(e).await);
             }
-            let is_final = matches!(stop, Stop::Server(err) if self.is_final_timeout(shard, err));
+            let is_final = matches!(failure, ExecError::Server(err) if self.is_final_timeout(shard, err));
             let autocommit = client.settings.autocommit;
             self.check_after_error(shard, autocommit).await;
             if self.get(shard).is_none_or(|b| !b.open) {
-                // This error says so, with the cause.
+                // The error returned below reports the rollback and its cause.
                 self.rollback_all().await;
-                let (code, cause) = match stop {
-                    Stop::Server(err) if is_final => return Err(Stop::Server(err.clone())),
-                    Stop::Server(err) => (err.code, err.message.clone()),
-                    Stop::Error(error) => (error.code().number, error.to_string()),
-                    Stop::Gone => (0, String::new()),
+                let (code, cause) = match failure {
+                    ExecError::Server(err) if is_final => return Err(ExecError::Server(err.clone())),
+                    ExecError::Server(err) => (err.code, err.message.clone()),
+                    ExecError::Error(error) => (error.code().number, error.to_string()),
+                    ExecError::Gone => (0, String::new()),
                 };
                 return Err(match code {
                     DEADLOCK => TransactionError::Deadlock.into(),
@@ -567,28 +560,27 @@ impl Branches {
         Ok(())
     }
 
-    /// The end of a statement: connections that nothing keeps go back, and if a branch was lost with the
-    /// failure, the client learns that first.
-    pub(crate) async fn settle(&mut self, done: Result<Outcome, Stop>) -> Result<Outcome, Stop> {
-        let gave_way = lock_waits::gave_way(self.watch.take()).await;
-        if gave_way && done.is_err() {
+    /// Releases idle connections after a statement. If it failed and a branch was lost, reports the loss.
+    pub(crate) async fn finish_statement(&mut self, done: ExecResult) -> ExecResult {
+        let was_victim = lock_waits::was_victim(self.watch.take()).await;
+        if was_victim && done.is_err() {
             self.rollback_all().await;
         }
         self.release_idle();
         match done {
             Ok(outcome) => Ok(outcome),
-            Err(Stop::Gone) => Err(Stop::Gone),
-            Err(stop) => {
+            Err(ExecError::Gone) => Err(ExecError::Gone),
+            Err(failure) => {
                 let lost = self.check_aborted().await.err();
-                // Whether it was done is what the client must know first.
+                // An in-doubt outcome takes precedence: the client must learn of it first.
                 let is_in_doubt =
-                    matches!(&stop, Stop::Error(e) if e.retry() == errors::Retry::AfterCheck);
+                    matches!(&failure, ExecError::Error(e) if e.retry() == errors::Retry::AfterCheck);
                 if self.lost_locks && !is_in_doubt {
-                    return Err(SessionError::LocksLost.into());
+                    return Err(SessionError::SessionStateLost.into());
                 }
-                Err(match gave_way {
+                Err(match was_victim {
                     true => TransactionError::Deadlock.into(),
-                    false => lost.unwrap_or(stop),
+                    false => lost.unwrap_or(failure),
                 })
             }
         }

@@ -1,4 +1,4 @@
-//! Claims of a session on tables that move; `exec/moving.rs` gives them.
+//! A session's claims on tables that are being resharded. `exec/moving.rs` grants them.
 
 use super::branch::Branch;
 use super::branches::Branches;
@@ -7,7 +7,7 @@ use std::task::Context;
 use std::time::Duration;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-/// How often an idle session with claims checks that servers still have its transaction.
+/// How often an idle session with claims checks that its transaction is still alive on the servers.
 const IDLE_CHECK: Duration = Duration::from_secs(1);
 
 impl Branches {
@@ -15,7 +15,7 @@ impl Branches {
         self.claims.iter().any(|(of, _)| *of == job)
     }
 
-    /// When to call [`Self::end_claims_in_vain`]; `None` without claims.
+    /// Returns the timer for [`Self::release_stale_claims`], or `None` if there are no claims.
     pub(crate) fn idle_checks(&self) -> Option<Box<Interval>> {
         self.claims.first()?;
         let mut checks = tokio::time::interval_at(Instant::now() + IDLE_CHECK, IDLE_CHECK);
@@ -23,9 +23,9 @@ impl Branches {
         Some(Box::new(checks))
     }
 
-    /// Gives up the claims of an idle session whose transaction or table locks a server has ended (a timeout,
-    /// KILL): a switch must not wait until its client comes back. Its next statement finds out what is lost.
-    pub(crate) fn end_claims_in_vain(&mut self, checks: &mut Interval, cx: &mut Context<'_>) {
+    /// Releases the claims of an idle session whose transaction or table locks a server has ended (timeout,
+    /// KILL), so that a cutover need not wait for the client. The session's next statement detects the loss.
+    pub(crate) fn release_stale_claims(&mut self, checks: &mut Interval, cx: &mut Context<'_>) {
         let mut is_due = false;
         while checks.poll_tick(cx).is_ready() {
             is_due = true;
@@ -38,7 +38,8 @@ impl Branches {
         }
     }
 
-    /// Lets tables switch, unless a transaction or LOCK TABLES goes on. Never while a statement uses them.
+    /// Releases the claims unless a transaction or LOCK TABLES is active. Must not be called while a
+    /// statement uses the tables.
     pub(crate) fn end_claims(&mut self) {
         if !self.claims.is_empty() && !self.is_begun() && self.locked().next().is_none() {
             self.claims.clear();

@@ -1,6 +1,6 @@
-//! The client's side of a session: commands in, packets out, with or without compression and TLS.
+//! The client connection: reads commands and writes packets, with optional compression and TLS.
 
-use crate::buffers::{BufferShare, FREE_BYTES};
+use crate::buffers::{BufferShare, UNCOUNTED_BYTES};
 use crate::users::LoginUser;
 use errors::ProtocolError;
 use shard::NetStream;
@@ -14,12 +14,12 @@ use wire::cached_columns::{ColumnsFilter, SentColumns};
 use wire::caps::{CLIENT_COMPRESS, CLIENT_DEPRECATE_EOF, MARIADB_CLIENT_CACHE_METADATA};
 use wire::compress::FrameError;
 use wire::compress::{plain_len, put_frames, take_frame};
-use wire::packet::{Front, FrontError, front, put_packet, put_packet_with};
+use wire::packet::{NextPayload, PacketError, next_payload, put_packet, put_packet_with};
 use wire::reply::{ErrPacket, OkPacket};
 
-/// Bytes of output that may wait for a slow client before the source is read no further.
+/// Bytes of output that may be queued for a slow client before the proxy stops reading from the source.
 pub(crate) const OUT_BYTES_MAX: usize = 64 * 1024;
-/// Buffers larger than this are given back when the session is idle.
+/// Buffers larger than this are freed when the session is idle.
 const IDLE_BUFFER_BYTES: usize = 2 * 1024;
 
 #[derive(Debug, Default)]
@@ -28,23 +28,23 @@ struct Compression {
     seq: u8,
 }
 
-/// Why no more commands come.
+/// The reason why no more commands can be read.
 #[derive(Debug)]
 pub(crate) enum ReadEnd {
-    /// The client closed, or the connection broke.
+    /// The client disconnected or the connection broke.
     Gone,
-    /// The packets are wrong.
+    /// A packet is invalid.
     Bad(ProtocolError),
-    /// The compressed frames are wrong.
+    /// A compressed frame is invalid.
     BadFrame(ProtocolError),
 }
 
-fn bad_front(e: FrontError) -> ReadEnd {
+fn bad_front(e: PacketError) -> ReadEnd {
     ReadEnd::Bad(match e {
-        FrontError::OutOfOrder { got, expected } => {
+        PacketError::OutOfOrder { got, expected } => {
             ProtocolError::PacketsOutOfOrder { got, expected }
         }
-        FrontError::TooLarge { len, max } => ProtocolError::PacketTooLarge { bytes: len, max },
+        PacketError::TooLarge { len, max } => ProtocolError::PacketTooLarge { bytes: len, max },
     })
 }
 
@@ -60,31 +60,31 @@ pub(crate) struct ClientIo {
     inbuf: Vec<u8>,
     out: Vec<u8>,
     out_at: usize,
-    /// What goes to the socket in the place of `out`, where that is compressed or filtered.
+    /// The bytes written to the socket instead of `out` when output is compressed or filtered.
     framed: Vec<u8>,
     compression: Option<Box<Compression>>,
-    /// For a client that keeps definitions of columns.
+    /// Omits column definitions for a client that caches them.
     filter: Option<Box<ColumnsFilter>>,
-    /// Number of the next packet that goes out.
+    /// Sequence number of the next outgoing packet.
     pub seq: u8,
-    /// What the client can do.
+    /// The negotiated capability flags.
     pub capabilities: u64,
-    /// What its buffers hold of the process' budget.
+    /// This connection's reservation in the process-wide buffer budget.
     share: BufferShare,
-    /// How long the client may take nothing.
+    /// How long a write may wait for the client to read.
     pub write_timeout: Duration,
-    /// How long the statement has waited for the client to take its answer.
+    /// Time that the statement has spent waiting for the client to read its response.
     pub blocked: Duration,
-    /// How long the client may send nothing of what it was asked for.
+    /// How long to wait for data that was requested from the client.
     pub read_timeout: Duration,
-    /// Bytes that came and went, as the stream had them.
+    /// Bytes received and sent on the stream.
     bytes: (u64, u64),
-    /// The client, for errors of servers, which know it by another name.
+    /// The client's user, for rewriting server errors that name the shard account.
     pub user: Arc<LoginUser>,
 }
 
 impl ClientIo {
-    /// Around a new connection.
+    /// Wraps a new connection.
     pub(crate) fn new(
         stream: NetStream,
         share: BufferShare,
@@ -109,65 +109,66 @@ impl ClientIo {
         }
     }
 
-    /// From now on packets are compressed, and definitions of columns left out, if the client asked for it.
+    /// Enables compression and metadata caching after login, if the client requested them.
     pub(crate) fn logged_in(&mut self) {
         let has = |flag| self.capabilities & flag != 0;
         self.compression = has(CLIENT_COMPRESS).then(Box::default);
         self.filter = has(MARIADB_CLIENT_CACHE_METADATA).then(Box::default);
     }
 
-    /// The answer to the next command begins; it has no results unless that is said.
-    pub(crate) fn begin_answer(&mut self) {
+    /// Starts the response to the next command, which has no result sets unless `expect_results` is called.
+    pub(crate) fn begin_response(&mut self) {
         if let Some(filter) = &mut self.filter {
-            filter.expect_other();
+            filter.expect_no_results();
         }
     }
 
-    /// The answer may have results; `sent` is what the client has of their columns.
+    /// Declares that the response may have result sets. `sent` holds the column definitions that the client
+    /// has cached.
     pub(crate) fn expect_results(&mut self, sent: Option<&SentColumns>) {
         if let Some(filter) = &mut self.filter {
             filter.expect_results(self.capabilities & CLIENT_DEPRECATE_EOF != 0, sent.cloned());
         }
     }
 
-    /// True if what is queued goes to the socket as it is.
+    /// Returns true if queued bytes are written to the socket unchanged.
     fn is_plain(&self) -> bool {
         self.compression.is_none() && self.filter.is_none()
     }
 
-    /// True if both directions are compressed.
+    /// Returns true if the compressed protocol is in use.
     pub(crate) fn is_compressed(&self) -> bool {
         self.compression.is_some()
     }
 
-    /// Bytes that came from the client, and bytes that went there.
+    /// Returns the bytes received from and sent to the client.
     pub(crate) fn bytes(&self) -> (u64, u64) {
         self.bytes
     }
 
-    /// True if bytes of a next packet have come already (before TLS starts none may have).
+    /// Returns true if bytes of the next packet have already arrived, which is not allowed before TLS starts.
     pub(crate) fn has_input(&self) -> bool {
         !self.inbuf.is_empty()
     }
 
-    /// Gives large buffers back while nothing happens.
+    /// Frees large buffers while the session is idle.
     pub(crate) fn shrink(&mut self) {
         for buf in [&mut self.inbuf, &mut self.out, &mut self.framed] {
             if buf.is_empty() && buf.capacity() > IDLE_BUFFER_BYTES {
                 *buf = Vec::new();
             }
         }
-        if self.inbuf.capacity() <= FREE_BYTES {
-            self.share.give_back();
+        if self.inbuf.capacity() <= UNCOUNTED_BYTES {
+            self.share.release();
         }
     }
 
-    fn no_room(&self, bytes: usize) -> ReadEnd {
+    fn budget_exhausted(&self, bytes: usize) -> ReadEnd {
         let (used, max) = (self.share.budget().used(), self.share.budget().max());
         ReadEnd::Bad(ProtocolError::BuffersFull { bytes, used, max })
     }
 
-    /// The next payload, whose first packet must have number `seq`, into `into`.
+    /// Reads the next payload into `into`. Its first packet must have sequence number `seq`.
     pub(crate) fn poll_payload(
         &mut self,
         cx: &mut Context<'_>,
@@ -176,28 +177,28 @@ impl ClientIo {
         into: &mut Vec<u8>,
     ) -> Poll<Result<(), ReadEnd>> {
         loop {
-            match front(&self.inbuf, seq, max) {
+            match next_payload(&self.inbuf, seq, max) {
                 Err(e) => return Poll::Ready(Err(bad_front(e))),
-                Ok(Front::Whole {
+                Ok(NextPayload::Whole {
                     payload,
                     consumed,
                     seq,
                 }) => {
                     into.clear();
                     into.extend_from_slice(&self.inbuf[payload]);
-                    self.took(consumed, seq);
+                    self.consume(consumed, seq);
                     return Poll::Ready(Ok(()));
                 }
-                Ok(Front::Joined {
+                Ok(NextPayload::Joined {
                     payload,
                     consumed,
                     seq,
                 }) => {
                     *into = payload;
-                    self.took(consumed, seq);
+                    self.consume(consumed, seq);
                     return Poll::Ready(Ok(()));
                 }
-                Ok(Front::Need(_)) => match self.poll_fill(cx) {
+                Ok(NextPayload::Need(_)) => match self.poll_fill(cx) {
                     Poll::Ready(Ok(())) => {}
                     Poll::Ready(Err(e)) => return Poll::Ready(Err(e)),
                     Poll::Pending => return Poll::Pending,
@@ -206,7 +207,7 @@ impl ClientIo {
         }
     }
 
-    fn took(&mut self, consumed: usize, seq: u8) {
+    fn consume(&mut self, consumed: usize, seq: u8) {
         if consumed == self.inbuf.len() {
             self.inbuf.clear();
         } else {
@@ -216,7 +217,7 @@ impl ClientIo {
     }
 
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ReadEnd>> {
-        // One frame at a time: what is behind it is unpacked when its turn comes.
+        // Decompress one frame at a time, as it is needed.
         if self.unpack_frame()? {
             return Poll::Ready(Ok(()));
         }
@@ -230,7 +231,7 @@ impl ClientIo {
             let packed = self.compression.as_ref().map_or(0, |c| c.raw.len());
             let bytes = self.inbuf.len() + packed + n;
             if !self.share.grow_to(bytes) {
-                return Poll::Ready(Err(self.no_room(bytes)));
+                return Poll::Ready(Err(self.budget_exhausted(bytes)));
             }
             match &mut self.compression {
                 None => self.inbuf.extend_from_slice(&buf[..n]),
@@ -244,7 +245,7 @@ impl ClientIo {
         }
     }
 
-    /// Unpacks the next compressed frame, if it is there as a whole.
+    /// Decompresses the next frame, if it has arrived completely.
     fn unpack_frame(&mut self) -> Result<bool, ReadEnd> {
         let Some(c) = &mut self.compression else {
             return Ok(false);
@@ -254,7 +255,7 @@ impl ClientIo {
         };
         let bytes = self.inbuf.len() + c.raw.len() + plain;
         if !self.share.grow_to(bytes) {
-            return Err(self.no_room(bytes));
+            return Err(self.budget_exhausted(bytes));
         }
         match take_frame(&c.raw, &mut self.inbuf).map_err(bad_frame)? {
             None => Ok(false),
@@ -266,22 +267,22 @@ impl ClientIo {
         }
     }
 
-    /// The next payload.
+    /// Reads the next payload.
     pub(crate) async fn payload(&mut self, seq: u8, max: usize) -> Result<Vec<u8>, ReadEnd> {
         let mut out = Vec::new();
         poll_fn(|cx| self.poll_payload(cx, seq, max, &mut out)).await?;
         Ok(out)
     }
 
-    /// The next payload, reading not one byte behind it: what follows a request for TLS is TLS.
+    /// Reads the next payload and no further, because the bytes after a TLS request belong to TLS.
     pub(crate) async fn payload_exactly(
         &mut self,
         seq: u8,
         max: usize,
     ) -> Result<Vec<u8>, ReadEnd> {
         loop {
-            let need = match front(&self.inbuf, seq, max).map_err(bad_front)? {
-                Front::Need(n) => n.saturating_sub(self.inbuf.len()).max(1),
+            let need = match next_payload(&self.inbuf, seq, max).map_err(bad_front)? {
+                NextPayload::Need(n) => n.saturating_sub(self.inbuf.len()).max(1),
                 _ => return self.payload(seq, max).await,
             };
             let mut buf = vec![0; need];
@@ -293,23 +294,23 @@ impl ClientIo {
         }
     }
 
-    /// Where the queue ends, to come back to as long as nothing is written.
+    /// Returns the current end of the output queue. The mark is valid until the queue is flushed.
     pub(crate) fn mark(&self) -> (usize, u8) {
         (self.out.len(), self.seq)
     }
 
-    /// The payload of the one packet that was queued behind a mark.
-    pub(crate) fn payload_behind(&self, (len, _): (usize, u8)) -> &[u8] {
+    /// Returns the payload of the single packet queued after a mark.
+    pub(crate) fn payload_after(&self, (len, _): (usize, u8)) -> &[u8] {
         self.out.get(len + wire::HEADER_LEN..).unwrap_or_default()
     }
 
-    /// Takes back what was queued behind a mark.
+    /// Discards everything queued after a mark.
     pub(crate) fn rewind(&mut self, (len, seq): (usize, u8)) {
         self.out.truncate(len);
         self.seq = seq;
     }
 
-    /// Queues bytes that are packets already.
+    /// Queues bytes that are already framed as packets.
     pub(crate) fn put_raw(&mut self, packets: &[u8]) {
         self.out.extend_from_slice(packets);
     }
@@ -324,7 +325,7 @@ impl ClientIo {
         put_packet_with(&mut self.out, &mut self.seq, fill);
     }
 
-    /// Queues packets by a function that numbers them itself.
+    /// Queues packets written by `fill`, which assigns their sequence numbers.
     pub(crate) fn put_packets(&mut self, fill: impl FnOnce(&mut Vec<u8>, &mut u8)) {
         fill(&mut self.out, &mut self.seq);
     }
@@ -340,12 +341,12 @@ impl ClientIo {
         self.put_with(|b| err.encode(b));
     }
 
-    /// Bytes that the socket has not taken, packed or not.
+    /// Returns the number of queued bytes, compressed or not.
     pub(crate) fn queued(&self) -> usize {
         self.out.len() + self.framed.len() - self.out_at
     }
 
-    /// Passes bytes on: straight to the socket if nothing waits before them, the rest to the queue.
+    /// Relays bytes: directly to the socket if nothing is queued, and the remainder to the queue.
     pub(crate) fn poll_pass(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> io::Result<()> {
         let mut at = 0;
         if self.out.is_empty() && self.is_plain() && bytes.len() >= 4096 {
@@ -365,7 +366,7 @@ impl ClientIo {
         Ok(())
     }
 
-    /// Makes of the queue what goes to the socket.
+    /// Filters and compresses the queue into the bytes for the socket.
     fn frame(&mut self) -> Result<(), wire::Malformed> {
         let Some(c) = &mut self.compression else {
             let filter = self.filter.as_mut();
@@ -383,7 +384,7 @@ impl ClientIo {
         Ok(())
     }
 
-    /// Writes the queue.
+    /// Writes the queue to the socket.
     pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let buf = if self.is_plain() {
             &mut self.out
@@ -407,9 +408,9 @@ impl ClientIo {
         self.stream.poll_flush(cx)
     }
 
-    /// Writes the queue, within the write timeout.
+    /// Writes the queue to the socket, subject to the write timeout.
     pub(crate) async fn flush(&mut self) -> io::Result<()> {
-        // Most of the time the socket takes everything at once: no timer is made then.
+        // The socket usually accepts everything at once, which avoids creating a timer.
         let mut cx = Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(r) = self.poll_flush(&mut cx) {
             return r;

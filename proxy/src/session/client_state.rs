@@ -1,22 +1,22 @@
-//! What a session knows of its client: who it is, its settings, its database, its prepared statements, and
-//! what its last statements left.
+//! The client-visible state of a session: user, settings, current database, prepared statements and the
+//! results of the last statement.
 
 use super::counters::Counters;
 use super::current_database::CurrentDatabase;
-use super::outcome::Last;
+use super::outcome::LastStatement;
 use super::settings::SessionSettings;
 use super::statements::Statements;
-use super::stop::Stop;
-use super::turns::Turns;
+use super::stop::ExecError;
+use super::turns::DdlState;
 use crate::plans::CachedPlan;
 use crate::registry::SessionInfo;
-use crate::statistics::recorder::Running;
+use crate::statistics::recorder::RunningStatement;
 use crate::users::LoginUser;
 use crate::worker::Worker;
 use catalog::Catalog;
 use errors::ClientError;
 use router::args::ParamRef;
-use router::args::text_keys::TextKeys;
+use router::args::text_keys::TextKeyCache;
 use router::{Args, PlanContext};
 use shard::ConnClass;
 use stats::trace::TraceContext;
@@ -24,80 +24,81 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use txn::{Gid, TransactionMode};
 
-/// What a session has said of transactions over several shards.
+/// A session's settings for distributed transactions.
 #[derive(Debug, Default)]
 pub(crate) struct TransactionChoice {
     /// SET shardwright_transaction_mode.
     pub mode: Option<TransactionMode>,
-    /// SET shardwright_consistent_read: transactions and single reads see one moment of all shards.
+    /// SET shardwright_consistent_read: transactions and autocommit reads see a consistent snapshot of all
+    /// shards.
     pub consistent_read: bool,
-    /// The last transaction that was committed on several shards, or was to be.
+    /// The id of the last distributed transaction that committed or tried to.
     pub last_gid: Option<Gid>,
 }
 
-/// The client's side of a session's state.
+/// The client-visible state of a session.
 pub(crate) struct ClientState {
-    /// What others see of the session.
+    /// The session's entry in the registry.
     pub info: Arc<SessionInfo>,
-    /// Who it is.
+    /// The authenticated user.
     pub user: Arc<LoginUser>,
-    /// What its server connections must have agreed on.
+    /// The capabilities and account that the session's shard connections must have.
     pub class: ConnClass,
-    /// The epoch by which the account in it was chosen.
-    pub rights_of: Option<u64>,
+    /// The catalog epoch at which the account in `class` was selected.
+    pub account_epoch: Option<u64>,
     pub settings: SessionSettings,
-    /// What its statements are a part of, unless they say it themselves.
+    /// The trace that statements belong to, unless they name their own.
     pub trace: Option<TraceContext>,
-    /// Collation number of the login, which a reset comes back to.
+    /// The collation id from the login, which a reset restores.
     pub collation: u16,
-    /// Its current database.
+    /// The current database.
     pub database: CurrentDatabase,
-    /// How far a change of structure is.
-    pub turns: Turns,
-    /// What NOW() is in the statement that runs, once that was needed.
+    /// The state of the running DDL statement.
+    pub ddl: DdlState,
+    /// The value of NOW() for the running statement, computed on first use.
     pub statement_time: OnceCell<Option<String>>,
-    /// Several statements in one COM_QUERY are allowed.
+    /// Multi-statement queries are allowed.
     pub multi_statements: bool,
-    /// What SHOW STATUS counts of it.
+    /// The session's counters for SHOW STATUS.
     pub counters: Counters,
-    /// What its last statements left.
-    pub last: Last,
-    /// How its transactions over several shards end, if it has chosen; and the name of the last one.
+    /// ROW_COUNT(), warnings and other results of the last statement.
+    pub last: LastStatement,
+    /// The session's settings for distributed transactions, and the id of the last one.
     pub transactions: TransactionChoice,
-    /// The mode of those that have not chosen.
+    /// The transaction mode for sessions that have not set one.
     pub default_mode: TransactionMode,
     /// Prepared statements.
     pub statements: Statements,
-    /// COMMIT RELEASE and the like: the session ends after the answer.
+    /// Close the session after the response, as for COMMIT RELEASE.
     pub release: bool,
-    /// The statement that runs, until it is counted.
-    pub running: Option<Running>,
+    /// Measurements of the running statement, until they are recorded.
+    pub running: Option<RunningStatement>,
 }
 
 impl ClientState {
-    /// Notes what the statement that runs turned out to be, or what it runs in its place.
-    pub(crate) fn runs(&mut self, plan: &CachedPlan) {
+    /// Records the plan of the running statement, or of the statement that it executes.
+    pub(crate) fn set_plan(&mut self, plan: &CachedPlan) {
         if let Some(running) = &mut self.running {
-            running.is(plan);
+            running.set_plan(plan);
         }
     }
 
-    /// As after a login: nothing is set, nothing prepared.
+    /// Restores the state after login: no settings and no prepared statements.
     pub(crate) fn reset(&mut self, worker: &Worker) {
         self.settings = SessionSettings::fresh(worker);
         self.settings.set_collation(worker, self.collation);
-        self.last = Last::default();
+        self.last = LastStatement::default();
         self.counters = Counters::default();
         self.transactions = TransactionChoice::default();
         self.statements.clear();
     }
 
-    /// Makes a database current.
-    pub(crate) fn use_database(&mut self, worker: &Worker, name: &str) -> Result<(), Stop> {
+    /// Sets the current database.
+    pub(crate) fn use_database(&mut self, worker: &Worker, name: &str) -> Result<(), ExecError> {
         let catalog = worker.catalog();
-        let name = &*sql::name_case::as_kept(name, catalog.lower_case_names);
-        self.authorize_entry(&catalog, name)?;
-        if !router::scope::is_there(&catalog, name) {
+        let name = &*sql::name_case::stored_name(name, catalog.lower_case_names);
+        self.authorize_database(&catalog, name)?;
+        if !router::scope::database_exists(&catalog, name) {
             return Err(ClientError::unknown_database(name).into());
         }
         self.database = CurrentDatabase::of(worker, &catalog, name);
@@ -108,10 +109,11 @@ impl ClientState {
         Ok(())
     }
 
-    /// The catalog of now, with the new table that the session fills.
+    /// Returns the current catalog, including the new table that the session's CREATE TABLE ... SELECT is
+    /// filling.
     pub(crate) fn catalog(&self, worker: &Worker) -> Arc<Catalog> {
         let now = worker.catalog();
-        match self.turns.filling.as_ref().map(|finish| now.apply(finish)) {
+        match self.ddl.filling.as_ref().map(|finish| now.apply(finish)) {
             Some(Ok(mut with_table)) => {
                 with_table.epoch = now.epoch;
                 Arc::new(with_table)
@@ -120,12 +122,12 @@ impl ClientState {
         }
     }
 
-    /// How a transaction over several shards ends.
+    /// Returns the effective commit mode for distributed transactions.
     pub(crate) fn transaction_mode(&self, worker: &Worker) -> TransactionMode {
         let shared = &worker.shared;
         let mode = self.transactions.mode.unwrap_or(self.default_mode);
         match mode {
-            // Their XA survives crashes.
+            // XA is crash-safe on MySQL.
             TransactionMode::Compensating if !worker.flavor.get().mariadb => TransactionMode::Xa,
             TransactionMode::Auto if shared.xa_risk().is_none() => TransactionMode::Xa,
             TransactionMode::Auto => TransactionMode::Compensating,
@@ -133,7 +135,7 @@ impl ClientState {
         }
     }
 
-    /// What the session's statements are planned against.
+    /// Returns the context for planning the session's statements.
     pub(crate) fn plan_context<'c>(
         &'c self,
         worker: &Worker,
@@ -141,17 +143,17 @@ impl ClientState {
     ) -> PlanContext<'c> {
         PlanContext {
             catalog,
-            database: self.database.name().filter(|_| !self.database.is_own()),
-            in_own: self.database.is_own(),
+            database: self.database.name().filter(|_| !self.database.is_virtual()),
+            in_virtual_database: self.database.is_virtual(),
             mode: self.settings.mode,
             flavor: worker.flavor.get(),
         }
     }
 
-    /// The values of one execution, as routing reads them.
+    /// Bundles the values of one execution for the router.
     pub(crate) fn args<'c>(
         &self,
-        text_keys: &'c TextKeys,
+        text_keys: &'c TextKeyCache,
         text: &'c [u8],
         tokens: &'c [sql::Token],
         params: &'c [ParamRef<'c>],

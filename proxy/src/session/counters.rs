@@ -1,19 +1,19 @@
-//! What a session has done, as SHOW STATUS counts it. Statements and bytes are counted here; what servers
-//! count of a connection is the session's once its connections stay with it.
+//! Session counters for SHOW STATUS. The proxy counts statements and bytes. The servers' per-connection
+//! counters are attributed to the session once its connections are pinned.
 
 use smallvec::SmallVec;
 use std::rc::Rc;
 
-/// Who counts something of a session.
+/// The source of a session status variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CountedBy {
     Proxy,
-    /// The servers, for each connection.
+    /// The servers, per connection.
     Connections,
 }
 
-/// Counters of a connection, by the beginnings of their names.
-const OF_CONNECTIONS: [&str; 12] = [
+/// Name prefixes of per-connection counters.
+const CONNECTION_PREFIXES: [&str; 12] = [
     "Created_tmp_disk",
     "Created_tmp_tables",
     "Feature_",
@@ -28,8 +28,8 @@ const OF_CONNECTIONS: [&str; 12] = [
     "Table_open_cache_misses",
 ];
 
-/// Others, by their names.
-const OF_CONNECTIONS_TOO: [&str; 16] = [
+/// Exact names of further per-connection counters.
+const CONNECTION_NAMES: [&str; 16] = [
     "Busy_time",
     "Column_compressions",
     "Column_decompressions",
@@ -48,8 +48,9 @@ const OF_CONNECTIONS_TOO: [&str; 16] = [
     "Update_scan",
 ];
 
-/// Of a client's TLS, which ends at the proxy; the others are the servers'.
-const OF_TLS: [&str; 9] = [
+/// Variables of the client's TLS connection, which ends at the proxy. Other `Ssl_` variables come from the
+/// servers.
+const TLS_NAMES: [&str; 9] = [
     "Ssl_cipher",
     "Ssl_cipher_list",
     "Ssl_default_timeout",
@@ -62,35 +63,35 @@ const OF_TLS: [&str; 9] = [
 ];
 
 impl CountedBy {
-    /// Of a name in SHOW SESSION STATUS; `None` for what is the servers' own, whoever asks.
+    /// Classifies a variable of SHOW SESSION STATUS. Returns `None` for server-wide variables.
     pub(crate) fn of(name: &str) -> Option<Self> {
-        let is_proxys = name.starts_with("Com_")
+        let is_proxy_side = name.starts_with("Com_")
             || ["Bytes_received", "Bytes_sent", "Compression", "Questions"].contains(&name)
-            || OF_TLS.contains(&name);
-        if is_proxys {
+            || TLS_NAMES.contains(&name);
+        if is_proxy_side {
             return Some(Self::Proxy);
         }
-        let is_theirs = OF_CONNECTIONS.iter().any(|n| name.starts_with(n))
-            || OF_CONNECTIONS_TOO.contains(&name);
-        is_theirs.then_some(Self::Connections)
+        let is_per_connection = CONNECTION_PREFIXES.iter().any(|n| name.starts_with(n))
+            || CONNECTION_NAMES.contains(&name);
+        is_per_connection.then_some(Self::Connections)
     }
 }
 
 /// The counters of a session.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
-    /// Its connections stay with it, so that what servers count of them is its own.
-    pub of_connections: bool,
-    /// Commands that servers call questions.
+    /// The session's connections are pinned, so their server-side counters belong to it.
+    pub tracks_connections: bool,
+    /// The `Questions` status variable.
     pub questions: u64,
-    /// Bytes that came from its client and went there before they were counted anew.
+    /// Bytes received and sent before the counters were last reset.
     pub bytes_before: (u64, u64),
-    /// Statements by the names behind `Com_`.
+    /// Statement counts, by the name after `Com_`.
     pub by_kind: SmallVec<[(Rc<str>, u64); 4]>,
 }
 
 impl Counters {
-    /// Counts a statement by the name behind `Com_`.
+    /// Counts a statement under its name after `Com_`.
     pub(crate) fn count(&mut self, kind: &Rc<str>) {
         let known = self
             .by_kind
@@ -102,7 +103,7 @@ impl Counters {
         }
     }
 
-    /// Statements of a kind.
+    /// Returns the number of statements of a kind.
     pub(crate) fn of_kind(&self, kind: &str) -> u64 {
         let found = self.by_kind.iter().find(|(k, _)| &**k == kind);
         found.map_or(0, |(_, n)| *n)
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_counts_what() {
+    fn variables_are_classified_by_source() {
         let of = CountedBy::of;
         assert_eq!(of("Com_select"), Some(CountedBy::Proxy));
         assert_eq!(of("Ssl_cipher"), Some(CountedBy::Proxy));

@@ -1,62 +1,62 @@
-//! The database that a session has made current. The proxies' own, `shardwright`, is on no server:
-//! connections are in none meanwhile, and shards know no table without its database.
+//! A session's current database. The virtual database `shardwright` exists on no server: while it is current,
+//! shard connections have no database and resolve only qualified table names.
 
 use crate::worker::Worker;
 use catalog::Catalog;
 use std::rc::Rc;
 
-/// What names without a database belong to.
+/// The database that unqualified names refer to.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CurrentDatabase {
     name: Option<Rc<str>>,
     on_servers: Option<Rc<str>>,
-    is_own: bool,
+    is_virtual: bool,
 }
 
 impl CurrentDatabase {
-    /// A database that is there.
+    /// Creates the value for an existing database.
     pub(crate) fn of(worker: &Worker, catalog: &Catalog, name: &str) -> Self {
         let name = worker.database_name(name);
-        let is_own = router::virtual_tables::is_own(catalog, &name);
+        let is_virtual = router::virtual_tables::is_own(catalog, &name);
         Self {
-            on_servers: (!is_own).then(|| name.clone()),
+            on_servers: (!is_virtual).then(|| name.clone()),
             name: Some(name),
-            is_own,
+            is_virtual,
         }
     }
 
-    /// Connections to shards are in it, unless its user may not enter it any more.
-    pub(crate) fn follow_entry(&mut self, may_enter: bool) {
-        self.on_servers = self.name.clone().filter(|_| may_enter && !self.is_own);
+    /// Selects the database on shard connections only while the user has access to it.
+    pub(crate) fn update_access(&mut self, has_any_privilege: bool) {
+        self.on_servers = self.name.clone().filter(|_| has_any_privilege && !self.is_virtual);
     }
 
-    /// True for the proxies' own.
-    pub(crate) fn is_own(&self) -> bool {
-        self.is_own
+    /// Returns true for the virtual database.
+    pub(crate) fn is_virtual(&self) -> bool {
+        self.is_virtual
     }
 
-    /// As the session calls it.
+    /// Returns the name as the client sees it.
     pub(crate) fn name(&self) -> Option<&str> {
         self.name.as_deref()
     }
 
-    /// What a connection to a shard is in.
+    /// Returns the database to select on shard connections.
     pub(crate) fn on_servers(&self) -> Option<&Rc<str>> {
         self.on_servers.as_ref()
     }
 
-    /// Its name where a server would say another.
-    pub(crate) fn unlike_servers(&self) -> Option<&str> {
+    /// Returns the name if shard connections are not in this database, and so would report another.
+    pub(crate) fn name_if_not_on_servers(&self) -> Option<&str> {
         self.name().filter(|_| self.on_servers.is_none())
     }
 
-    /// Leaves a database that is to be dropped; gives back what was current then.
+    /// Unsets the current database if it is `name`, which is about to be dropped. Returns the previous value.
     pub(crate) fn take_if(&mut self, name: &str) -> Option<Self> {
         (self.name() == Some(name)).then(|| std::mem::take(self))
     }
 
     /// Undoes [`take_if`](Self::take_if).
-    pub(crate) fn put_back(&mut self, taken: Option<Self>) {
+    pub(crate) fn restore(&mut self, taken: Option<Self>) {
         if let Some(taken) = taken {
             *self = taken;
         }

@@ -1,26 +1,26 @@
-//! What is said of one statement: its plan, and its record in the slow log and in a trace.
+//! Builds a statement's records for the slow log and for traces.
 
 use super::Session;
-use crate::statistics::recorder::{Running, digest_text_of, micros};
+use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use catalog::ShardId;
 use shard::ShardCall;
 use stats::trace::TraceContext;
-use stats::{Measured, ShardTime, SlowStatement, TracedStatement};
+use stats::{Measurement, ShardTime, SlowStatement, TracedStatement};
 use std::cmp::Reverse;
 use std::time::Duration;
 
-/// Shards whose times a slow statement keeps.
+/// Maximum number of shard timings stored for a slow statement.
 const SLOW_CALLS_MAX: usize = 16;
 
 impl Session {
-    /// What the shards did, those first that were waited for the longest.
-    fn shard_times(&self, running: &Running, calls: &[ShardCall]) -> Vec<ShardTime> {
+    /// Returns the timings of the shard requests, longest wait first.
+    fn shard_times(&self, running: &RunningStatement, calls: &[ShardCall]) -> Vec<ShardTime> {
         let catalog = self.worker.catalog();
         let time = |c: &ShardCall| ShardTime {
             shard: catalog.shard_name(ShardId(c.shard)).to_string(),
             step: c.step.name().to_string(),
-            asked_us: micros(c.asked.saturating_duration_since(running.began)),
-            took_us: micros(c.answered - c.asked),
+            asked_us: micros(c.started.saturating_duration_since(running.began)),
+            took_us: micros(c.finished - c.started),
             waited_us: micros(c.waited),
         };
         let mut times: Vec<_> = calls.iter().map(time).collect();
@@ -28,12 +28,12 @@ impl Session {
         times
     }
 
-    /// A statement as a part of a trace.
+    /// Builds the trace record of a statement.
     pub(super) fn traced(
         &self,
         context: TraceContext,
-        m: &Measured<'_>,
-        running: &Running,
+        m: &Measurement<'_>,
+        running: &RunningStatement,
         calls: &[ShardCall],
     ) -> TracedStatement {
         let (client, catalog) = (&self.client, self.worker.catalog());
@@ -57,11 +57,11 @@ impl Session {
         }
     }
 
-    /// A statement as the slow log has it.
+    /// Builds the slow log record of a statement.
     pub(super) fn slow_statement(
         &self,
-        m: &Measured<'_>,
-        running: Running,
+        m: &Measurement<'_>,
+        running: RunningStatement,
         calls: &[ShardCall],
     ) -> SlowStatement {
         let (client, catalog) = (&self.client, self.worker.catalog());
@@ -79,7 +79,7 @@ impl Session {
             database: client.database.name().unwrap_or_default().to_string(),
             digest: digest.map(|d| d.id),
             text: match with_values {
-                true => client.info.statement_without_secrets(),
+                true => client.info.redacted_statement(),
                 false => digest_text_of(digest),
             },
             total_us: m.total_us,

@@ -1,4 +1,4 @@
-//! What SHOW WARNINGS, SHOW ERRORS and @@warning_count show of the last statement.
+//! The diagnostics area of the last statement, for SHOW WARNINGS, SHOW ERRORS and @@warning_count.
 
 use catalog::ShardId;
 use errors::ClientError;
@@ -6,17 +6,17 @@ use shard::{ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use wire::reply::ErrPacket;
 
-/// Longest read that is kept for its warnings.
-const RUN_AGAIN_BYTES_MAX: usize = 64 * 1024;
-/// Conditions that are kept of one statement, as max_error_count of a server.
+/// Maximum length of a read that is saved so that it can be rerun for its warnings.
+const RERUN_BYTES_MAX: usize = 64 * 1024;
+/// Maximum number of conditions per statement, like a server's max_error_count.
 const CONDITIONS_MAX: usize = 64;
 
-/// One condition: level, code, text.
+/// A condition: level, code and message.
 pub(crate) type Condition = (String, String, String);
 
-/// A read as it ran.
+/// A read and its execution context, saved so that it can be rerun for its warnings.
 #[derive(Debug)]
-pub(crate) struct ReadAgain {
+pub(crate) struct SavedRead {
     pub shard: ShardId,
     pub text: Box<[u8]>,
     pub settings: Rc<Settings>,
@@ -26,25 +26,25 @@ pub(crate) struct ReadAgain {
 /// Conditions of the last statement.
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
-    /// Level, code and text of each.
+    /// Level, code and message of each condition.
     pub conditions: Vec<Condition>,
-    /// Warnings that were counted but could not be fetched (a pipelined connection gave them).
+    /// Number of warnings that could not be fetched because they came from a pipelined connection.
     pub unfetched: u16,
-    /// The read that gave them, and where: run once more, it gives them again.
-    pub again: Option<ReadAgain>,
-    /// SQLSTATE of the error that ended the statement, which is the first condition then.
+    /// The read that raised the unfetched warnings; rerunning it raises them again.
+    pub saved_read: Option<SavedRead>,
+    /// SQLSTATE of the error that ended the statement, which is then the first condition.
     state: Option<[u8; 5]>,
 }
 
 impl Diagnostics {
-    /// Forgets all.
+    /// Clears all conditions.
     pub(crate) fn clear(&mut self) {
         if self.count() > 0 {
             *self = Self::default();
         }
     }
 
-    /// The statement failed.
+    /// Replaces the conditions with the statement's error.
     pub(crate) fn set_error(&mut self, err: &ErrPacket) {
         *self = Self::default();
         let row = (
@@ -56,19 +56,19 @@ impl Diagnostics {
         self.state = Some(err.sqlstate);
     }
 
-    /// SQLSTATE of a condition, if it is the error that ended the statement.
+    /// Returns the SQLSTATE of a condition, if it is the error that ended the statement.
     pub(crate) fn error_state(&self, index: usize) -> Option<&str> {
         let state = self.state.as_ref().filter(|_| index == 0)?;
         std::str::from_utf8(state).ok()
     }
 
-    /// GET DIAGNOSTICS asked for a condition that is not there.
+    /// Adds the error for a GET DIAGNOSTICS with an invalid condition number.
     pub(crate) fn no_such_condition(&mut self) {
         let text = "Invalid condition number".to_string();
         self.conditions.push(("Error".into(), "1758".into(), text));
     }
 
-    /// The statement gave warnings that are not known in detail.
+    /// Creates diagnostics for which only the number of warnings is known.
     pub(crate) fn of_unfetched(warnings: u16) -> Self {
         Self {
             unfetched: warnings,
@@ -76,42 +76,42 @@ impl Diagnostics {
         }
     }
 
-    /// Keeps the read whose warnings could not be fetched.
-    pub(crate) fn can_run_again(&mut self, read: impl FnOnce() -> ReadAgain, bytes: usize) {
-        if self.unfetched > 0 && bytes <= RUN_AGAIN_BYTES_MAX {
-            self.again = Some(read());
+    /// Saves the read whose warnings could not be fetched.
+    pub(crate) fn save_read(&mut self, read: impl FnOnce() -> SavedRead, bytes: usize) {
+        if self.unfetched > 0 && bytes <= RERUN_BYTES_MAX {
+            self.saved_read = Some(read());
         }
     }
 
-    /// Conditions in all.
+    /// Returns the total number of conditions.
     pub(crate) fn count(&self) -> usize {
         self.conditions.len() + usize::from(self.unfetched)
     }
 
-    /// Errors among them.
+    /// Returns the number of errors.
     pub(crate) fn errors(&self) -> usize {
         self.conditions.iter().filter(|c| c.0 == "Error").count()
     }
 
-    /// Adds the conditions of another part of the statement.
+    /// Appends the conditions of another part of the statement.
     pub(crate) fn add(&mut self, other: Diagnostics) {
         self.conditions.extend(other.conditions);
         self.conditions.truncate(CONDITIONS_MAX);
         self.unfetched = self.unfetched.saturating_add(other.unfetched);
     }
 
-    /// Adds a warning of the proxy's own.
+    /// Adds a warning raised by the proxy.
     pub(crate) fn warn(&mut self, code: &str, text: String) {
         self.conditions
             .push(("Warning".to_string(), code.to_string(), text));
     }
 
-    /// Under sql_notes=0 there are none.
+    /// Removes all notes, for sql_notes=0.
     pub(crate) fn forget_notes(&mut self) {
         self.conditions.retain(|c| c.0 != "Note");
     }
 
-    /// Adds what would be an error without IF EXISTS and the like.
+    /// Adds an error as a note, as for IF EXISTS.
     pub(crate) fn note(&mut self, error: &ClientError) {
         let code = error.code().number.to_string();
         let note = ("Note".to_string(), code, error.to_string());

@@ -1,46 +1,47 @@
-//! A statement that the write guard has stopped (`txn::undo`). Its server has taken back the statement alone,
-//! and keeps the lock of the row, which the undo needs: so the whole transaction gives way.
+//! Handles a statement rejected by the global row lock check (`txn::undo`). The server rolls back only the
+//! statement and keeps the row lock, which the pending undo needs, so the whole transaction must roll back.
 
 use super::outcome::{Conditions, Outcome};
-use super::stop::{Stop, err_packet};
+use super::stop::{ExecError, err_packet};
 use errors::{ClientError, TransactionError};
-use txn::undo::is_killed_by_guard;
+use txn::undo::is_killed_by_lock_check;
 use wire::reply::ErrPacket;
 
-fn is(err: &ErrPacket, error: TransactionError) -> bool {
+fn is_error(err: &ErrPacket, error: TransactionError) -> bool {
     let error = ClientError::from(error);
     err.code == error.code().number && err.message == error.to_string()
 }
 
-/// The guard's error as a shard sends it.
-fn is_of_guard(err: &ErrPacket) -> bool {
-    is(err, TransactionError::RowInDoubt) || is_killed_by_guard(err.code, &err.message)
+/// Returns true for the lock check's error as a shard sends it.
+fn is_lock_check_error(err: &ErrPacket) -> bool {
+    is_error(err, TransactionError::RowInDoubt) || is_killed_by_lock_check(err.code, &err.message)
 }
 
-/// Turns the guard's error into the one that the client gets; other errors stay as they are.
-pub(crate) fn reword(err: &mut ErrPacket) {
-    if is_of_guard(err) {
-        *err = err_packet(&TransactionError::GaveWayToUndo.into());
+/// Replaces the lock check's error with the one for the client. Other errors are unchanged.
+pub(crate) fn rewrite_error(err: &mut ErrPacket) {
+    if is_lock_check_error(err) {
+        *err = err_packet(&TransactionError::RolledBackForUndo.into());
     }
 }
 
-/// True if the guard has ended the statement. An error that the client has not got yet is reworded.
-pub(super) fn has_stopped(done: &mut Result<Outcome, Stop>) -> bool {
+/// Returns true if the lock check rejected the statement. Rewrites the error if it has not been sent to the
+/// client yet.
+pub(super) fn was_rejected(done: &mut Result<Outcome, ExecError>) -> bool {
     match done {
         Ok(outcome) => {
-            let has_stopped = outcome.error.as_deref().is_some_and(|err| {
-                // A shared connection passes it as it is, and has no transaction.
-                is(err, TransactionError::GaveWayToUndo) || is_of_guard(err)
+            let is_rejected = outcome.error.as_deref().is_some_and(|err| {
+                // A pipelined connection relays the error unchanged, and has no transaction.
+                is_error(err, TransactionError::RolledBackForUndo) || is_lock_check_error(err)
             });
-            if has_stopped {
-                // The shard's own are about how the guard did it.
+            if is_rejected {
+                // The shard's conditions only describe the internals of the check.
                 outcome.conditions = Conditions::Cleared;
             }
-            has_stopped
+            is_rejected
         }
-        Err(Stop::Server(err)) => {
-            reword(err);
-            is(err, TransactionError::GaveWayToUndo)
+        Err(ExecError::Server(err)) => {
+            rewrite_error(err);
+            is_error(err, TransactionError::RolledBackForUndo)
         }
         Err(_) => false,
     }

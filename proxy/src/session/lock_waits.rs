@@ -1,4 +1,4 @@
-//! Shows a session's statement to those who look for deadlocks over several shards.
+//! Registers a session's statement for cross-shard deadlock detection.
 
 use super::Session;
 use super::branches::Branches;
@@ -6,7 +6,7 @@ use crate::worker::lock_waits::{LockWaits, Watch};
 use std::rc::Rc;
 
 impl Session {
-    /// Watches the statement that runs, if its transaction has branches on several shards.
+    /// Registers the running statement if its transaction has branches on several shards.
     pub(crate) fn watch_lock_waits(&mut self) -> Option<Watch> {
         let (all, branches) = (&self.worker.lock_waits, &mut self.branches);
         let may_deadlock =
@@ -16,7 +16,7 @@ impl Session {
 }
 
 impl Branches {
-    /// Watches a statement that runs in several steps, with the branches that it has by now.
+    /// Registers a multi-step statement again with the branches that it has now.
     pub(crate) fn follow_lock_waits(&mut self, all: &Rc<LockWaits>, session: u32) {
         let count = self.iter().count();
         if count > 1 && all.is_on() && !self.watch.as_ref().is_some_and(|w| w.covers(count)) {

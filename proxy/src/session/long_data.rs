@@ -1,5 +1,5 @@
-//! Parameters that came by COM_STMT_SEND_LONG_DATA and wait for their execution. That command has no answer:
-//! a piece that cannot be kept makes the execution fail, which must never run with a part of a value.
+//! Buffers parameters sent with COM_STMT_SEND_LONG_DATA until their execution. The command has no response,
+//! so a chunk that cannot be stored makes the execution fail; it must never run with a partial value.
 
 use crate::buffers::{BufferBudget, BufferShare};
 use errors::{ClientError, PrepareError};
@@ -7,13 +7,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wire::command::send_long_data::LongDataPiece;
 
-/// Parameters of one execution: number and bytes.
+/// The long parameters of one execution, as index and bytes.
 pub(crate) type LongData = Vec<(u16, Vec<u8>)>;
 
-/// What a parameter takes besides its bytes.
+/// Memory overhead per parameter.
 const ENTRY_BYTES: usize = size_of::<(u16, Vec<u8>)>();
 
-/// What waits of all statements of a session.
+/// The pending long data of all statements of a session.
 #[derive(Default)]
 pub(crate) struct PendingLongData {
     by_statement: HashMap<u32, Result<LongData, ClientError>>,
@@ -21,17 +21,17 @@ pub(crate) struct PendingLongData {
     share: Option<BufferShare>,
 }
 
-/// What a piece has to fit.
+/// The limits that a chunk is checked against.
 pub(crate) struct LongDataLimits<'a> {
-    /// Parameters of its statement.
+    /// Number of parameters of the statement.
     pub params: usize,
-    /// Bytes of one parameter.
+    /// Maximum size of one parameter.
     pub bytes_max: usize,
     pub budget: &'a Arc<BufferBudget>,
 }
 
 impl PendingLongData {
-    /// Appends a piece to its parameter, or notes why the execution will fail.
+    /// Appends a chunk to its parameter, or stores the error with which the execution will fail.
     pub(crate) fn append(&mut self, piece: LongDataPiece<'_>, limits: &LongDataLimits<'_>) {
         if let Err(refused) = self.try_append(piece, limits) {
             self.forget(piece.id);
@@ -50,7 +50,7 @@ impl PendingLongData {
         let parameter = piece.parameter;
         if usize::from(parameter) >= limits.params {
             let detail =
-                format!("long data came for parameter {parameter}, which it does not have");
+                format!("long data was sent for parameter {parameter}, which does not exist");
             return Err(PrepareError::WrongArguments { detail }.into());
         }
         let before = list.iter_mut().find(|(n, _)| *n == parameter);
@@ -62,7 +62,7 @@ impl PendingLongData {
         let share = || BufferShare::of(limits.budget.clone());
         if !self.share.get_or_insert_with(share).grow_to(bytes) {
             let (used, max) = (limits.budget.used(), limits.budget.max());
-            return Err(PrepareError::LongDataNoRoom { bytes, used, max }.into());
+            return Err(PrepareError::LongDataBuffersFull { bytes, used, max }.into());
         }
         self.bytes = bytes;
         match before {
@@ -72,7 +72,7 @@ impl PendingLongData {
         Ok(())
     }
 
-    /// Takes a statement's parameters out; their room is held until [`Self::forget`].
+    /// Takes a statement's parameters. Their memory stays reserved until [`Self::forget`].
     pub(crate) fn take(&mut self, id: u32) -> Result<LongData, ClientError> {
         if self.by_statement.is_empty() {
             return Ok(Vec::new());
@@ -83,7 +83,7 @@ impl PendingLongData {
         Ok(list)
     }
 
-    /// Drops a statement's parameters, and the error that waited for it.
+    /// Discards a statement's parameters or its stored error.
     pub(crate) fn forget(&mut self, id: u32) {
         drop(self.take(id));
         if let Some(share) = &mut self.share {

@@ -1,21 +1,21 @@
-//! Measures each statement of a session, from its beginning to its end.
+//! Measures each statement of a session and records its statistics.
 
 use super::Session;
-use super::stop::{Done, Stop};
-use crate::statistics::recorder::{Running, digest_text_of, micros};
+use super::stop::{ExecResult, ExecError};
+use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use errors::ErrorClass;
 use shard::ShardCall;
 use smallvec::SmallVec;
-use stats::Measured;
+use stats::Measurement;
 use stats::audit::AuditEvent;
 use std::time::Instant;
 
-/// ER_QUERY_INTERRUPTED, for a statement whose client left before it had the answer.
+/// ER_QUERY_INTERRUPTED, recorded for a statement whose client disconnected before the response.
 const INTERRUPTED: u16 = 1317;
 
-/// The shards of a statement by number, and how long each was waited for. An error does not say where it
-/// happened, but who was asked is known.
-fn shards_of(done: &Done, calls: &[ShardCall]) -> SmallVec<[(u32, u64); 4]> {
+/// Returns the ids of a statement's shards with the microseconds spent waiting for each. An error names no
+/// shards, so they are then taken from the requests.
+fn shards_of(done: &ExecResult, calls: &[ShardCall]) -> SmallVec<[(u32, u64); 4]> {
     let waited_us = |shard| {
         let of_shard = calls.iter().filter(|c| c.shard == shard);
         of_shard.map(|c| micros(c.waited)).sum()
@@ -33,14 +33,14 @@ fn shards_of(done: &Done, calls: &[ShardCall]) -> SmallVec<[(u32, u64); 4]> {
 }
 
 impl Session {
-    /// Notes that a statement begins, for others to see and to be counted.
+    /// Starts measuring a statement and publishes it to the registry.
     pub(crate) fn begin_statement(&mut self, command: &'static str, text: &[u8]) {
         let began = Instant::now();
         self.client.counters.questions += 1;
         let now_ms = self.worker.shared.registry.ms_at(began);
         self.client.info.begin(command, text, now_ms);
         let traces = self.worker.shared.statistics.traces.as_ref();
-        self.client.running = Some(Running {
+        self.client.running = Some(RunningStatement {
             began,
             ended: None,
             digest: None,
@@ -49,14 +49,14 @@ impl Session {
             trace: traces.and_then(|t| t.context(text, self.client.trace)),
             planned: None,
             partitions: Default::default(),
-            is_kept: None,
+            is_logged: None,
             plan: Vec::new(),
             admitted: None,
         });
     }
 
-    /// Counts the statement that has ended; what the session waited for is counted with it.
-    pub(crate) fn record(&mut self, done: &Done) {
+    /// Records the statistics of the finished statement, including the session's wait times.
+    pub(crate) fn record(&mut self, done: &ExecResult) {
         let waited = std::mem::take(&mut self.branches.waited);
         let merged = std::mem::take(&mut self.branches.merged);
         let blocked = std::mem::take(&mut self.io.blocked);
@@ -71,7 +71,7 @@ impl Session {
         }
         let ended = running.ended.unwrap_or_else(Instant::now);
         let (recorder, registry) = (&self.worker.recorder, &self.worker.shared.registry);
-        let mut m = Measured {
+        let mut m = Measurement {
             at_ms: recorder.ms_at(registry, ended),
             total_us: micros(ended - running.began),
             wait_us: micros(waited),
@@ -96,18 +96,18 @@ impl Session {
                 }
                 outcome.error.as_ref().map(|e| e.code)
             }
-            Err(Stop::Error(e)) => {
+            Err(ExecError::Error(e)) => {
                 if e.class() == ErrorClass::Denied {
                     running.event = Some(AuditEvent::Denied);
                 }
                 Some(e.code().number)
             }
-            Err(Stop::Server(e)) => Some(e.code),
-            Err(Stop::Gone) => Some(INTERRUPTED),
+            Err(ExecError::Server(e)) => Some(e.code),
+            Err(ExecError::Gone) => Some(INTERRUPTED),
         };
         let mut shards = shards_of(done, &calls.all());
         if let [(_, waited_us)] = &mut shards[..] {
-            // There was nothing else to wait for, and a shared connection has no calls of its own.
+            // All waiting was for this one shard, and a pipelined connection records no requests.
             *waited_us = m.shards_us();
         }
         m.shards = &shards;
@@ -115,8 +115,8 @@ impl Session {
         calls.clear();
     }
 
-    /// Takes over what a statement came to, everywhere where it counts.
-    fn note_measured(&self, m: &Measured<'_>, running: Running, calls: &[ShardCall]) {
+    /// Writes a statement's measurements to the trace, audit log, statistics and slow log.
+    fn note_measured(&self, m: &Measurement<'_>, running: RunningStatement, calls: &[ShardCall]) {
         let (recorder, statistics) = (&self.worker.recorder, &self.worker.shared.statistics);
         if let (Some(context), Some(traces)) = (running.trace, &statistics.traces) {
             traces.put(self.traced(context, m, &running, calls));
@@ -127,10 +127,10 @@ impl Session {
             statistics.audit(event, who, what);
         }
         if recorder.add(&running, m) {
-            let is_kept = running.is_kept;
+            let is_kept = running.is_logged;
             match is_kept.unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000)) {
-                true => statistics.keep(self.slow_statement(m, running, calls)),
-                false => statistics.leave_out(),
+                true => statistics.log_slow(self.slow_statement(m, running, calls)),
+                false => statistics.count_dropped(),
             }
         }
     }

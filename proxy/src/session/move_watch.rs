@@ -1,19 +1,20 @@
-//! A running statement that must not meet a commit which moves its rows to other shards.
+//! State for detecting a concurrent commit that moves a running statement's rows to other shards.
 
 use catalog::TableName;
 use peers::call::TableBits;
 use smallvec::SmallVec;
 use txn::key_moves::MoveClock;
 
-/// What such a statement began with.
+/// The key-move state at the start of a statement.
 #[derive(Debug)]
 pub(crate) struct MoveWatch {
-    /// Its sharded tables.
+    /// The statement's sharded tables.
     pub tables: TableBits,
-    /// The same, for people.
+    /// The names of those tables, for error messages.
     pub names: SmallVec<[TableName; 2]>,
-    /// When no move of them was open.
+    /// A point in time at which no key move on those tables was in progress.
     pub since: MoveClock,
-    /// Its isolation level locks gaps: no row comes in where it has read, for as long as its locks hold.
+    /// The isolation level takes gap locks, so no row can enter a range that was read while the locks are
+    /// held.
     pub locks_gaps: bool,
 }

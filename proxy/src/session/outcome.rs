@@ -1,35 +1,35 @@
-//! How a statement ended. Every statement, whatever its path, ends in one of these.
+//! The outcome of a statement. Every execution path produces one.
 
 use super::diagnostics::Diagnostics;
 use catalog::ShardId;
 use smallvec::SmallVec;
 use wire::reply::ErrPacket;
 
-/// How a statement was answered.
+/// The path on which a statement was executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Path {
-    /// By the proxy itself.
+    /// In the proxy itself.
     #[default]
     Local,
     /// On a pipelined connection.
     Pipelined,
-    /// On a connection leased for it.
+    /// On a leased connection.
     Exclusive,
-    /// By several shards.
-    Several,
+    /// On several shards.
+    MultiShard,
 }
 
-/// What a statement left for SHOW WARNINGS. Most leave nothing, so what is large is boxed.
+/// A statement's effect on SHOW WARNINGS. Most statements raise nothing, so the large variant is boxed.
 #[derive(Debug, Default)]
 pub(crate) enum Conditions {
-    /// What was there before.
+    /// The previous conditions remain.
     #[default]
-    Kept,
-    /// Nothing.
+    Unchanged,
+    /// There are no conditions.
     Cleared,
-    /// That many, which are not known in detail.
+    /// Only the number of warnings is known.
     Unfetched(u16),
-    /// These.
+    /// The complete list of conditions.
     Known(Box<Diagnostics>),
 }
 
@@ -42,36 +42,36 @@ impl From<Diagnostics> for Conditions {
     }
 }
 
-/// How a statement ended: what the session learns from it, and what is counted.
-/// `None` leaves what the session had.
+/// The outcome of a statement, for the session state and the statistics. A field that is `None` leaves the
+/// session's value unchanged.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
-    /// How it was answered.
+    /// The execution path.
     pub path: Path,
     /// ROW_COUNT().
     pub row_count: Option<i64>,
     /// FOUND_ROWS().
     pub found_rows: Option<u64>,
-    /// Rows that the client got, where that is another number.
+    /// Rows sent to the client, if that differs from `found_rows`.
     pub rows_sent: Option<u64>,
     /// LAST_INSERT_ID().
     pub insert_id: Option<u64>,
     /// Conditions for SHOW WARNINGS.
     pub conditions: Conditions,
-    /// The ERR packet that a shard sent, if the client has it already.
+    /// A shard's ERR packet that has already been relayed to the client.
     pub error: Option<Box<ErrPacket>>,
-    /// Bytes of the shards' answers.
+    /// Size of the shards' responses, in bytes.
     pub bytes: usize,
-    /// Microseconds that the shard took, where the statement waited behind others on its connection.
+    /// The shard's service time in microseconds, if the statement was queued after others on its connection.
     pub service_us: Option<u64>,
-    /// Shards that took part.
+    /// The shards involved.
     pub shards: SmallVec<[ShardId; 2]>,
-    /// The session ends when the client has its answer.
+    /// Close the session after the response.
     pub release: bool,
 }
 
 impl Outcome {
-    /// A statement of the proxy's own that changed no rows, opened no table and gave no warnings.
+    /// Returns the outcome of a local statement that changed no rows, opened no table and raised no warnings.
     pub(crate) fn nothing() -> Self {
         Self {
             row_count: Some(0),
@@ -79,8 +79,8 @@ impl Outcome {
         }
     }
 
-    /// Adds the rows that an offset skipped to FOUND_ROWS(), unless they are counted. How many they were is
-    /// known only if a row came behind them.
+    /// Adds the rows skipped by OFFSET to FOUND_ROWS(), unless they are already included. Their number is
+    /// known only if at least one row followed them.
     pub(crate) fn count_skipped(&mut self, offset: u64) {
         if let (None, Some(sent @ 1..)) = (self.rows_sent, self.found_rows) {
             self.rows_sent = Some(sent);
@@ -88,27 +88,27 @@ impl Outcome {
         }
     }
 
-    /// A statement that leaves ROW_COUNT() and the warnings as they are.
+    /// Returns the outcome of a statement that leaves ROW_COUNT() and the warnings unchanged.
     pub(crate) fn quiet() -> Self {
         Self::default()
     }
 }
 
-/// What the session remembers of its last statements.
+/// The values that a session retains from its previous statements.
 #[derive(Debug, Default)]
-pub(crate) struct Last {
+pub(crate) struct LastStatement {
     /// LAST_INSERT_ID().
     pub insert_id: u64,
     /// ROW_COUNT().
     pub row_count: i64,
     /// FOUND_ROWS().
     pub found_rows: u64,
-    /// What SHOW WARNINGS shows.
+    /// The conditions for SHOW WARNINGS.
     pub diagnostics: Diagnostics,
 }
 
-impl Last {
-    /// Takes over what a statement left.
+impl LastStatement {
+    /// Applies a statement's outcome.
     pub(super) fn note(&mut self, outcome: &mut Outcome) {
         self.row_count = outcome.row_count.unwrap_or(self.row_count);
         self.found_rows = outcome.found_rows.unwrap_or(self.found_rows);
@@ -116,13 +116,13 @@ impl Last {
         let conditions = std::mem::take(&mut outcome.conditions);
         let has_errors = matches!(&conditions, Conditions::Known(d) if d.errors() > 0);
         match conditions {
-            Conditions::Kept => {}
+            Conditions::Unchanged => {}
             Conditions::Cleared => self.diagnostics.clear(),
             Conditions::Unfetched(n) => self.diagnostics = Diagnostics::of_unfetched(n),
             Conditions::Known(diagnostics) => self.diagnostics = *diagnostics,
         }
         match &outcome.error {
-            // The shard has said all that there was to say.
+            // The conditions fetched from the shard already include the error.
             Some(_) if has_errors => self.row_count = -1,
             Some(err) => self.failed(err),
             None => {}

@@ -1,39 +1,39 @@
-//! The session's settings, and what follows from them for reading its statements.
+//! A session's settings, and the values derived from them for parsing its statements.
 
 use crate::worker::Worker;
 use errors::SettingError;
-use router::args::Strings;
+use router::args::StringEncoding;
 use shard::Settings;
-use sql::{BeyondAscii, LexMode};
+use sql::{NonAscii, LexMode};
 use std::rc::Rc;
 use std::time::Duration;
 use wire::session_state::Tracking;
 
-/// Settings of a session. Equal ones are one value on a worker, so that comparing is comparing pointers.
+/// The settings of a session. They are interned per worker, so equal settings can be compared by pointer.
 #[derive(Debug)]
 pub(crate) struct SessionSettings {
-    /// All of them.
+    /// All settings, including user variables.
     pub all: Rc<Settings>,
-    /// The same without user variables, which a statement without any need not have.
+    /// The settings without user variables, which suffice for a statement that uses none.
     pub plain: Rc<Settings>,
-    /// How its statements are read.
+    /// The lexer mode for the session's statements.
     pub mode: LexMode,
     /// NO_AUTO_VALUE_ON_ZERO.
     pub zero_is_value: bool,
-    /// In which character set strings come.
-    pub strings: Strings,
+    /// The character set of the client's strings.
+    pub strings: StringEncoding,
     /// autocommit=1.
     pub autocommit: bool,
     /// sql_select_limit, if the session has set it.
     pub select_limit: Option<u64>,
     /// wait_timeout, if the session has set it.
     pub wait_timeout: Option<Duration>,
-    /// What its session_track_ variables ask for; shards never get these.
+    /// The `session_track_*` variables, which are never sent to shards.
     pub tracking: Tracking,
 }
 
 impl SessionSettings {
-    /// Those of a session that has set nothing.
+    /// Returns the settings of a new session.
     pub(crate) fn fresh(worker: &Worker) -> Self {
         let (mode, zero_is_value) = worker.default_mode();
         Self {
@@ -41,7 +41,7 @@ impl SessionSettings {
             plain: worker.fresh.clone(),
             mode,
             zero_is_value,
-            strings: Strings::Utf8mb4,
+            strings: StringEncoding::Utf8mb4,
             autocommit: true,
             select_limit: None,
             wait_timeout: None,
@@ -49,19 +49,19 @@ impl SessionSettings {
         }
     }
 
-    /// True if strings are UTF-8, be it without letters of four bytes.
+    /// Returns true if strings are utf8mb4 or utf8mb3.
     pub(crate) fn is_utf8(&self) -> bool {
-        self.strings != Strings::Other
+        self.strings != StringEncoding::Other
     }
 
-    /// Takes new settings and what follows from them.
+    /// Replaces the settings and recomputes the derived values.
     pub(crate) fn put(&mut self, worker: &Worker, settings: Settings) {
         self.strings = match (settings.client_charset(), settings.connection_charset()) {
-            _ if !settings.keeps_strings() => Strings::Other,
-            ("utf8mb4", _) => Strings::Utf8mb4,
-            ("utf8" | "utf8mb3", "utf8mb4") => Strings::FromUtf8mb3,
-            ("utf8" | "utf8mb3", _) => Strings::Utf8mb3,
-            _ => Strings::Other,
+            _ if !settings.keeps_strings() => StringEncoding::Other,
+            ("utf8mb4", _) => StringEncoding::Utf8mb4,
+            ("utf8" | "utf8mb3", "utf8mb4") => StringEncoding::FromUtf8mb3,
+            ("utf8" | "utf8mb3", _) => StringEncoding::Utf8mb3,
+            _ => StringEncoding::Other,
         };
         if let Some(mode) = settings.get("sql_mode") {
             self.mode = LexMode::from_sql_mode(mode.trim_matches('\''));
@@ -70,7 +70,7 @@ impl SessionSettings {
             (self.mode, self.zero_is_value) = worker.default_mode();
         }
         let charset = settings.client_charset().to_ascii_lowercase();
-        self.mode.beyond_ascii = BeyondAscii::of(&charset);
+        self.mode.non_ascii = NonAscii::of(&charset);
         self.autocommit = settings.get("autocommit").is_none_or(is_on);
         let limit = settings.get("sql_select_limit");
         let limit = limit.and_then(|l| l.trim_matches('\'').parse().ok());
@@ -92,14 +92,14 @@ impl SessionSettings {
         self.plain = worker.intern(plain);
     }
 
-    /// The collation of the handshake sets all character sets.
+    /// Sets all character set variables from the handshake's collation id.
     pub(crate) fn set_collation(&mut self, worker: &Worker, number: u16) {
         let Some(collation) = wire::charset::collation(number) else {
             return;
         };
         let flavor = worker.flavor.get();
         let means_default = match collation.charset.starts_with("utf8") {
-            // What else utf8mb4 means by itself depends on the server.
+            // Otherwise the default collation of utf8mb4 depends on the server.
             true => number >= 255 || flavor.utf8mb4_is_general_ci(),
             false => true,
         };
@@ -112,7 +112,7 @@ impl SessionSettings {
         self.put(worker, s);
     }
 
-    /// The client reads a name with a space behind it as that of a function.
+    /// Adds IGNORE_SPACE to sql_mode, so that a space may follow a function name.
     pub(crate) fn ignore_space(&mut self, worker: &Worker) {
         let mut s = (*self.all).clone();
         let mode = worker.shared.defaults().sql_mode().to_string();
@@ -121,7 +121,7 @@ impl SessionSettings {
         self.put(worker, s);
     }
 
-    /// True if statements, their strings and results are all in utf8mb4.
+    /// Returns true if the client, connection and result character sets are all utf8mb4.
     pub(crate) fn sends_utf8(&self) -> bool {
         let own = [
             "character_set_client",
@@ -132,7 +132,7 @@ impl SessionSettings {
             && self.all.client_charset() == "utf8mb4"
     }
 
-    /// How long a statement may take, by MariaDB's max_statement_time.
+    /// Returns the statement timeout from MariaDB's max_statement_time.
     pub(crate) fn time_limit(&self) -> Option<Duration> {
         let text = self.all.get("max_statement_time")?;
         let seconds: f64 = text.trim_matches('\'').parse().ok()?;
@@ -141,7 +141,8 @@ impl SessionSettings {
             .filter(|d| !d.is_zero())
     }
 
-    /// The settings that a statement's connection needs: user variables only where it reads them.
+    /// Returns the settings that a statement's connection needs. User variables are included only if it reads
+    /// them.
     pub(crate) fn wanted(&self, user_variables: bool) -> &Rc<Settings> {
         match user_variables {
             true => &self.all,
@@ -150,21 +151,21 @@ impl SessionSettings {
     }
 }
 
-/// True for the texts that turn a switch on.
+/// Returns true if the value enables a boolean variable.
 pub(crate) fn is_on(value: &str) -> bool {
     let v = value.trim_matches(['\'', '"']);
     !(v == "0" || v.eq_ignore_ascii_case("off") || v.eq_ignore_ascii_case("false"))
 }
 
-/// Refuses a login with a collation under which statements could not be read, as SET NAMES is refused.
+/// Rejects a login collation under which statements could not be parsed, like the equivalent SET NAMES.
 pub(crate) fn check_collation(number: u16) -> Result<(), SettingError> {
     let Some(collation) = wire::charset::collation(number) else {
         return Ok(());
     };
     let name = collation.charset.to_string();
     match () {
-        () if !wire::charset::is_for_clients(&name) => Err(SettingError::NotForClients { name }),
-        () if !wire::charset::is_ascii_safe(&name) => Err(SettingError::CharacterSet { name }),
+        () if !wire::charset::is_client_charset(&name) => Err(SettingError::InvalidClientCharacterSet { name }),
+        () if !wire::charset::is_ascii_safe(&name) => Err(SettingError::ClientCharacterSet { name }),
         () => Ok(()),
     }
 }

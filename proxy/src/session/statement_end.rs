@@ -1,38 +1,38 @@
-//! The one place where a statement ends.
+//! The common end of every statement.
 
 use super::Session;
 use super::outcome::{Outcome, Path};
-use super::stop::{Stop, err_packet};
+use super::stop::{ExecError, err_packet};
 use crate::metrics::count;
 use errors::ErrorClass;
 
-/// What comes after a statement.
+/// What to do after a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// The next one of the same packet.
+    /// Continue with the next statement of the same packet.
     Statement,
-    /// The next command: this one failed, and the client has the error.
+    /// Skip to the next command: the statement failed, and the client has the error.
     Command,
 }
 
 impl Session {
-    /// The one place where a statement ends: what it left is noted and counted, connections that nothing
-    /// keeps are given back, and an error becomes an ERR packet.
+    /// Finishes a statement: applies and records its outcome, releases idle connections, and turns an error
+    /// into an ERR packet.
     pub(crate) async fn end_statement(
         &mut self,
-        mut done: Result<Outcome, Stop>,
-    ) -> Result<Next, Stop> {
+        mut done: Result<Outcome, ExecError>,
+    ) -> Result<Next, ExecError> {
         if let Some(gid) = self.branches.transaction.gid() {
             self.client.transactions.last_gid = Some(gid);
         }
-        if super::guarded::has_stopped(&mut done) {
+        if super::guarded::was_rejected(&mut done) {
             self.branches.rollback_all().await;
-            self.worker.shared.recovery.finished.sweep_soon();
+            self.worker.shared.recovery.purge_queue.sweep_soon();
         }
-        let done = self.branches.settle(done).await;
+        let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.statement_time.take();
-        // A statement that was cut off has left it.
+        // An aborted statement may have left this set.
         self.branches.move_watch = None;
         self.branches.end_claims();
         self.publish();
@@ -50,20 +50,20 @@ impl Session {
                     Some(_) => Ok(Next::Command),
                 }
             }
-            Err(stop) => {
-                let err = match stop {
-                    Stop::Error(error) => {
+            Err(failure) => {
+                let err = match failure {
+                    ExecError::Error(error) => {
                         if error.class() == ErrorClass::Internal {
-                            tracing::error!(%error, "a statement met a fault");
+                            tracing::error!(%error, "internal error while executing a statement");
                         }
                         count(self.worker.shared.metrics.refused(error.class()));
                         err_packet(&error)
                     }
-                    Stop::Server(mut err) => {
-                        shard::account::show_client(&mut err, &self.client.user.name);
+                    ExecError::Server(mut err) => {
+                        shard::account::insert_client_name(&mut err, &self.client.user.name);
                         err
                     }
-                    Stop::Gone => return Err(Stop::Gone),
+                    ExecError::Gone => return Err(ExecError::Gone),
                 };
                 self.client.last.failed(&err);
                 self.io.put_err(&err);
@@ -78,7 +78,7 @@ impl Session {
             Path::Local => &m.statements_local,
             Path::Pipelined => &m.statements_pipelined,
             Path::Exclusive => &m.statements_exclusive,
-            Path::Several => &m.statements_several,
+            Path::MultiShard => &m.statements_multi_shard,
         });
     }
 }

@@ -1,13 +1,13 @@
-//! The client's prepared statements: their numbers, texts and plans.
+//! A client's prepared statements: ids, texts and plans.
 //!
-//! A client's statement is a text with a plan. Server statements are prepared by text on the
-//! connections that happen to run them, so ten thousand clients share a few of each.
+//! A client statement is only a text with a plan. Server statements are prepared by text on whichever
+//! connection runs them, so ten thousand clients share a few of each.
 
 use super::current_database::CurrentDatabase;
 use super::long_data::PendingLongData;
-use super::stop::Stop;
+use super::stop::ExecError;
 use crate::plans::CachedPlan;
-use crate::worker::in_use::Using;
+use crate::worker::in_use::EpochGuard;
 use catalog::ShardId;
 use errors::PrepareError;
 use shard::Settings;
@@ -19,34 +19,34 @@ use wire::cached_columns::SentColumns;
 
 /// A client's prepared statement.
 pub(crate) struct ClientStatement {
-    /// Its number.
+    /// The statement id.
     pub id: u32,
     pub text: Rc<[u8]>,
-    /// Its tokens.
+    /// The tokenized text.
     pub lexed: Lexed,
-    /// Database that was current.
+    /// The current database at prepare time.
     pub database: CurrentDatabase,
-    /// What the session had set, user variables aside.
+    /// The session settings at prepare time, without user variables.
     pub settings: Rc<Settings>,
-    /// Its plan, and the epoch that it was made against.
+    /// The catalog epoch and the plan made against it.
     pub plan: RefCell<(u64, Rc<CachedPlan>)>,
-    /// How many columns its result has, as it was prepared.
+    /// Number of result columns at prepare time.
     pub columns: usize,
-    /// Their definitions as the client has them, if it keeps any.
+    /// The column definitions that the client has cached, if it caches any.
     pub sent_columns: Option<SentColumns>,
-    /// How many parameters it has.
+    /// Number of parameters.
     pub params: usize,
-    /// Their types, as the client last sent them.
+    /// The parameter types that the client last sent.
     pub types: RefCell<Vec<u8>>,
-    /// Where its cursor is open, and the server's number of it.
+    /// The shard with the open cursor, and the server's statement id there.
     pub cursor: Cell<Option<(ShardId, u32)>>,
-    /// The catalog that the open cursor was planned by.
-    pub cursor_uses: Cell<Option<Using>>,
+    /// Marks the open cursor's catalog epoch as in use.
+    pub cursor_epoch: Cell<Option<EpochGuard>>,
 }
 
 impl ClientStatement {
-    /// One for a single execution of another text that takes the same parameters, with its plan and the epoch
-    /// of that.
+    /// Creates a statement for one execution of a rewritten `text` with the same parameters as `other`.
+    /// `plan` is the epoch and plan of the new text.
     pub(crate) fn in_place_of(
         other: &ClientStatement,
         text: &[u8],
@@ -65,52 +65,52 @@ impl ClientStatement {
             params: other.params,
             types: RefCell::default(),
             cursor: Cell::new(None),
-            cursor_uses: Cell::new(None),
+            cursor_epoch: Cell::new(None),
         }
     }
 }
 
-/// Instead of a number: the statement that was prepared last. Clients of MariaDB send its execution with the
-/// text, before they know its number.
+/// The statement id that means the most recently prepared statement. MariaDB clients send the execution
+/// together with the text, before they know its id.
 const LAST_PREPARED: u32 = u32::MAX;
 
-/// Who has the text of a PREPARE.
+/// Where the text of an SQL PREPARE is held.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TextKeeper {
-    /// A server, for good: whether it may still run there depends on what its names mean. With the epoch of
-    /// the catalog that it was planned against last.
+pub(crate) enum TextLocation {
+    /// Permanently on one server. Whether it may still run there depends on what its names resolve to;
+    /// `epoch` is the catalog epoch that it was last planned against.
     Server { epoch: u64 },
-    /// The session alone.
+    /// Only in the session.
     Session,
 }
 
-/// The text of a PREPARE.
+/// A statement prepared with SQL PREPARE.
 #[derive(Clone)]
 pub(crate) struct PreparedText {
     pub text: Rc<str>,
-    /// How it is read.
+    /// The lexer mode at prepare time.
     pub mode: LexMode,
-    /// The database that was current.
+    /// The current database at prepare time.
     pub database: CurrentDatabase,
-    /// What the session had set, user variables aside.
+    /// The session settings at prepare time, without user variables.
     pub settings: Rc<Settings>,
-    pub keeper: TextKeeper,
+    pub location: TextLocation,
 }
 
 /// All prepared statements of a session.
 pub(crate) struct Statements {
-    /// Those of PREPARE, by name in lower case; at most `prepared_per_session_max`.
+    /// SQL PREPARE statements by lower-case name; at most `prepared_per_session_max`.
     pub texts: HashMap<String, PreparedText>,
     pub long: PendingLongData,
     by_id: HashMap<u32, Rc<ClientStatement>>,
     next: u32,
-    /// The number of the one that was prepared last; none after a text that could not be prepared.
+    /// The id of the most recently prepared statement; `None` after a failed prepare.
     last: Option<u32>,
     max: usize,
 }
 
 impl Statements {
-    /// At most `max`.
+    /// Creates an empty set for at most `max` statements.
     pub(crate) fn new(max: usize) -> Self {
         Self {
             texts: HashMap::new(),
@@ -122,7 +122,7 @@ impl Statements {
         }
     }
 
-    /// Forgets all.
+    /// Deallocates all statements.
     pub(crate) fn clear(&mut self) {
         self.texts.clear();
         self.by_id.clear();
@@ -130,15 +130,15 @@ impl Statements {
         self.last = None;
     }
 
-    /// Refuses one more than may be.
-    pub(crate) fn check_room(&self) -> Result<(), Stop> {
+    /// Fails if the limit of prepared statements has been reached.
+    pub(crate) fn check_room(&self) -> Result<(), ExecError> {
         if self.by_id.len() < self.max {
             return Ok(());
         }
         Err(PrepareError::TooManyPrepared { max: self.max }.into())
     }
 
-    /// A number that no statement has.
+    /// Returns an unused statement id.
     pub(crate) fn next_id(&mut self) -> u32 {
         while self.by_id.contains_key(&self.next) || matches!(self.next, 0 | LAST_PREPARED) {
             self.next = self.next.wrapping_add(1);
@@ -154,35 +154,35 @@ impl Statements {
         self.by_id.insert(statement.id, Rc::new(statement));
     }
 
-    /// A statement by number; `command` is the server's name for who asks.
-    pub(crate) fn get(&self, id: u32, command: &'static str) -> Result<Rc<ClientStatement>, Stop> {
-        let found = self.by_id.get(&self.number_of(id));
+    /// Looks up a statement by id. `command` is the server's name for the command, used in the error.
+    pub(crate) fn get(&self, id: u32, command: &'static str) -> Result<Rc<ClientStatement>, ExecError> {
+        let found = self.by_id.get(&self.resolve_id(id));
         found.cloned().ok_or_else(|| {
             let handler = id.to_string();
             PrepareError::UnknownHandler { handler, command }.into()
         })
     }
 
-    /// Takes a statement out.
+    /// Removes a statement.
     pub(crate) fn remove(&mut self, id: u32) -> Option<Rc<ClientStatement>> {
-        let id = self.number_of(id);
+        let id = self.resolve_id(id);
         self.long.forget(id);
         self.by_id.remove(&id)
     }
 
-    /// Forgets which one was prepared last: the next text may not be one that can be.
+    /// Forgets the most recently prepared statement, because the next prepare may fail.
     pub(crate) fn forget_last(&mut self) {
         self.last = None;
     }
 
-    fn number_of(&self, id: u32) -> u32 {
+    fn resolve_id(&self, id: u32) -> u32 {
         match id {
             LAST_PREPARED => self.last.unwrap_or(LAST_PREPARED),
             id => id,
         }
     }
 
-    /// True if a cursor is open on a shard.
+    /// Returns true if a cursor is open on the shard.
     pub(crate) fn has_cursor_on(&self, shard: ShardId) -> bool {
         let on = |s: &Rc<ClientStatement>| s.cursor.get().is_some_and(|(at, _)| at == shard);
         self.by_id.values().any(on)

@@ -1,11 +1,12 @@
-//! Work that reads and writes the session's branches in many steps, and how KILL QUERY or a limit of time
-//! ends it. Dropping it would leave answers due, which costs the connections and with them the transaction.
-//! So it gets no further step, the shards end those that run, and the work reads their answers to the end.
+//! Interrupts multi-step operations on a session's branches after KILL QUERY or a timeout. Dropping such an
+//! operation would leave responses unread, which would lose the connections and with them the transaction.
+//! Instead it may start no further step, the running steps are killed on the shards, and the operation reads
+//! their responses to the end.
 
 use super::client_io::ClientIo;
 use super::client_state::ClientState;
-use super::stop::Stop;
-use super::waiting::{KILL_AGAIN, grace, unless_ended, unless_session_ends};
+use super::stop::ExecError;
+use super::waiting::{KILL_INTERVAL, grace, cancellable, cancellable_by_close};
 use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
 use errors::{Cause, SessionError};
@@ -18,14 +19,14 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long a step may take to end by itself. A KILL in it may hit what goes ahead of a request, after which
-/// the connection is of no use.
+/// How long a step may take to finish before it is killed. An early KILL may hit the request's prefix, which
+/// makes the connection unusable.
 const SHORT_STEP: Duration = Duration::from_millis(50);
 
 /// ER_QUERY_INTERRUPTED.
 const INTERRUPTED: u16 = 1317;
 
-/// A server's thread, and how to log in to end its statement.
+/// A server thread, with the login needed to kill its statement.
 #[derive(Clone)]
 pub(crate) struct ServerThread {
     login: Login,
@@ -33,7 +34,7 @@ pub(crate) struct ServerThread {
 }
 
 impl ServerThread {
-    /// That of a lease, if it has a connection.
+    /// Returns the thread of a lease, if it has a connection.
     pub(crate) fn of(lease: &mut Lease) -> Option<Self> {
         let id = lease.conn().ok()?.thread_id;
         let login = lease.login();
@@ -47,30 +48,30 @@ impl ServerThread {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Phase {
-    /// No such work runs.
+    /// No multi-step operation is running.
     #[default]
     Idle,
     Running,
-    /// It gets no further step.
-    Ending,
+    /// The operation was interrupted and may start no further step.
+    Interrupted,
 }
 
-/// What the work shares with the wait for it.
+/// State shared between a multi-step operation and the code that waits for it.
 #[derive(Default)]
 pub(crate) struct Steps {
     phase: Cell<Phase>,
-    /// Of the branches that it has used; one a shard at most.
+    /// The threads of the branches used so far; at most one per shard.
     used: RefCell<Vec<ServerThread>>,
-    /// Those that were sent a KILL, and whether their server has answered each one.
+    /// The threads that were sent a KILL, and whether the server acknowledged every one.
     pub(super) killed: RefCell<Vec<(ServerThread, bool)>>,
-    /// The session, while another operator has its branches between two waits.
+    /// The session, while another operator uses its branches between two waits.
     lent_by: RefCell<Option<Arc<SessionInfo>>>,
 }
 
-/// The work is over, also if it is dropped.
-struct Over<'s>(&'s Steps);
+/// Resets the state when the operation finishes or is dropped.
+struct ResetOnDrop<'s>(&'s Steps);
 
-impl Drop for Over<'_> {
+impl Drop for ResetOnDrop<'_> {
     fn drop(&mut self) {
         self.0.phase.set(Phase::Idle);
         self.0.forget_branches();
@@ -78,15 +79,15 @@ impl Drop for Over<'_> {
 }
 
 impl Steps {
-    /// An error if the work must begin nothing more.
-    pub(crate) fn check(&self) -> Result<(), Stop> {
+    /// Fails if the operation has been interrupted and must not start another step.
+    pub(crate) fn check(&self) -> Result<(), ExecError> {
         match self.phase.get() {
-            Phase::Ending => Err(SessionError::Interrupted.into()),
+            Phase::Interrupted => Err(SessionError::Interrupted.into()),
             Phase::Idle | Phase::Running => Ok(()),
         }
     }
 
-    /// The work is about to use a branch.
+    /// Records that the operation is about to use a branch.
     pub(crate) fn note(&self, lease: &mut Lease) {
         let Ok(conn) = lease.conn() else { return };
         let mut used = self.used.borrow_mut();
@@ -96,7 +97,7 @@ impl Steps {
         }
     }
 
-    /// The branches may go to other sessions, whose statements no KILL must hit.
+    /// Forgets the branches before they can go to other sessions, whose statements a KILL must not hit.
     pub(super) fn forget_branches(&self) {
         self.used.borrow_mut().clear();
     }
@@ -105,38 +106,39 @@ impl Steps {
         !self.used.borrow().is_empty()
     }
 
-    /// Waits for the work; `Branches::after_steps` must follow. `scratch` is a further connection that it
-    /// uses, which is closed if it fails.
+    /// Waits for the operation; `Branches::after_steps` must follow. `scratch` is an extra connection that
+    /// the operation uses, which is closed on failure.
     pub(crate) async fn wait<T>(
         &self,
         (worker, io, client): (&Worker, &ClientIo, &ClientState),
         scratch: Option<ServerThread>,
-        work: impl Future<Output = Result<T, Stop>>,
-    ) -> Result<T, Stop> {
-        let (mut work, _over) = (pin!(work), Over(self));
+        work: impl Future<Output = Result<T, ExecError>>,
+    ) -> Result<T, ExecError> {
+        let (mut work, _reset) = (pin!(work), ResetOnDrop(self));
         self.phase.set(Phase::Running);
         let running = poll_fn(|cx| match self.phase.get() {
-            Phase::Ending => Poll::Ready(None),
+            Phase::Interrupted => Poll::Ready(None),
             _ => work.as_mut().poll(cx).map(Some),
         });
-        match unless_ended(worker, io, &client.info, running).await {
+        match cancellable(worker, io, &client.info, running).await {
             Ok(Some(done)) => return done,
-            Ok(None) | Err(Stop::Error(_)) if self.has_branches() => {}
+            Ok(None) | Err(ExecError::Error(_)) if self.has_branches() => {}
             Ok(None) => return Err(SessionError::Interrupted.into()),
-            Err(stop) => return Err(stop),
+            Err(error) => return Err(error),
         }
-        self.phase.set(Phase::Ending);
-        // Boxed: few statements come to this.
+        self.phase.set(Phase::Interrupted);
+        // Boxed, since few statements get here.
         let ending = Box::pin(timeout(grace(worker), self.end(scratch, work)));
-        match unless_session_ends(worker, io, &client.info, ending).await? {
-            // It has rolled the transaction back, and says so.
-            Ok(Err(stop)) if !self.has_branches() => Err(stop),
-            // What a server has cut short can end without an error, or with one that would be tried again.
+        match cancellable_by_close(worker, io, &client.info, ending).await? {
+            // The operation rolled back the transaction, and its error reports that.
+            Ok(Err(error)) if !self.has_branches() => Err(error),
+            // A killed statement may end without an error, or with one that would be retried.
             _ => Err(SessionError::Interrupted.into()),
         }
     }
 
-    /// The work rests while a KILL is on its way, so it cannot give that connection away meanwhile.
+    /// Kills the running steps until the operation finishes. It is not polled while a KILL is in flight, so
+    /// it cannot release that connection meanwhile.
     async fn end<T>(
         &self,
         scratch: Option<ServerThread>,
@@ -151,28 +153,29 @@ impl Steps {
             for thread in used.iter().chain(&scratch) {
                 self.kill(thread).await;
             }
-            // Again and again: one may come before its statement has begun.
-            pause = KILL_AGAIN;
+            // Repeat, because a KILL may arrive before its statement has started.
+            pause = KILL_INTERVAL;
         }
     }
 
     async fn kill(&self, thread: &ServerThread) {
         let is_it = |t: &ServerThread| t.is(&thread.login.shard, thread.id);
         let earlier = self.killed.borrow().iter().position(|(t, _)| is_it(t));
-        let was_sure = earlier.is_none_or(|at| self.killed.borrow_mut().remove(at).1);
+        let was_acknowledged = earlier.is_none_or(|at| self.killed.borrow_mut().remove(at).1);
         self.killed.borrow_mut().push((thread.clone(), false));
         match shard::kill_query(&thread.login, thread.id).await {
-            // One that is refused cannot come late. MariaDB refuses it while a trigger runs as its definer.
+            // A refused KILL cannot take effect later. MariaDB refuses it while a trigger runs as its
+            // definer.
             Ok(()) | Err(ShardError::Server { .. }) => {
                 let mut killed = self.killed.borrow_mut();
-                killed.last_mut().into_iter().for_each(|k| k.1 = was_sure);
+                killed.last_mut().into_iter().for_each(|k| k.1 = was_acknowledged);
             }
             Err(error) => tracing::debug!(%error, "KILL QUERY did not reach the shard"),
         }
     }
 
-    /// Waits for another operator on the session's branches, which keeps them after KILL QUERY by itself.
-    /// A limit of time reaches it as that.
+    /// Waits for another operator that uses the session's branches and handles KILL QUERY itself. A timeout
+    /// is delivered to it as KILL QUERY.
     pub(crate) async fn lend<T>(&self, info: Arc<SessionInfo>, work: impl Future<Output = T>) -> T {
         self.lent_by.replace(Some(info));
         let done = work.await;
@@ -180,13 +183,14 @@ impl Steps {
         done
     }
 
-    /// Ends what takes longer than `limit` with the error `late`; such work within it ends as after KILL.
+    /// Runs `work` with a timeout of `limit`, then fails with `timed_out()`. A multi-step operation inside is
+    /// interrupted as by KILL QUERY.
     pub(crate) async fn within<T>(
         &self,
         limit: Duration,
-        late: impl FnOnce() -> Stop,
-        work: impl Future<Output = Result<T, Stop>>,
-    ) -> Result<T, Stop> {
+        timed_out: impl FnOnce() -> ExecError,
+        work: impl Future<Output = Result<T, ExecError>>,
+    ) -> Result<T, ExecError> {
         let mut work = pin!(work);
         if let Ok(done) = timeout(limit, work.as_mut()).await {
             return done;
@@ -194,21 +198,21 @@ impl Steps {
         let lent_by = self.lent_by.borrow().clone();
         match &lent_by {
             Some(info) => info.kill(Kill::Query),
-            None if !self.has_branches() && self.killed.borrow().is_empty() => return Err(late()),
+            None if !self.has_branches() && self.killed.borrow().is_empty() => return Err(timed_out()),
             None => {}
         }
         if self.phase.get() == Phase::Running {
-            self.phase.set(Phase::Ending);
+            self.phase.set(Phase::Interrupted);
         }
         match work.await {
-            Err(Stop::Error(e))
+            Err(ExecError::Error(e))
                 if matches!(e.cause(), Cause::Session(SessionError::Interrupted)) =>
             {
-                Err(late())
+                Err(timed_out())
             }
-            Err(Stop::Server(err)) if err.code == INTERRUPTED => Err(late()),
-            // The KILL would end what follows.
-            Ok(_) if lent_by.is_some() => Err(late()),
+            Err(ExecError::Server(err)) if err.code == INTERRUPTED => Err(timed_out()),
+            // The pending KILL would hit whatever runs next.
+            Ok(_) if lent_by.is_some() => Err(timed_out()),
             done => done,
         }
     }

@@ -1,5 +1,4 @@
-//! Why a command ended without its usual answer, and the one place where an error of the proxy's own becomes
-//! an ERR packet.
+//! The error type of command execution, and the only place where a proxy error becomes an ERR packet.
 
 use crate::ids::IdError;
 use crate::session::outcome::Outcome;
@@ -9,49 +8,49 @@ use meta_client::MetaError;
 use shard::ShardError;
 use wire::reply::ErrPacket;
 
-/// Why a command ended without its usual answer.
+/// The reason why a command ended without its normal response.
 #[derive(Debug)]
-pub(crate) enum Stop {
-    /// The proxy did not run it, or gave it up; the client gets this error and may go on.
+pub(crate) enum ExecError {
+    /// The proxy refused or aborted the command. The client gets this error and may continue.
     Error(ClientError),
-    /// A shard answered the proxy with this error; the client gets it and may go on.
+    /// A shard returned this error. The client gets it and may continue.
     Server(ErrPacket),
-    /// The session ends.
+    /// The client disconnected or the session was killed; the session closes.
     Gone,
 }
 
-/// What a statement gives.
-pub(crate) type Done = Result<Outcome, Stop>;
+/// The result of executing a statement.
+pub(crate) type ExecResult = Result<Outcome, ExecError>;
 
-/// The packet that a client gets for an error of the catalogue.
+/// Builds the ERR packet for an error from the error catalogue.
 pub(crate) fn err_packet(error: &ClientError) -> ErrPacket {
     let code = error.code();
     ErrPacket::new(code.number, code.sqlstate, error.to_string())
 }
 
-/// The server's words on a login name the proxy's account and address, which are no client's matter.
+/// Logs a shard's login error and removes its text, which reveals the proxy's account and address.
 pub(crate) fn without_account(error: AvailabilityError) -> AvailabilityError {
     match error {
         AvailabilityError::AccountRefused { shard, why } => {
-            tracing::warn!(shard, why, "a shard refuses the proxy's account");
-            let why = "the proxy's log has the server's answer".to_string();
+            tracing::warn!(shard, why, "a shard rejected the proxy's login");
+            let why = "see the proxy's log for the server's error".to_string();
             AvailabilityError::AccountRefused { shard, why }
         }
         other => other,
     }
 }
 
-macro_rules! stops_with {
+macro_rules! impl_from_errors {
     ($($error:ident),+ $(,)?) => {
-        $(impl From<$error> for Stop {
+        $(impl From<$error> for ExecError {
             fn from(e: $error) -> Self {
-                Stop::Error(e.into())
+                ExecError::Error(e.into())
             }
         })+
     };
 }
 
-stops_with! {
+impl_from_errors! {
     ClientError,
     AdminError,
     AvailabilityError,
@@ -63,7 +62,7 @@ stops_with! {
     PrepareError,
     ProtocolError,
     ReadError,
-    RightsError,
+    PrivilegeError,
     SessionError,
     SettingError,
     SqlError,
@@ -72,16 +71,16 @@ stops_with! {
     WriteError,
 }
 
-impl From<ShardError> for Stop {
+impl From<ShardError> for ExecError {
     fn from(e: ShardError) -> Self {
         match e {
-            ShardError::Server { err, .. } => Stop::Server(err),
+            ShardError::Server { err, .. } => ExecError::Server(err),
             ShardError::Unusable(e) => without_account(e).into(),
         }
     }
 }
 
-impl From<MetaError> for Stop {
+impl From<MetaError> for ExecError {
     fn from(e: MetaError) -> Self {
         let e = match e {
             MetaError::Rejected(Rejected::Exists(what)) => MetadataError::ObjectExists { what },
@@ -93,7 +92,7 @@ impl From<MetaError> for Stop {
                     statement,
                 }
             }
-            MetaError::Rejected(Rejected::Moving(job, table, _)) => {
+            MetaError::Rejected(Rejected::Resharding(job, table, _)) => {
                 MetadataError::TableMoving { job, table }
             }
             MetaError::Rejected(Rejected::Epoch { expected, now }) => {
@@ -102,18 +101,18 @@ impl From<MetaError> for Stop {
             MetaError::Rejected(Rejected::Unfinished(job)) => MetadataError::JobUnfinished { job },
             MetaError::Rejected(Rejected::Invalid(why)) => MetadataError::InvalidChange { why },
             MetaError::Unavailable(why) => MetadataError::NotStored { why },
-            MetaError::Unknown(why) => MetadataError::NoAnswer { why },
+            MetaError::Unknown(why) => MetadataError::MetadataNoResponse { why },
             MetaError::Unauthorized => MetadataError::TokenRefused,
         };
         e.into()
     }
 }
 
-impl From<IdError> for Stop {
+impl From<IdError> for ExecError {
     fn from(e: IdError) -> Self {
         let e = match e {
             IdError::Full(max) => InsertError::IdsExhausted { max },
-            IdError::Meta(e) => InsertError::NoIds { why: e.to_string() },
+            IdError::Meta(e) => InsertError::IdsUnavailable { why: e.to_string() },
         };
         e.into()
     }
@@ -124,9 +123,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stop_is_small_and_no_error_is_smaller() {
-        assert!(size_of::<Stop>() <= 40, "{}", size_of::<Stop>());
-        assert_eq!(size_of::<Result<(), Stop>>(), size_of::<Stop>());
+    fn exec_error_is_small_and_its_result_is_no_larger() {
+        assert!(size_of::<ExecError>() <= 40, "{}", size_of::<ExecError>());
+        assert_eq!(size_of::<Result<(), ExecError>>(), size_of::<ExecError>());
     }
 
     #[test]
@@ -136,7 +135,7 @@ mod tests {
             shard: "s1".to_string(),
             why: why.to_string(),
         };
-        let Stop::Error(error) = Stop::from(ShardError::from(refused)) else {
+        let ExecError::Error(error) = ExecError::from(ShardError::from(refused)) else {
             panic!("not an error of the catalogue");
         };
         let text = error.to_string();

@@ -4,25 +4,25 @@ use peers::call::TableBits;
 use shard::Begin;
 use txn::{Gid, TransactionMode};
 
-/// A transaction that a statement opened.
+/// An explicitly opened transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Open {
-    /// How a branch begins.
+pub(crate) struct OpenTransaction {
+    /// The statement that starts each branch.
     pub begin: Begin,
-    /// Savepoints so far, oldest first.
+    /// The savepoints, oldest first.
     pub savepoints: Vec<String>,
-    /// Its name over several shards, once it has branches that can be prepared.
+    /// The global transaction id, assigned with the first participant branch.
     pub gid: Option<Gid>,
-    /// How it commits, once it uses a second shard.
+    /// The commit mode, fixed when a second shard is used.
     pub mode: Option<TransactionMode>,
-    /// The proxy opened it for one read under autocommit: the client does not see it.
+    /// The proxy opened the transaction for one autocommit read, and the client does not see it.
     pub is_hidden: bool,
-    /// Tables of which it has moved rows to other shards.
+    /// Tables in which the transaction has moved rows to other shards.
     pub moved: TableBits,
 }
 
-impl Open {
-    /// Opened by `begin`, without savepoints.
+impl OpenTransaction {
+    /// Creates a transaction started by `begin`, with no savepoints.
     pub(crate) fn by(begin: Begin) -> Self {
         Self {
             begin,
@@ -38,54 +38,54 @@ impl Open {
 /// The state of a session's transaction.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) enum Transaction {
-    /// None was opened by a statement. Under autocommit=0 a server may have opened a branch by itself.
+    /// No transaction was opened explicitly. Under autocommit=0 a server may have opened a branch implicitly.
     #[default]
     Idle,
-    /// A statement opened it; branches open when a shard is first touched.
-    Open(Open),
-    /// A branch was lost: nothing of it may stay, and the client must be told before anything else.
+    /// A statement opened the transaction. Each branch begins when its shard is first used.
+    Open(OpenTransaction),
+    /// A branch was lost. Everything must be rolled back, and the client must be told first.
     Aborted,
-    /// COMMIT is on its way to the branches.
+    /// COMMIT is in progress on the branches.
     Committing,
 }
 
 impl Transaction {
-    /// The open transaction.
-    pub(crate) fn open(&self) -> Option<&Open> {
+    /// Returns the open transaction.
+    pub(crate) fn open(&self) -> Option<&OpenTransaction> {
         match self {
             Transaction::Open(open) => Some(open),
             _ => None,
         }
     }
 
-    /// The same, to change it.
-    pub(crate) fn open_mut(&mut self) -> Option<&mut Open> {
+    /// Returns the open transaction mutably.
+    pub(crate) fn open_mut(&mut self) -> Option<&mut OpenTransaction> {
         match self {
             Transaction::Open(open) => Some(open),
             _ => None,
         }
     }
 
-    /// True for one that the proxy opened for a read under autocommit.
+    /// Returns true if the proxy opened the transaction for an autocommit read.
     pub(crate) fn is_hidden(&self) -> bool {
         self.open().is_some_and(|o| o.is_hidden)
     }
 
-    /// Its name over several shards.
+    /// Returns the global transaction id, if there is one.
     pub(crate) fn gid(&self) -> Option<Gid> {
         self.open().and_then(|o| o.gid)
     }
 
-    /// Its savepoints, oldest first; `None` if none is open.
+    /// Returns the savepoints, oldest first, or `None` if no transaction is open.
     pub(crate) fn savepoints(&mut self) -> Option<&mut Vec<String>> {
         self.open_mut().map(|open| &mut open.savepoints)
     }
 
-    /// Opens it with BEGIN on each shard, if it is not yet. Under autocommit=0 a server opens one
-    /// with the first table that it touches, which is too late for savepoints and for more than one shard.
+    /// Opens the transaction if necessary, so that each branch starts with BEGIN. Under autocommit=0 a server
+    /// opens one only at the first table access, which is too late for savepoints and for several shards.
     pub(crate) fn open_explicitly(&mut self) {
         if !matches!(self, Transaction::Open(_)) {
-            *self = Transaction::Open(Open::by(Begin::default()));
+            *self = Transaction::Open(OpenTransaction::by(Begin::default()));
         }
     }
 }

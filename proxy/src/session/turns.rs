@@ -1,30 +1,32 @@
-//! What a change of structure meets on its way: others that work on the same objects.
+//! The state of a running DDL statement, including conflicts with other DDL on the same objects.
 
 use catalog::{Command, ShardId, TableName};
 
-/// Who or what was met.
+/// A conflict that makes a DDL statement restart.
 #[derive(Debug, Clone)]
-pub(crate) enum Met {
-    /// Another session works on the objects.
-    Worker {
-        /// Where its lock is.
+pub(crate) enum DdlConflict {
+    /// Another session holds the DDL lock on the objects.
+    Locked {
+        /// The shard on which the lock is held.
         shard: ShardId,
-        /// The lock's name, as an expression.
+        /// The lock's name, as an SQL expression.
         lock: String,
-        /// What it works on, for people.
+        /// The locked object, for error messages.
         object: String,
     },
     /// The objects have changed since the statement was planned.
     Changed,
 }
 
-/// How far the statement of this moment is.
+/// The state of the running DDL statement.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
-    /// Why it has to begin anew, if it has.
-    pub met: Option<Met>,
-    /// What it has changed already: from then on it cannot begin anew, and waits where it is.
+pub(crate) struct DdlState {
+    /// The conflict for which the statement must restart, if any.
+    pub conflict: Option<DdlConflict>,
+    /// Objects that the statement has already changed. Once there are any, it cannot restart and waits in
+    /// place.
     pub changed: Vec<TableName>,
-    /// What will bring the table that it fills into the catalog. Until then this session alone knows it.
+    /// The command that will add the table of CREATE TABLE ... SELECT to the catalog. Until then only this
+    /// session sees the table.
     pub filling: Option<Box<Command>>,
 }

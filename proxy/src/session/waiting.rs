@@ -1,8 +1,8 @@
-//! Waiting that ends with the client and with KILL: for what no shard does (an answer of other proxies, a
-//! change of the catalog), and for statements that a server runs for the session.
+//! Waits that are cancelled by KILL or a client disconnect: for work outside the shards (peer replies,
+//! catalog changes) and for statements running on a server.
 
 use super::client_io::ClientIo;
-use super::stop::Stop;
+use super::stop::ExecError;
 use crate::metrics::count;
 use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
@@ -15,93 +15,94 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-/// Between two KILLs of a statement that does not end.
-pub(super) const KILL_AGAIN: Duration = Duration::from_millis(500);
+/// Interval between repeated KILLs of a statement that keeps running.
+pub(super) const KILL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn grace(worker: &Worker) -> Duration {
     Duration::from_millis(worker.shared.pool.kill_grace_ms)
 }
 
 pin_project! {
-    /// Work that a session waits for, unless something ends the wait. It stands here once: as an argument of
-    /// an async function it would be there twice, and be copied with every statement.
-    #[must_use = "nothing happens before somebody waits"]
-    pub(crate) struct UnlessEnded<'s, F> {
+    /// A future that waits for `work` unless the session cancels it. It is handwritten so that `work` is
+    /// stored once; an async function would store it twice and copy it for every statement.
+    #[must_use = "futures do nothing unless awaited"]
+    pub(crate) struct Cancellable<'s, F> {
         worker: &'s Worker,
         io: &'s ClientIo,
         info: &'s SessionInfo,
-        ends_with: EndsWith,
+        cancel_on: CancelOn,
         #[pin]
         work: F,
     }
 }
 
-impl<F: Future> Future for UnlessEnded<'_, F> {
-    type Output = Result<F::Output, Stop>;
+impl<F: Future> Future for Cancellable<'_, F> {
+    type Output = Result<F::Output, ExecError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         if let Poll::Ready(done) = this.work.poll(cx) {
             return Poll::Ready(Ok(done));
         }
-        ready!(poll_ended(cx, this.io, this.info, *this.ends_with));
+        ready!(poll_cancelled(cx, this.io, this.info, *this.cancel_on));
         count(&this.worker.shared.metrics.statements_cancelled);
         Poll::Ready(Err(match this.info.kill_state() {
             Kill::Query => SessionError::Interrupted.into(),
-            _ => Stop::Gone,
+            _ => ExecError::Gone,
         }))
     }
 }
 
-/// Waits for a session of which only these parts are at hand.
-pub(crate) fn unless_ended<'s, F: Future>(
+/// Waits for `work`, dropping it on any KILL or a client disconnect. For callers that have only parts of the
+/// session.
+pub(crate) fn cancellable<'s, F: Future>(
     worker: &'s Worker,
     io: &'s ClientIo,
     info: &'s SessionInfo,
     work: F,
-) -> UnlessEnded<'s, F> {
-    UnlessEnded {
+) -> Cancellable<'s, F> {
+    Cancellable {
         worker,
         io,
         info,
-        ends_with: EndsWith::Everything,
+        cancel_on: CancelOn::Everything,
         work,
     }
 }
 
-/// The same for what goes on after KILL QUERY.
-pub(super) fn unless_session_ends<'s, F: Future>(
+/// Like [`cancellable`], but ignores KILL QUERY.
+pub(super) fn cancellable_by_close<'s, F: Future>(
     worker: &'s Worker,
     io: &'s ClientIo,
     info: &'s SessionInfo,
     work: F,
-) -> UnlessEnded<'s, F> {
-    UnlessEnded {
-        ends_with: EndsWith::Session,
-        ..unless_ended(worker, io, info, work)
+) -> Cancellable<'s, F> {
+    Cancellable {
+        cancel_on: CancelOn::Session,
+        ..cancellable(worker, io, info, work)
     }
 }
 
-/// The same for a COMMIT that is on its way: KILL QUERY cannot take it back, and whoever is told that it was
-/// interrupted does the work again. It gets a moment to end by itself.
-pub(crate) async fn unless_gone<T>(
+/// Like [`cancellable`], for a COMMIT in flight, which gets a grace period after KILL QUERY. The KILL cannot
+/// undo it, and a client told that it was interrupted would repeat the work.
+pub(crate) async fn cancellable_with_grace<T>(
     worker: &Worker,
     io: &ClientIo,
     info: &SessionInfo,
     work: impl Future<Output = T>,
-) -> Result<T, Stop> {
+) -> Result<T, ExecError> {
     let mut work = pin!(work);
-    match unless_ended(worker, io, info, work.as_mut()).await {
-        Err(Stop::Error(interrupted)) => {
-            let more = unless_session_ends(worker, io, info, work);
+    match cancellable(worker, io, info, work.as_mut()).await {
+        Err(ExecError::Error(interrupted)) => {
+            let more = cancellable_by_close(worker, io, info, work);
             let more = tokio::time::timeout(grace(worker), more).await;
-            more.unwrap_or(Err(Stop::Error(interrupted)))
+            more.unwrap_or(Err(ExecError::Error(interrupted)))
         }
         done => done,
     }
 }
 
-/// Ends a statement on its shard without making anybody wait for it.
+/// Kills a statement on its shard in the background.
 pub(crate) fn spawn_kill(login: Login, thread_id: u32) {
     tokio::task::spawn_local(async move {
         if let Err(error) = shard::kill_query(&login, thread_id).await {
@@ -110,41 +111,41 @@ pub(crate) fn spawn_kill(login: Login, thread_id: u32) {
     });
 }
 
-/// Ends what still runs on a connection that is about to be closed. A server notices that late: when the
-/// statement is done, or once a second while it waits for a table.
-pub(crate) fn end_unawaited(lease: &mut Lease) {
-    if lease.awaits_answer()
+/// Kills the statement still running on a connection that is about to be closed. A server notices a
+/// disconnect late: when the statement finishes, or once a second while it waits for a table.
+pub(crate) fn kill_abandoned(lease: &mut Lease) {
+    if lease.awaits_response()
         && let Ok(thread_id) = lease.conn().map(|conn| conn.thread_id)
     {
         spawn_kill(lease.login(), thread_id);
     }
 }
 
-/// What ends a wait.
+/// The events that cancel a wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum EndsWith {
-    /// Every KILL, and the client's leaving.
+enum CancelOn {
+    /// Any KILL, or a client disconnect.
     Everything,
-    /// Every KILL.
+    /// Any KILL.
     Kill,
-    /// The end of the session: KILL of the whole, and the client's leaving.
+    /// KILL CONNECTION, or a client disconnect.
     Session,
 }
 
-/// Ready once something has happened that ends the wait.
-fn poll_ended(
+/// Returns `Ready` once the wait is cancelled.
+fn poll_cancelled(
     cx: &mut Context<'_>,
     io: &ClientIo,
     info: &SessionInfo,
-    ends_with: EndsWith,
+    cancel_on: CancelOn,
 ) -> Poll<()> {
     if info.is_cleaning_up() {
         return Poll::Pending;
     }
-    while ends_with != EndsWith::Kill && io.stream.poll_news(cx).is_ready() {
+    while cancel_on != CancelOn::Kill && io.stream.poll_event(cx).is_ready() {
         match io.stream.peek() {
             Some(Peek::Closed) => return Poll::Ready(()),
-            // The next command, sent early.
+            // The client has sent its next command early.
             Some(Peek::Bytes) => break,
             None => {}
         }
@@ -152,58 +153,59 @@ fn poll_ended(
     info.register(cx.waker());
     match info.kill_state() {
         Kill::No => Poll::Pending,
-        Kill::Query if ends_with == EndsWith::Session => Poll::Pending,
+        Kill::Query if cancel_on == CancelOn::Session => Poll::Pending,
         _ => Poll::Ready(()),
     }
 }
 
-/// How a statement that a server runs for a session comes to its end: its answer is always waited for,
-/// because what it did must be known, but the server is told to end it.
-pub(crate) struct Ending {
+/// Forwards a cancellation to a statement running on a server. The response is always awaited, because the
+/// statement's effect must be known.
+pub(crate) struct StatementCanceller {
     login: Login,
     thread_id: u32,
-    ends_with: EndsWith,
+    cancel_on: CancelOn,
 }
 
-impl Ending {
-    /// With the client, and with KILL.
+impl StatementCanceller {
+    /// Kills the statement on KILL or a client disconnect.
     pub(crate) fn with_client(login: Login, thread_id: u32) -> Self {
         Self {
             login,
             thread_id,
-            ends_with: EndsWith::Everything,
+            cancel_on: CancelOn::Everything,
         }
     }
 
-    /// With KILL only: half of it is done elsewhere, and a client that is gone cannot finish it.
+    /// Kills the statement on KILL only: part of the work is already done elsewhere, and a disconnected
+    /// client could not finish it.
     pub(crate) fn with_kill(login: Login, thread_id: u32) -> Self {
         Self {
-            ends_with: EndsWith::Kill,
+            cancel_on: CancelOn::Kill,
             ..Self::with_client(login, thread_id)
         }
     }
 
-    /// Waits as [`unless_ended`] does. After KILL QUERY the shard has a moment to end the statement, so that
-    /// the connection, and what the session has there, is kept.
-    pub(crate) async fn or_ended<T>(
+    /// Waits like [`cancellable`]. After KILL QUERY the shard gets a grace period to end the statement,
+    /// which preserves the connection and its session state.
+    pub(crate) async fn wait_with_grace<T>(
         self,
         worker: &Worker,
         io: &ClientIo,
         info: &SessionInfo,
         work: impl Future<Output = T>,
-    ) -> Result<T, Stop> {
+    ) -> Result<T, ExecError> {
         let mut work = pin!(work);
-        match unless_ended(worker, io, info, work.as_mut()).await {
-            Err(Stop::Error(interrupted)) => {
-                let ended = tokio::time::timeout(grace(worker), self.waits(io, info, work)).await;
-                ended.map_err(|_| Stop::Error(interrupted))
+        match cancellable(worker, io, info, work.as_mut()).await {
+            Err(ExecError::Error(interrupted)) => {
+                let ended = tokio::time::timeout(grace(worker), self.wait(io, info, work)).await;
+                ended.map_err(|_| ExecError::Error(interrupted))
             }
             done => done,
         }
     }
 
-    /// Waits for the answer.
-    pub(crate) async fn waits<T>(
+    /// Waits for the response, killing the statement on the server if the session cancels it.
+    pub(crate) async fn wait<T>(
         self,
         io: &ClientIo,
         info: &SessionInfo,
@@ -212,13 +214,13 @@ impl Ending {
         let mut work = pin!(work);
         let done = poll_fn(|cx| match work.as_mut().poll(cx) {
             Poll::Ready(done) => Poll::Ready(Some(done)),
-            Poll::Pending => poll_ended(cx, io, info, self.ends_with).map(|()| None),
+            Poll::Pending => poll_cancelled(cx, io, info, self.cancel_on).map(|()| None),
         });
         if let Some(done) = done.await {
             return done;
         }
         loop {
-            // Again and again: the first may come before the statement has begun.
+            // Repeat, because the first KILL may arrive before the statement has started.
             let mut kill = pin!(async {
                 if let Err(error) = shard::kill_query(&self.login, self.thread_id).await {
                     tracing::debug!(%error, "KILL QUERY did not reach the shard");
@@ -227,7 +229,7 @@ impl Ending {
             tokio::select! {
                 biased;
                 done = &mut work => {
-                    // One that is on its way would hit the next statement, perhaps of another session.
+                    // Wait for the KILL in flight: it could hit the next statement, even of another session.
                     kill.await;
                     return done;
                 }
@@ -236,7 +238,7 @@ impl Ending {
             tokio::select! {
                 biased;
                 done = &mut work => return done,
-                () = tokio::time::sleep(KILL_AGAIN) => {}
+                () = tokio::time::sleep(KILL_INTERVAL) => {}
             }
         }
     }

@@ -1,70 +1,71 @@
-//! What another sharding key would give a statement: it is planned again as if its tables had one.
+//! Sharding key advice for EXPLAIN SHARD: replans the statement with hypothetical sharding keys to find a
+//! cheaper plan.
 
 use catalog::{Catalog, Function, GroupId, Placement, Sharding, Table, TableName};
 use router::plan::PlanContext;
-use router::{Operator, Plan, Planned, RouteContext};
+use router::{Operator, Plan, PlannedStatement, RouteContext};
 use schema::key::{check_unique_keys, sharding_key};
 use sql::Lexed;
 use sql::ident::{name_of, quote_name, quote_qualified};
 use std::sync::Arc;
 
-/// Plans that are made to find a better one.
-const TRIED_MAX: usize = 50;
+/// The maximum number of alternative plans to try.
+const CANDIDATES_MAX: usize = 50;
 
-/// What a statement takes, from the least to the most.
+/// The cost class of a plan, from cheapest to most expensive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Effort {
+enum PlanCost {
     OneShard,
-    EachShard,
-    Copies,
+    Scatter,
+    Gather,
 }
 
-impl Effort {
-    fn of(planned: &Planned, cx: &RouteContext<'_>) -> Option<Effort> {
-        let Plan::Forward(f) = &planned.plan else {
+impl PlanCost {
+    fn of(planned: &PlannedStatement, cx: &RouteContext<'_>) -> Option<PlanCost> {
+        let Plan::Query(f) = &planned.plan else {
             return None;
         };
         Some(match f.route(cx).ok()? {
-            Operator::One(_) | Operator::Any => Effort::OneShard,
-            Operator::Gather(_) | Operator::Stage(_) => Effort::Copies,
-            _ => Effort::EachShard,
+            Operator::One(_) | Operator::Any => PlanCost::OneShard,
+            Operator::Gather(_) | Operator::Stage(_) => PlanCost::Gather,
+            _ => PlanCost::Scatter,
         })
     }
 }
 
-/// A table as if its rows were sharded by one column.
-struct Tried {
+/// A table as it would be if sharded by `column`.
+struct Candidate {
     name: TableName,
     column: String,
     table: Arc<Table>,
 }
 
-/// The cheaper way that other sharding keys would open, in words; `None` if there is none.
+/// Describes the sharding keys that would give the statement a cheaper plan; `None` if there are none.
 pub(super) fn advice(
-    (ctx, planned): (PlanContext<'_>, &Planned),
+    (ctx, planned): (PlanContext<'_>, &PlannedStatement),
     (text, lexed): (&[u8], &Lexed),
     cx: &RouteContext<'_>,
 ) -> Option<String> {
-    let now = Effort::of(planned, cx)?;
-    if now == Effort::OneShard {
+    let current = PlanCost::of(planned, cx)?;
+    if current == PlanCost::OneShard {
         return None;
     }
-    let (mut tried, mut best) = (0, (now, Vec::new()));
-    let all: Vec<Vec<Tried>> = planned
+    let (mut tried, mut best) = (0, (current, Vec::new()));
+    let all: Vec<Vec<Candidate>> = planned
         .tables
         .iter()
-        .map(|name| keys(ctx.catalog, name, (text, lexed)))
+        .map(|name| candidate_keys(ctx.catalog, name, (text, lexed)))
         .collect();
-    // One copy, in which tables are exchanged: there may be thousands.
+    // Clone the catalog once and swap tables in and out: it may have thousands of tables.
     let mut catalog = Catalog::clone(ctx.catalog);
-    for others in combined(&all) {
+    for candidates in combinations(&all) {
         tried += 1;
-        if tried > TRIED_MAX {
+        if tried > CANDIDATES_MAX {
             break;
         }
-        let others_now = others.iter().map(|t| (&t.name, &t.table));
-        exchange(&mut catalog, others_now);
-        let then = {
+        let replacements = candidates.iter().map(|t| (&t.name, &t.table));
+        replace_tables(&mut catalog, replacements);
+        let cost = {
             let ctx = PlanContext {
                 catalog: &catalog,
                 ..ctx
@@ -73,20 +74,20 @@ pub(super) fn advice(
                 catalog: &catalog,
                 ..*cx
             };
-            Effort::of(&Planned::of(ctx, text, lexed), &cx)
+            PlanCost::of(&PlannedStatement::of(ctx, text, lexed), &cx)
         };
-        let real = others.iter().map(|t| &t.name);
+        let real = candidates.iter().map(|t| &t.name);
         let real = real.filter_map(|n| Some((n, ctx.catalog.tables.get(n)?)));
-        exchange(&mut catalog, real);
-        if let Some(then) = then.filter(|then| *then < best.0) {
-            best = (then, others);
+        replace_tables(&mut catalog, real);
+        if let Some(cost) = cost.filter(|cost| *cost < best.0) {
+            best = (cost, candidates);
         }
     }
-    let (then, others) = best;
-    (then < now).then(|| advice_text(then, &others))
+    let (cost, candidates) = best;
+    (cost < current).then(|| advice_text(cost, &candidates))
 }
 
-fn exchange<'t>(
+fn replace_tables<'t>(
     catalog: &mut Catalog,
     tables: impl Iterator<Item = (&'t TableName, &'t Arc<Table>)>,
 ) {
@@ -96,15 +97,15 @@ fn exchange<'t>(
     }
 }
 
-/// One column or none of each table, those that change least first.
-fn combined(all: &[Vec<Tried>]) -> Vec<Vec<&Tried>> {
-    let mut out: Vec<Vec<&Tried>> = vec![Vec::new()];
+/// Returns combinations of at most one candidate per table, those with the fewest changes first.
+fn combinations(all: &[Vec<Candidate>]) -> Vec<Vec<&Candidate>> {
+    let mut out: Vec<Vec<&Candidate>> = vec![Vec::new()];
     for of_table in all {
         let with = out.iter().flat_map(|before| {
             let one = |t| before.iter().copied().chain([t]).collect();
             of_table.iter().map(one).collect::<Vec<_>>()
         });
-        let with: Vec<_> = with.take(TRIED_MAX).collect();
+        let with: Vec<_> = with.take(CANDIDATES_MAX).collect();
         out.extend(with);
     }
     out.sort_by_key(Vec::len);
@@ -112,8 +113,8 @@ fn combined(all: &[Vec<Tried>]) -> Vec<Vec<&Tried>> {
     out
 }
 
-/// A table by each column that the statement names and that can be its sharding key.
-fn keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> Vec<Tried> {
+/// Returns a candidate for each column that the statement mentions and that is a valid sharding key.
+fn candidate_keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> Vec<Candidate> {
     let Some(table) = catalog.tables.get(name).filter(|t| !t.is_view()) else {
         return Vec::new();
     };
@@ -133,11 +134,11 @@ fn keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> 
         let ids = table.auto_increment.as_ref().map(|a| a.column.as_str());
         check_unique_keys(&table.definition, &key, ids).ok()?;
         let sharding = Sharding::new(key, Function::even_hash(&shards), GroupId(0)).ok()?;
-        let is_so = |s: &Sharding| s.key == sharding.key && s.is_placed_like(&sharding);
-        if table.sharding().is_some_and(is_so) {
+        let is_same = |s: &Sharding| s.key == sharding.key && s.is_placed_like(&sharding);
+        if table.sharding().is_some_and(is_same) {
             return None;
         }
-        // Tables that are placed alike are one group.
+        // Tables with the same placement belong to one table group.
         let mut groups = catalog.tables.values().filter_map(|t| t.sharding());
         let alike = groups.find(|s| s.is_placed_like(&sharding));
         let sharding = match alike {
@@ -149,7 +150,7 @@ fn keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> 
             placement,
             ..Table::clone(table)
         };
-        Some(Tried {
+        Some(Candidate {
             name: name.clone(),
             column: column.clone(),
             table: Arc::new(table),
@@ -158,21 +159,21 @@ fn keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> 
     named.filter_map(by).collect()
 }
 
-fn advice_text(then: Effort, others: &[&Tried]) -> String {
-    let what = match then {
-        Effort::OneShard => "one shard would answer",
-        Effort::EachShard | Effort::Copies => "no rows would be copied",
+fn advice_text(cost: PlanCost, candidates: &[&Candidate]) -> String {
+    let what = match cost {
+        PlanCost::OneShard => "the statement would run on a single shard",
+        PlanCost::Scatter | PlanCost::Gather => "no rows would be copied between shards",
     };
-    let change = |t: &&Tried| {
+    let change = |t: &&Candidate| {
         let table = quote_qualified(&t.name.database, &t.name.table);
         format!(
             "ALTER TABLE {table} RESHARD BY HASH ({})",
             quote_name(&t.column)
         )
     };
-    let changes: Vec<_> = others.iter().map(change).collect();
+    let changes: Vec<_> = candidates.iter().map(change).collect();
     format!(
-        "{what} after {}; see what that does to other statements",
+        "{what} after {}; check the effect on other statements first",
         changes.join(" and ")
     )
 }

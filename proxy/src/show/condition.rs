@@ -1,36 +1,36 @@
-//! LIKE and WHERE of a SHOW that a shard answers as another statement.
+//! The LIKE or WHERE clause of a SHOW statement that the proxy rewrites into another statement for a shard.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use router::Refusal;
 use sql::cursor::Cursor;
 use sql::{Op, TokenKind};
 
-/// What stands behind SHOW, as a further condition that cannot reach out of its place; LIKE is about this
-/// column.
-pub(crate) fn of(mut c: Cursor<'_>, column: &str) -> Result<String, Stop> {
-    let wrong = || Refusal::syntax("behind SHOW stands LIKE 'pattern' or WHERE condition");
+/// Converts the clause to an ` AND ...` condition that cannot escape its parentheses; empty if there is no
+/// clause. LIKE applies to `column`.
+pub(crate) fn of(mut c: Cursor<'_>, column: &str) -> Result<String, ExecError> {
+    let syntax_error = || Refusal::syntax("expected LIKE 'pattern' or WHERE condition after SHOW");
     let text = |from: usize, to: usize| String::from_utf8_lossy(&c.text[from..to]).into_owned();
     if c.at_end() {
         return Ok(String::new());
     }
     let start = c.position();
     if c.eat("LIKE") {
-        c.string().filter(|_| c.at_end()).ok_or_else(wrong)?;
+        c.string().filter(|_| c.at_end()).ok_or_else(syntax_error)?;
         return Ok(format!(" AND `{column}` {}", text(start, c.end_of_last())));
     }
     if !c.eat("WHERE") {
-        return Err(wrong().into());
+        return Err(syntax_error().into());
     }
     let (start, mut depth) = (c.position(), 0usize);
     while !c.at_end() {
         match c.next().map(|t| t.kind) {
             Some(TokenKind::Op(Op::LParen)) => depth += 1,
-            Some(TokenKind::Op(Op::RParen)) => depth = depth.checked_sub(1).ok_or_else(wrong)?,
+            Some(TokenKind::Op(Op::RParen)) => depth = depth.checked_sub(1).ok_or_else(syntax_error)?,
             _ => {}
         }
     }
     if depth > 0 {
-        return Err(wrong().into());
+        return Err(syntax_error().into());
     }
     Ok(format!(" AND ({})", text(start, c.end_of_last())))
 }

@@ -1,22 +1,22 @@
-//! SHOW DATABASES: a shard answers, for the databases that the user may see. The database mysql is left out:
-//! most of it cannot be read here, and a dump of all databases would end there.
+//! SHOW DATABASES, run on one shard and filtered to the databases that the user may see. The `mysql` database
+//! is omitted: most of it is unreadable through the proxy, so a dump of all databases would fail on it.
 
 use super::condition;
 use crate::exec::relay::RelayOptions;
 use crate::exec::request::Request;
 use crate::exec::{Run, leased};
 use crate::session::outcome::Conditions;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
 use router::listing;
 use sql::cursor::Cursor;
 
-/// Runs it with a condition of the proxy's.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
+/// Runs the statement on `shard` with an added visibility filter.
+pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
     let mode = s.client.settings.mode;
-    let user = s.client.of_cluster(run.catalog)?.filter(|u| !u.is_admin());
+    let user = s.client.catalog_user(run.catalog)?.filter(|u| !u.is_admin());
     let all = run.catalog.databases.keys().map(String::as_str);
-    let visible = user.map(|user| all.filter(|d| user.may_enter(d)).collect());
+    let visible = user.map(|user| all.filter(|d| user.has_any_privilege(d)).collect());
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = 2;
     let condition = condition::of(c, "Database")?;
@@ -29,22 +29,22 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
         status_set: run.more,
         ..Default::default()
     };
-    let (outcome, _) = leased::exchange(s, shard, &request, run.plan.traits, options).await?;
+    let (outcome, _) = leased::exchange(s, shard, &request, run.plan.flags, options).await?;
     Ok(outcome)
 }
 
-/// The pattern goes to the shard as it is: in a condition it would ignore case, and the column's name would
-/// lack it.
-async fn like(s: &mut Session, shard: ShardId, visible: Option<Vec<&str>>, run: Run<'_>) -> Done {
+/// Sends SHOW DATABASES LIKE unchanged and filters the rows. As a condition the pattern would ignore case,
+/// and would be missing from the column name.
+async fn like(s: &mut Session, shard: ShardId, visible: Option<Vec<&str>>, run: Run<'_>) -> ExecResult {
     let is_shown = |name: &String| match &visible {
         Some(visible) => name == "information_schema" || visible.contains(&name.as_str()),
         None => name != "mysql",
     };
-    let mut set = super::list::list_of(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = super::list::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
     set.rows.retain(|row| row.iter().flatten().all(is_shown));
     Ok(Outcome {
         conditions: Conditions::Cleared,
         shards: vec![shard].into(),
-        ..super::answer(s, &set, run)
+        ..super::send_result(s, &set, run)
     })
 }

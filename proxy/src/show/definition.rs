@@ -1,15 +1,15 @@
-//! SHOW CREATE TABLE: a shard's definition, with the sharding rule behind it in a comment that servers skip.
-//! So a dump can be restored into tables that are placed as the old ones were.
+//! SHOW CREATE TABLE: a shard's definition, followed by the sharding rule in a comment that servers ignore.
+//! Restoring a dump therefore recreates the tables with the same placement.
 
-use super::answer;
+use super::send_result;
 use crate::exec::{Run, leased};
-use crate::session::{Done, Session};
+use crate::session::{ExecResult, Session};
 use catalog::{ShardId, Table};
-use schema::written::clause_of;
+use schema::written::shard_by_clause;
 
-/// True if the answer can be changed. Letters in another character set than UTF-8, and the answer to a
-/// prepared statement, are passed on as the shard sends them.
-pub(super) fn takes_text(s: &Session, run: Run<'_>) -> bool {
+/// Returns true if the proxy can modify the result. Results in a character set other than UTF-8, and results
+/// of prepared statements, are passed through unchanged.
+pub(super) fn can_modify_result(s: &Session, run: Run<'_>) -> bool {
     let settings = &s.client.settings.all;
     let charset = settings
         .get("character_set_results")
@@ -19,21 +19,21 @@ pub(super) fn takes_text(s: &Session, run: Run<'_>) -> bool {
     is_utf8 && run.bound.is_none()
 }
 
-/// Asks the shard, on the session's own connection: a temporary table may have the name.
-pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run: Run<'_>) -> Done {
-    if !takes_text(s, run) || clause_of(run.catalog, table).is_none() {
+/// Runs the statement on the session's own connection, since a temporary table may shadow the name.
+pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run: Run<'_>) -> ExecResult {
+    if !can_modify_result(s, run) || shard_by_clause(run.catalog, table).is_none() {
         return leased::run(s, shard, None, run).await;
     }
-    let mut set = leased::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = leased::query_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
     let definition = set
         .rows
         .first_mut()
         .and_then(|row| row.get_mut(1)?.as_mut());
     if let Some(definition) = definition.filter(|d| schema::shown::is_permanent_table(d))
-        && let Some(clause) = clause_of(run.catalog, table)
+        && let Some(clause) = shard_by_clause(run.catalog, table)
     {
         definition.push(' ');
         definition.push_str(&clause);
     }
-    Ok(answer(s, &set, run))
+    Ok(send_result(s, &set, run))
 }

@@ -2,31 +2,31 @@
 
 use crate::exec::Run;
 use crate::session::diagnostics::fetch;
-use crate::session::waiting::unless_ended;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::ReadError;
 use router::traits::is_word;
-use sql::show::Diagnostics as Asked;
+use sql::show::Diagnostics as DiagnosticsKind;
 use wire::column::ResultColumn;
 use wire::framer::Expect;
 use wire::resultset::ResultSet;
 
-/// Flags of a column.
+/// Column definition flags.
 const NOT_NULL: u16 = 1;
 const UNSIGNED: u16 = 32;
 const BINARY: u16 = 128;
 
-/// Answers from what the last statement left.
-pub(crate) async fn run(s: &mut Session, asked: Asked, run: Run<'_>) -> Done {
-    if matches!(asked, Asked::Warnings | Asked::Errors) {
-        fetch_again(s).await?;
+/// Responds from the diagnostics area of the previous statement.
+pub(crate) async fn run(s: &mut Session, request: DiagnosticsKind, run: Run<'_>) -> ExecResult {
+    if matches!(request, DiagnosticsKind::Warnings | DiagnosticsKind::Errors) {
+        refetch_warnings(s).await?;
     }
-    let set = rows(s, asked, limit(run))?;
-    let outcome = super::answer(s, &set, run);
-    if matches!(asked, Asked::WarningCount | Asked::ErrorCount) {
+    let set = rows(s, request, limit(run))?;
+    let outcome = super::send_result(s, &set, run);
+    if matches!(request, DiagnosticsKind::WarningCount | DiagnosticsKind::ErrorCount) {
         return Ok(outcome);
     }
-    // FOUND_ROWS() goes on to be about the statement that is asked about.
+    // FOUND_ROWS() keeps referring to the previous statement.
     Ok(Outcome {
         rows_sent: outcome.found_rows,
         found_rows: None,
@@ -34,29 +34,29 @@ pub(crate) async fn run(s: &mut Session, asked: Asked, run: Run<'_>) -> Done {
     })
 }
 
-/// Gets the warnings of a read that ran on a pipelined connection: it runs once more on one of its own.
-pub(crate) async fn fetch_again(s: &mut Session) -> Result<(), Stop> {
-    let Some(read) = s.client.last.diagnostics.again.take() else {
+/// Fetches the warnings of a query that ran on a pipelined connection, by running it again on a leased one.
+pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
+    let Some(read) = s.client.last.diagnostics.saved_read.take() else {
         return Ok(());
     };
     let pool = s.worker.pool(read.shard)?;
-    // The session may have set others since.
+    // Use the query's own settings; the session's may have changed since.
     let (settings, database) = (&read.settings, read.database.as_ref());
     let class = s.client.class;
-    let again = async {
+    let rerun = async {
         let mut lease = pool.lease(class, settings, database).await?;
         let conn = lease.conn()?;
         conn.plan_session(settings, database);
         conn.query(&read.text).await?;
-        conn.own_answer(Expect::Result).await?;
+        conn.read_response(Expect::Result).await?;
         fetch(conn).await
     };
-    let fetched = unless_ended(&s.worker, &s.io, &s.client.info, again).await?;
+    let fetched = cancellable(&s.worker, &s.io, &s.client.info, rerun).await?;
     s.client.last.diagnostics = fetched?;
     Ok(())
 }
 
-/// The column of a count: unsigned, and not said to be NOT NULL.
+/// The column definition of a count: unsigned and nullable.
 fn count_column(name: &str) -> ResultColumn {
     ResultColumn {
         flags: UNSIGNED | BINARY,
@@ -64,19 +64,19 @@ fn count_column(name: &str) -> ResultColumn {
     }
 }
 
-/// Which rows LIMIT leaves: how many are skipped, and how many follow.
+/// Parses the LIMIT clause into `(offset, row count)`.
 fn limit(run: Run<'_>) -> (usize, usize) {
     let tokens = &run.lexed.tokens;
     let at = tokens.iter().position(|t| is_word(run.text, *t, b"LIMIT"));
-    let behind = at.map_or(&[][..], |at| &tokens[at + 1..]);
+    let arguments = at.map_or(&[][..], |at| &tokens[at + 1..]);
     let number = |t: &sql::Token| {
         std::str::from_utf8(run.text.get(t.range())?)
             .ok()?
             .parse()
             .ok()
     };
-    let numbers: Vec<usize> = behind.iter().filter_map(number).collect();
-    let offset = behind.iter().any(|t| is_word(run.text, *t, b"OFFSET"));
+    let numbers: Vec<usize> = arguments.iter().filter_map(number).collect();
+    let offset = arguments.iter().any(|t| is_word(run.text, *t, b"OFFSET"));
     match numbers[..] {
         [count] => (0, count),
         [count, skip] if offset => (skip, count),
@@ -85,21 +85,21 @@ fn limit(run: Run<'_>) -> (usize, usize) {
     }
 }
 
-fn rows(s: &Session, asked: Asked, (skip, count): (usize, usize)) -> Result<ResultSet, Stop> {
+fn rows(s: &Session, request: DiagnosticsKind, (skip, count): (usize, usize)) -> Result<ResultSet, ExecError> {
     let mut set = ResultSet::default();
     let d = &s.client.last.diagnostics;
-    match asked {
-        Asked::WarningCount => {
+    match request {
+        DiagnosticsKind::WarningCount => {
             set.columns = vec![count_column("@@session.warning_count")];
             set.row([d.count().to_string()]);
         }
-        Asked::ErrorCount => {
+        DiagnosticsKind::ErrorCount => {
             set.columns = vec![count_column("@@session.error_count")];
             set.row([d.errors().to_string()]);
         }
-        Asked::Warnings | Asked::Errors => {
+        DiagnosticsKind::Warnings | DiagnosticsKind::Errors => {
             if d.unfetched > 0 {
-                return Err(ReadError::WarningsGone.into());
+                return Err(ReadError::WarningsUnavailable.into());
             }
             let mut code = ResultColumn::number("Code", true);
             code.length = 4;
@@ -109,7 +109,7 @@ fn rows(s: &Session, asked: Asked, (skip, count): (usize, usize)) -> Result<Resu
                 ..ResultColumn::text(name, chars)
             };
             set.columns = vec![text("Level", 7), code, text("Message", 512)];
-            let wanted = |level: &str| asked == Asked::Warnings || level == "Error";
+            let wanted = |level: &str| request == DiagnosticsKind::Warnings || level == "Error";
             let conditions = d.conditions.iter().filter(|c| wanted(&c.0));
             for (level, code, text) in conditions.skip(skip).take(count) {
                 set.row([level.clone(), code.clone(), text.clone()]);

@@ -3,7 +3,7 @@
 use catalog::Catalog;
 use wire::resultset::ResultSet;
 
-/// Every job that is not finished, a row for each of its shards.
+/// Lists the unfinished jobs, with one row per job and shard.
 pub(crate) fn rows(catalog: &Catalog) -> ResultSet {
     let mut set =
         ResultSet::with_text_columns(&["Job", "Objects", "Statement", "Shard", "Progress"]);

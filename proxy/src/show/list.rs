@@ -1,31 +1,31 @@
-//! SHOW TABLES and the like for a database whose objects live on several shards: each shard lists its own.
+//! SHOW TABLES and similar listings for a database whose objects are on several shards: merges their lists.
 
 use crate::exec::{Run, leased, sizes};
 use crate::session::outcome::Conditions;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
-use router::List;
+use router::ListPlan;
 use router::sizes::SIZE_COLUMNS;
 use std::collections::BTreeMap;
-use txn::undo::is_of_undo;
+use txn::undo::is_undo_trigger;
 use wire::resultset::ResultSet;
 
-/// Lists by name, as a server does; what the home does not list is taken from where it lives.
-pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
+/// Merges the lists in name order. Objects that the default shard lacks are taken from the other shards.
+pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecResult {
     let has_params = run.bound.is_some_and(|b| !b.refs.is_empty());
     if list.sizes_of.is_some()
         && list.others.is_empty()
         && (has_params || !s.client.settings.is_utf8())
     {
-        // Rows are put together as UTF-8 text; one shard's estimates serve a dump better than a refusal.
-        return leased::run(s, list.home, None, run).await;
+        // Merging needs UTF-8 text. For a dump, one shard's estimates are better than a refusal.
+        return leased::run(s, list.default_shard, None, run).await;
     }
     let text = String::from_utf8_lossy(run.text).into_owned();
-    let mut set = list_of(s, list.home, &text).await?;
+    let mut set = query_listing(s, list.default_shard, &text).await?;
     let name_at = usize::from(set.columns.first().is_some_and(|c| c.name == "Database"));
     if list.others.is_empty() {
-        return answered(s, list, set, run).await;
+        return filter_and_send(s, list, set, run).await;
     }
     let key = |row: &[Option<String>]| row.get(name_at).cloned().flatten().unwrap_or_default();
     let mut rows: BTreeMap<String, Vec<_>> = BTreeMap::new();
@@ -34,7 +34,7 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
     }
     for &shard in &list.others {
         let mut more: BTreeMap<String, Vec<_>> = BTreeMap::new();
-        for row in list_of(s, shard, &text).await?.rows {
+        for row in query_listing(s, shard, &text).await?.rows {
             more.entry(key(&row)).or_default().push(row);
         }
         for (name, listed) in more {
@@ -42,13 +42,13 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
         }
     }
     set.rows.extend(rows.into_values().flatten());
-    answered(s, list, set, run).await
+    filter_and_send(s, list, set, run).await
 }
 
-async fn answered(s: &mut Session, list: &List, mut set: ResultSet, run: Run<'_>) -> Done {
+async fn filter_and_send(s: &mut Session, list: &ListPlan, mut set: ResultSet, run: Run<'_>) -> ExecResult {
     let is_hidden = |name: &String| match list.of_triggers {
         // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
-        true => is_of_undo(&name.replace('\0', "")),
+        true => is_undo_trigger(&name.replace('\0', "")),
         false => list.unfilled.contains(name),
     };
     set.rows
@@ -72,23 +72,23 @@ async fn answered(s: &mut Session, list: &List, mut set: ResultSet, run: Run<'_>
     Ok(Outcome {
         conditions: Conditions::Cleared,
         shards: list.shards().into(),
-        ..super::answer(s, &set, run)
+        ..super::send_result(s, &set, run)
     })
 }
 
-/// What a shard lists, as UTF-8.
-pub(super) async fn list_of(
+/// Runs a listing on one shard; fails if the result is not UTF-8.
+pub(super) async fn query_listing(
     s: &mut Session,
     shard: ShardId,
     text: &str,
-) -> Result<ResultSet, Stop> {
+) -> Result<ResultSet, ExecError> {
     let acquired = s
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
-    let answer = leased::ask(s, shard, text).await;
+    let response = leased::run_internal(s, shard, text).await;
     let conn = s.branches.held(shard)?.conn()?;
-    let listed = answer.and_then(|a| a.rows().map_err(|e| conn.broken(e)));
+    let listed = response.and_then(|a| a.rows().map_err(|e| conn.broken(e)));
     let (columns, rows) = match listed {
         Ok(listed) => listed,
         Err(e) => return Err(s.branches.abort_unless_server(e).await),

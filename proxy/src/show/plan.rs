@@ -1,26 +1,26 @@
-//! EXPLAIN SHARD: the plan that would run.
+//! EXPLAIN SHARD: shows the plan that the proxy would execute.
 
 use crate::exec::Run;
-use crate::exec::admission::check_conditions;
-use crate::plans::MayChange;
-use crate::session::{Done, Session};
+use crate::exec::admission::check_safe_update;
+use crate::plans::WriteSet;
+use crate::session::{ExecResult, Session};
 use crate::show::advice::advice;
-use crate::show::answer;
+use crate::show::send_result;
 use router::plan::explain::explain;
-use router::{Plan, Planned, Refusal};
+use router::{Plan, PlannedStatement, Refusal};
 use sql::Lexed;
 use wire::resultset::ResultSet;
 
-/// Plans the statement behind the words and prints its plan.
-pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
+/// Plans the statement that starts at token `at`, and sends the plan as a result set.
+pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let text = run.text_from(at);
     let mut lexed = Lexed::default();
     lexed
         .read(text, s.client.settings.mode, s.worker.flavor.get())
         .map_err(Refusal::syntax)?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
-    let mut planned = Planned::of(ctx, text, &lexed);
-    if let Err(refusal) = check_conditions(&s.worker, &MayChange::of(&planned, text, &lexed)) {
+    let mut planned = PlannedStatement::of(ctx, text, &lexed);
+    if let Err(refusal) = check_safe_update(&s.worker, &WriteSet::of(&planned, text, &lexed)) {
         planned.plan = Plan::Refuse(refusal);
     }
     let mut cx = run.route_context(s);
@@ -33,5 +33,5 @@ pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     if let Some(advice) = advice((ctx, &planned), (text, &lexed), &cx) {
         set.row(["advice".to_string(), advice]);
     }
-    Ok(answer(s, &set, run))
+    Ok(send_result(s, &set, run))
 }

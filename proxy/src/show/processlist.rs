@@ -1,33 +1,33 @@
-//! SHOW PROCESSLIST: the sessions of every proxy, in a server's columns.
+//! SHOW PROCESSLIST: the sessions of all proxies, with the columns that a server returns.
 
 use super::sessions;
 use crate::exec::Run;
-use crate::session::{Done, Session};
-use peers::Asked;
+use crate::session::{ExecResult, Session};
+use peers::PeerReplies;
 use peers::call::SessionView;
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
-/// Characters of a statement that are shown without FULL.
+/// The number of characters of a statement that are shown without FULL.
 const INFO_CHARS: usize = 100;
 
-/// Answers with the sessions that the user may see.
-pub(crate) async fn run(s: &mut Session, full: bool, run: Run<'_>) -> Done {
-    let asked = sessions::of_all_proxies(s, run).await?;
-    Ok(sessions::answer(s, rows(&asked, full), &asked, run))
+/// Lists the sessions that the user may see.
+pub(crate) async fn run(s: &mut Session, full: bool, run: Run<'_>) -> ExecResult {
+    let asked = sessions::query_all_proxies(s, run).await?;
+    Ok(sessions::send_rows(s, rows(&asked, full), &asked, run))
 }
 
-fn rows(asked: &Asked<Vec<SessionView>>, full: bool) -> ResultSet {
+fn rows(asked: &PeerReplies<Vec<SessionView>>, full: bool) -> ResultSet {
     let names = [
         "Id", "User", "Host", "db", "Command", "Time", "State", "Info",
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[0] = ResultColumn::number("Id", false);
     set.columns[5] = ResultColumn::number("Time", false);
-    for h in &asked.heard {
-        match &h.answer {
+    for h in &asked.per_proxy {
+        match &h.result {
             Ok(sessions) => set.rows.extend(sessions.iter().map(|s| row(s, full))),
-            // Tools know such rows of a server's own threads, and leave them alone.
+            // Imitate a server's background thread, which tools know to leave alone.
             Err(why) => set.rows.push(vec![
                 Some("0".to_string()),
                 Some("system user".to_string()),
@@ -35,9 +35,9 @@ fn rows(asked: &Asked<Vec<SessionView>>, full: bool) -> ResultSet {
                 None,
                 Some("Daemon".to_string()),
                 Some("0".to_string()),
-                Some("no answer".to_string()),
+                Some("no response".to_string()),
                 Some(format!(
-                    "proxy {} {why}; its sessions are missing here",
+                    "proxy {} {why}; its sessions are not listed",
                     h.proxy.name
                 )),
             ]),
@@ -47,7 +47,7 @@ fn rows(asked: &Asked<Vec<SessionView>>, full: bool) -> ResultSet {
 }
 
 fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
-    let cut = |text: &String| match full {
+    let truncate = |text: &String| match full {
         true => text.clone(),
         false => text.chars().take(INFO_CHARS).collect(),
     };
@@ -59,7 +59,7 @@ fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
         Some(s.command.clone()),
         Some(s.seconds.to_string()),
         Some(String::new()),
-        s.statement.as_ref().map(cut),
+        s.statement.as_ref().map(truncate),
     ]
 }
 
@@ -69,14 +69,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_proxy_has_a_row() {
+    fn unresponsive_proxy_gets_a_row() {
         let set = rows(&asked(), false);
         let info = set.rows[1][7].as_deref().unwrap_or_default();
-        assert!(info.contains("proxy two does not answer"), "{info}");
+        assert!(info.contains("proxy two did not reply"), "{info}");
     }
 
     #[test]
-    fn statements_are_cut_unless_full_is_asked_for() {
+    fn statements_are_truncated_without_full() {
         let info = |full| rows(&asked(), full).rows[0][7].clone().unwrap();
         assert_eq!((info(false).len(), info(true).len()), (INFO_CHARS, 150));
     }

@@ -1,31 +1,31 @@
-//! SHOW CREATE PROCEDURE and the like. A server shows the body to its definer, as whom nobody logs in, and to
-//! those who may read every body there is: that is the proxy's own account, for users who may change the
-//! routine. Others are answered as a server answers them.
+//! SHOW CREATE PROCEDURE and similar statements. A server shows the body only to the definer, which nobody
+//! logs in as, and to accounts that may read all routines. So the proxy uses its own account for users who
+//! may alter the routine; other users get the server's usual response.
 
 use crate::exec::relay::{RelayError, RelayOptions, relay};
 use crate::exec::{Run, leased};
 use crate::session::diagnostics::fetch;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::waiting::spawn_kill;
-use crate::session::{Done, Outcome, Session, Stop};
-use catalog::{Right, ShardId};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{Privilege, ShardId};
 use shard::ConnClass;
 use shard::account::AccountId;
 
-/// True if the user may change what the routine's database has.
-fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<bool, Stop> {
-    let user = s.client.of_cluster(run.catalog)?;
-    // Users of the configuration file may do everything.
-    Ok(user.is_none_or(|u| database.is_some_and(|d| u.may(Right::Ddl, d))))
+/// Returns true if the user has the `ddl` privilege on the routine's database.
+fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<bool, ExecError> {
+    let user = s.client.catalog_user(run.catalog)?;
+    // Users from the configuration file are superusers.
+    Ok(user.is_none_or(|u| database.is_some_and(|d| u.has_privilege(Privilege::Ddl, d))))
 }
 
-/// Runs the statement on the shard.
+/// Runs the statement on the shard and relays the response.
 pub(crate) async fn run(
     s: &mut Session,
     shard: ShardId,
     database: Option<&str>,
     run: Run<'_>,
-) -> Done {
+) -> ExecResult {
     let pool = s.worker.pool(shard)?;
     let class = match may_see_body(s, database, run)? {
         true => ConnClass {
@@ -39,7 +39,7 @@ pub(crate) async fn run(
     let conn = lease.conn()?;
     conn.plan_session(settings, database);
     if let Err(err) = run.request().queue(conn).await? {
-        return Err(Stop::Server(err));
+        return Err(ExecError::Server(err));
     }
     let options = RelayOptions {
         status_set: run.more | s.status(),

@@ -1,62 +1,62 @@
-//! SHOW PROXY SESSIONS: the sessions of every proxy. One that does not answer has a row that says so, and a
-//! warning with the reason.
+//! SHOW PROXY SESSIONS: the sessions of all proxies. A proxy that does not respond gets a placeholder row and
+//! a warning with the reason.
 
 use crate::exec::Run;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{Done, Outcome, Session, Stop};
-use peers::call::{SessionView, SessionsAsked};
-use peers::{Asked, Heard};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use peers::call::{SessionView, SessionsRequest};
+use peers::{PeerReplies, PeerOutcome};
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
-/// ER_UNKNOWN_ERROR: there is none for a proxy that does not answer.
-const SILENT_CODE: &str = "1105";
+/// ER_UNKNOWN_ERROR: servers have no warning code for an unresponsive proxy.
+const WARNING_CODE: &str = "1105";
 
-/// Answers with transaction and pins of each session that the user may see.
-pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> Done {
-    let asked = of_all_proxies(s, run).await?;
-    Ok(answer(s, rows(&asked), &asked, run))
+/// Lists the sessions that the user may see, with their transaction state and pinned connections.
+pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
+    let replies = query_all_proxies(s, run).await?;
+    Ok(send_rows(s, rows(&replies), &replies, run))
 }
 
-/// The sessions that the user may see, as each proxy answers.
-pub(super) async fn of_all_proxies(
+/// Asks every proxy for the sessions that the user may see.
+pub(super) async fn query_all_proxies(
     s: &mut Session,
     run: Run<'_>,
-) -> Result<Asked<Vec<SessionView>>, Stop> {
-    let visible_to = s.client.may_end(run.catalog)?;
+) -> Result<PeerReplies<Vec<SessionView>>, ExecError> {
+    let visible_to = s.client.kill_scope(run.catalog)?;
     let peers = s.worker.shared.peers.clone();
-    s.unless_ended(peers.ask_all(SessionsAsked { visible_to }))
+    s.cancellable(peers.call_all(SessionsRequest { visible_to }))
         .await
 }
 
-/// Answers with rows of all proxies, and a warning for what is missing in them.
-pub(super) fn answer<T>(
+/// Sends the rows from all proxies, with warnings if the list may be incomplete.
+pub(super) fn send_rows<T>(
     s: &mut Session,
     set: ResultSet,
-    asked: &Asked<T>,
+    replies: &PeerReplies<T>,
     run: Run<'_>,
 ) -> Outcome {
     let mut diagnostics = Diagnostics::default();
-    for text in silences(asked) {
-        diagnostics.warn(SILENT_CODE, text);
+    for text in warning_texts(replies) {
+        diagnostics.warn(WARNING_CODE, text);
     }
-    super::answer_in_part(s, set, diagnostics, run)
+    super::send_partial_result(s, set, diagnostics, run)
 }
 
-/// What is missing in the answers.
-fn silences<T>(asked: &Asked<T>) -> Vec<String> {
-    let silent = |h: &Heard<T>| {
-        let why = h.answer.as_ref().err()?;
+/// Returns a warning text for each proxy that did not reply, and one if the proxy list may be stale.
+fn warning_texts<T>(replies: &PeerReplies<T>) -> Vec<String> {
+    let unreachable = |h: &PeerOutcome<T>| {
+        let why = h.result.as_ref().err()?;
         Some(format!(
-            "proxy {} {why}; its sessions are missing",
+            "proxy {} {why}; its sessions are not listed",
             h.proxy.name
         ))
     };
-    let silent = asked.heard.iter().filter_map(silent);
-    silent.chain(asked.stale.clone()).collect()
+    let unreachable = replies.per_proxy.iter().filter_map(unreachable);
+    unreachable.chain(replies.stale.clone()).collect()
 }
 
-fn rows(asked: &Asked<Vec<SessionView>>) -> ResultSet {
+fn rows(replies: &PeerReplies<Vec<SessionView>>) -> ResultSet {
     let names = [
         "Proxy",
         "Id",
@@ -72,15 +72,15 @@ fn rows(asked: &Asked<Vec<SessionView>>) -> ResultSet {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[1] = ResultColumn::number("Id", false);
-    for h in &asked.heard {
-        match &h.answer {
+    for h in &replies.per_proxy {
+        match &h.result {
             Ok(sessions) => sessions.iter().for_each(|s| set.row(row(&h.proxy.name, s))),
             Err(why) => {
-                let mut silent = vec![None; names.len()];
-                silent[0] = Some(h.proxy.name.clone());
-                silent[3] = Some(h.proxy.address.clone());
-                silent[6] = Some(format!("no answer: {why}"));
-                set.rows.push(silent);
+                let mut placeholder = vec![None; names.len()];
+                placeholder[0] = Some(h.proxy.name.clone());
+                placeholder[3] = Some(h.proxy.address.clone());
+                placeholder[6] = Some(format!("no response: {why}"));
+                set.rows.push(placeholder);
             }
         }
     }
@@ -108,10 +108,10 @@ fn row(proxy: &str, s: &SessionView) -> [String; 11] {
 pub(super) mod tests {
     use super::*;
     use meta_client::ProxyView;
-    use peers::Silent;
+    use peers::PeerError;
 
-    fn heard<T>(proxy: &str, answer: Result<T, Silent>) -> Heard<T> {
-        Heard {
+    fn heard<T>(proxy: &str, result: Result<T, PeerError>) -> PeerOutcome<T> {
+        PeerOutcome {
             proxy: ProxyView {
                 incarnation: 1,
                 name: proxy.into(),
@@ -123,14 +123,14 @@ pub(super) mod tests {
                 draining: false,
                 peer: None,
                 number: 1,
-                mover: false,
+                resharding_worker: false,
             },
-            answer,
+            result,
         }
     }
 
-    /// One session of one proxy, and one that is silent.
-    pub(in super::super) fn asked() -> Asked<Vec<SessionView>> {
+    /// Replies from two proxies: one has a session, the other timed out.
+    pub(in super::super) fn asked() -> PeerReplies<Vec<SessionView>> {
         let session = SessionView {
             id: 4_194_305,
             user: "app".into(),
@@ -143,33 +143,33 @@ pub(super) mod tests {
             in_transaction: true,
             pins: "LOCK TABLES".into(),
             progress: String::new(),
-            keeps: None,
+            blocks: None,
         };
-        Asked {
-            heard: vec![
+        PeerReplies {
+            per_proxy: vec![
                 heard("one", Ok(vec![session])),
-                heard("two", Err(Silent::Late(1_000))),
+                heard("two", Err(PeerError::TimedOut(1_000))),
             ],
             stale: None,
         }
     }
 
     #[test]
-    fn a_silent_proxy_has_a_row_and_a_warning() {
+    fn unresponsive_proxy_gets_a_row_and_a_warning() {
         let set = rows(&asked());
         assert_eq!(set.rows.len(), 2);
         let text: Vec<_> = set.rows[1].iter().flatten().cloned().collect();
         assert_eq!(text[..2], ["two", "two:3306"]);
         assert!(text[2].contains("1000 ms"), "{text:?}");
-        assert_eq!(silences(&asked()).len(), 1);
+        assert_eq!(warning_texts(&asked()).len(), 1);
     }
 
     #[test]
-    fn a_list_that_may_be_old_is_a_warning() {
-        let old = Asked::<()> {
-            heard: Vec::new(),
+    fn stale_proxy_list_gives_a_warning() {
+        let old = PeerReplies::<()> {
+            per_proxy: Vec::new(),
             stale: Some("the list is 9 s old".into()),
         };
-        assert_eq!(silences(&old), ["the list is 9 s old"]);
+        assert_eq!(warning_texts(&old), ["the list is 9 s old"]);
     }
 }

@@ -1,12 +1,12 @@
 //! SHOW SHARDED TABLES.
 
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::Catalog;
 use router::plan::explain::placement_text;
 use wire::resultset::ResultSet;
 
-/// Every table of the catalog that the user may see.
-pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, Stop> {
+/// Lists the tables in the catalog that the user may see, with their placement.
+pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, ExecError> {
     let names = [
         "Database",
         "Table",
@@ -19,7 +19,7 @@ pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, Stop> {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     for t in catalog.tables.values() {
-        if !s.client.sees(catalog, &t.name.database)? {
+        if !s.client.can_see_database(catalog, &t.name.database)? {
             continue;
         }
         let (kind, key, shards) = placement_text(catalog, &t.placement);

@@ -1,11 +1,11 @@
 //! SHOW SHARDS.
 
 use crate::session::Session;
-use shard::Answers;
+use shard::HealthStatus;
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
-/// Every shard with its health and this worker's pool.
+/// Lists the shards with their health and this worker's connection pool counts.
 pub(crate) fn rows(s: &Session) -> ResultSet {
     let names = [
         "Shard",
@@ -26,10 +26,10 @@ pub(crate) fn rows(s: &Session) -> ResultSet {
         let detail = health.map(|h| h.detail()).unwrap_or_default();
         let state = match health {
             None => "not configured".to_string(),
-            Some(h) => match h.answers() {
-                Answers::Yes => "up".to_string(),
-                Answers::NotNow => format!("does not answer: {}", detail.error),
-                Answers::Down => format!("down: {}", detail.error),
+            Some(h) => match h.status() {
+                HealthStatus::Up => "up".to_string(),
+                HealthStatus::Failing => format!("not responding: {}", detail.error),
+                HealthStatus::Down => format!("down: {}", detail.error),
             },
         };
         let of_shard = counts.iter().find(|(s, _)| *s == shard.id);

@@ -3,11 +3,11 @@
 use crate::session::Session;
 use wire::resultset::ResultSet;
 
-/// The proxy's counters with their meanings.
+/// Lists the proxy's counters with their descriptions.
 pub(crate) fn rows(s: &Session) -> ResultSet {
-    let mut set = ResultSet::with_text_columns(&["Name", "Value", "Meaning"]);
-    for (name, meaning, value) in s.worker.shared.metrics.all() {
-        set.row([name.to_string(), value.to_string(), meaning.to_string()]);
+    let mut set = ResultSet::with_text_columns(&["Name", "Value", "Description"]);
+    for (name, description, value) in s.worker.shared.metrics.all() {
+        set.row([name.to_string(), value.to_string(), description.to_string()]);
     }
     set
 }

@@ -1,12 +1,12 @@
-//! SHOW UNSUPPORTED: what a plain server does and a cluster refuses, from the error catalogue.
+//! SHOW UNSUPPORTED: the features of a single server that the cluster refuses, from the error catalog.
 
 use errors::ErrorClass;
 use errors::docs::entries;
 use wire::resultset::ResultSet;
 
-/// A row for each refusal, as docs/reference/errors.md names and explains it.
+/// Lists one row per refusal, with its name and explanation as in docs/reference/errors.md.
 pub(crate) fn rows() -> ResultSet {
-    let columns = ["Name", "Error", "Text", "Meaning"];
+    let columns = ["Name", "Error", "Message", "Description"];
     let mut set = ResultSet::with_text_columns(&columns);
     for entry in entries().filter(|e| e.class == ErrorClass::Unsupported) {
         let words: Vec<_> = entry.explanation.split_whitespace().collect();

@@ -1,21 +1,21 @@
-//! SHOW VARIABLES of a session. Its connection tracks state for the proxy, so the session_track_ variables
-//! there are not the client's.
+//! SHOW SESSION VARIABLES. The proxy enables session tracking on server connections for its own use, so their
+//! `session_track_` values are not the client's.
 
-use super::answer;
-use super::definition::takes_text;
+use super::send_result;
+use super::definition::can_modify_result;
 use crate::exec::{Run, leased};
 use crate::session::outcome::Conditions;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
 
 const TRACKING: &str = "session_track_";
 
-/// The shard's answer, with what the client has set of these, or else the server's defaults.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
-    if !takes_text(s, run) {
+/// Returns the shard's result, with the tracking variables replaced by the client's values or the defaults.
+pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
+    if !can_modify_result(s, run) {
         return leased::run(s, shard, None, run).await;
     }
-    let mut set = leased::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = leased::query_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
     let is_tracking =
         |name: &Option<String>| name.as_ref().is_some_and(|n| n.starts_with(TRACKING));
     if set
@@ -23,7 +23,7 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
         .iter()
         .any(|row| row.first().is_some_and(is_tracking))
     {
-        let defaults = leased::ask_by(s, shard, async |conn| conn.shown_globals(TRACKING).await);
+        let defaults = leased::run_command(s, shard, async |conn| conn.shown_globals(TRACKING).await);
         let defaults = match defaults.await {
             Ok(defaults) => defaults,
             Err(e) => return Err(s.branches.abort_unless_server(e).await),
@@ -37,19 +37,19 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
                     .settings
                     .all
                     .get(&name)
-                    .map(written)
+                    .map(display_value)
                     .or(Some(default));
             }
         }
     }
     Ok(Outcome {
         conditions: Conditions::Cleared,
-        ..answer(s, &set, run)
+        ..send_result(s, &set, run)
     })
 }
 
-/// A literal of the session's settings as a server shows it.
-fn written(literal: &str) -> String {
+/// Formats a literal from the session's settings as a server displays it.
+fn display_value(literal: &str) -> String {
     match literal {
         "0" => "OFF",
         "1" => "ON",

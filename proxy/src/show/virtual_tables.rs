@@ -1,18 +1,18 @@
-//! SHOW TABLES, SHOW COLUMNS and DESCRIBE in the database `shardwright`; a shard's server does the filtering.
+//! SHOW TABLES, SHOW COLUMNS and DESCRIBE in the `shardwright` database. A shard evaluates the filter.
 
 use super::condition;
 use crate::exec::Run;
-use crate::exec::rows::instead;
+use crate::exec::rows::run_substitute;
 use crate::exec::virtual_tables::columns;
-use crate::session::{Done, Session};
+use crate::session::{ExecResult, Session};
 use catalog::user::VIRTUAL_DATABASE;
 use router::listing::{filtered, row};
 use router::virtual_tables::{VirtualListing, VirtualTable};
 use sql::cursor::Cursor;
 use sql::ident::quote_string;
 
-/// Lists the tables, or the columns of one.
-pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>) -> Done {
+/// Lists the virtual tables, or the columns of one of them.
+pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>) -> ExecResult {
     let (rows, first) = match listing.columns_of {
         None => {
             let column = format!("Tables_in_{VIRTUAL_DATABASE}");
@@ -31,7 +31,7 @@ pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>)
         Some(name) => format!(" AND `{first}` LIKE {}", quote_string(&name, raw)),
         None => condition::of(c, &first)?,
     };
-    instead(s, filtered(&rows, &condition).as_bytes(), run).await
+    run_substitute(s, filtered(&rows, &condition).as_bytes(), run).await
 }
 
 fn tables(column: &str, full: bool) -> Vec<String> {
@@ -47,8 +47,8 @@ fn tables(column: &str, full: bool) -> Vec<String> {
 }
 
 fn columns_of(table: VirtualTable, full: bool) -> Vec<String> {
-    let of = |(name, kind): &(&str, columns::Kind)| {
-        let [name, kind] = [*name, kind.described()].map(|text| quote_string(text, false));
+    let of = |(name, kind): &(&str, columns::ColumnKind)| {
+        let [name, kind] = [*name, kind.sql_type()].map(|text| quote_string(text, false));
         let all = [
             ("Field", &*name),
             ("Type", &*kind),

@@ -1,73 +1,73 @@
-//! Dynamic SQL: PREPARE and EXECUTE IMMEDIATE as statements.
+//! Dynamic SQL: the PREPARE, EXECUTE, DEALLOCATE PREPARE and EXECUTE IMMEDIATE statements.
 
 use super::named_text;
-use crate::exec::admission::{CarryOut, check_conditions};
+use crate::exec::admission::{Executor, check_safe_update};
 use crate::exec::{Run, call, leased};
 use crate::plans::CachedPlan;
 use crate::session::branch::Branch;
-use crate::session::statements::{PreparedText, TextKeeper};
-use crate::session::{Done, Outcome, Session, Stop};
-use crate::worker::in_use::Using;
+use crate::session::statements::{PreparedText, TextLocation};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::worker::in_use::EpochGuard;
 use catalog::ShardId;
 use errors::PrepareError;
 use router::traits::is_word;
-use router::{Plan, Planned, Refusal, Target};
+use router::{Plan, PlannedStatement, Refusal, Target};
 use shard::ServerConn;
 use sql::cursor::Cursor;
 use sql::ident::spelling_of;
-use sql::user_variable::one_spelling;
+use sql::user_variable::canonical_name;
 use sql::{Lexed, TokenKind};
 use std::rc::Rc;
 use wire::reply::OkPacket;
 
-/// The statement name that stands at a token; names ignore case.
+/// Returns the prepared statement name at token `at`, normalized because names are case-insensitive.
 fn prepared_name(run: Run<'_>, at: usize) -> Option<String> {
     let token = run.lexed.tokens.get(at)?;
-    Some(one_spelling(&spelling_of(run.text, *token)?))
+    Some(canonical_name(&spelling_of(run.text, *token)?))
 }
 
-fn lex(s: &Session, text: &str) -> Result<Lexed, Stop> {
+fn lex(s: &Session, text: &str) -> Result<Lexed, ExecError> {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     Ok(Lexed::new(text.as_bytes(), mode, flavor).map_err(Refusal::syntax)?)
 }
 
-/// The text that PREPARE ... FROM or EXECUTE IMMEDIATE means: a literal, or a user variable's value.
-async fn text_of(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Result<String, Stop> {
+/// Returns the SQL of PREPARE ... FROM or EXECUTE IMMEDIATE: a literal, or the value of a user variable.
+async fn text_of(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Result<String, ExecError> {
     match literal {
         Some(text) => Ok(text.to_string()),
         None => text_in_variable(s, run).await,
     }
 }
 
-async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, Stop> {
+async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, ExecError> {
     let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
     let is_immediate = c.eat_all(&["EXECUTE", "IMMEDIATE"]);
     let is_prepare = !is_immediate && c.eat("PREPARE") && c.name().is_some() && c.eat("FROM");
     let variable = c.next().filter(|t| t.kind == TokenKind::UserVar);
     let is_whole = is_prepare && c.at_end() || is_immediate && (c.at_end() || c.is_word("USING"));
     let variable = variable.filter(|_| is_whole);
-    let variable = variable.ok_or(PrepareError::PreparedText)?;
+    let variable = variable.ok_or(PrepareError::DynamicSqlExpression)?;
     let name = String::from_utf8_lossy(c.bytes(variable)).into_owned();
     let shard = named_text::shard_with_variables(s, run).await?;
     let charset = s.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.text_in_variable(&name, &charset).await;
-    let bytes = leased::ask_by(s, shard, read).await?;
+    let bytes = leased::run_command(s, shard, read).await?;
     let text = bytes.and_then(|b| String::from_utf8(b).ok());
     let text = text.filter(|t| !t.is_empty());
-    text.ok_or_else(|| Refusal::syntax(format!("{name} holds no statement")).into())
+    text.ok_or_else(|| Refusal::syntax(format!("{name} does not contain a statement")).into())
 }
 
-/// PREPARE name FROM text: a connection that knows it stays with the session.
-pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Done {
-    // The name means the new text from here on, wherever it was known before, and nothing if that fails.
+/// Executes `PREPARE name FROM text`. If it is prepared on a shard, that connection is pinned to the session.
+pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> ExecResult {
+    // The previous statement of this name is deallocated, even if the new one fails to prepare.
     let name = forget_prepared(s, run, 1);
     let inner = text_of(s, literal, run).await?;
     let lexed = lex(s, &inner)?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
-    let planned = Planned::of(ctx, inner.as_bytes(), &lexed);
+    let planned = PlannedStatement::of(ctx, inner.as_bytes(), &lexed);
     s.client.authorize(run.catalog, &planned.privileges)?;
-    let home = home_of(s, &planned, inner.as_bytes(), &lexed, run)?;
-    let name = name.ok_or_else(|| Refusal::syntax("a prepared text needs a name"))?;
+    let fixed = fixed_shard(s, &planned, inner.as_bytes(), &lexed, run)?;
+    let name = name.ok_or_else(|| Refusal::syntax("expected a statement name after PREPARE"))?;
     let max = s.worker.shared.config.prepared_per_session_max;
     if s.client.statements.texts.len() >= max {
         return Err(PrepareError::TooManyPrepared { max }.into());
@@ -77,11 +77,11 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
         mode: s.client.settings.mode,
         database: s.client.database.clone(),
         settings: s.client.settings.plain.clone(),
-        keeper: TextKeeper::Session,
+        location: TextLocation::Session,
     };
-    // A server would answer USER() and the like for its connection to the proxy.
-    let Some(shard) = home.filter(|_| !planned.traits.of_session()) else {
-        return named_text::keep(s, name, text, run).await;
+    // A server would evaluate USER() and the like for the proxy's connection, not the client's.
+    let Some(shard) = fixed.filter(|_| !planned.flags.uses_session_values()) else {
+        return named_text::store(s, name, text, run).await;
     };
     let branch = s
         .branches
@@ -90,33 +90,33 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
     branch.pins.sql_prepare = true;
     branch.prepared_names.push(name.clone());
     let epoch = run.catalog.epoch;
-    text.keeper = TextKeeper::Server { epoch };
+    text.location = TextLocation::Server { epoch };
     s.client.statements.texts.insert(name, text);
     leased::run(s, shard, None, run).await
 }
 
-/// The one shard that a text to prepare is for, whatever its parameters will be.
-fn home_of(
+/// Returns the shard that runs the statement for all parameter values, if there is one.
+fn fixed_shard(
     s: &Session,
-    planned: &Planned,
+    planned: &PlannedStatement,
     text: &[u8],
     lexed: &Lexed,
     run: Run<'_>,
-) -> Result<Option<ShardId>, Stop> {
+) -> Result<Option<ShardId>, ExecError> {
     match &planned.plan {
         Plan::Refuse(r) => Err(r.clone().into()),
         Plan::Temporary(t) => Err(t.refusal.clone().into()),
         Plan::Definition(shard, _) | Plan::Variables(shard) => Ok(Some(*shard)),
         Plan::Insert(_) => Ok(None),
         Plan::List(list) if list.of_triggers => Ok(None),
-        Plan::List(list) => Ok(list.others.is_empty().then_some(list.home)),
-        Plan::Databases(shard) if !s.client.user.is_of_cluster() => Ok(Some(*shard)),
+        Plan::List(list) => Ok(list.others.is_empty().then_some(list.default_shard)),
+        Plan::Databases(shard) if !s.client.user.is_catalog_user() => Ok(Some(*shard)),
         Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => Ok(None),
-        Plan::Forward(f) => Ok(match &f.target {
+        Plan::Query(f) => Ok(match &f.target {
             Target::Fixed(shard) => Some(*shard),
-            // What a parameter says is not known yet, and a later USE must not change what the
-            // statement would have to ask: neither can lead anywhere.
-            Target::Schema(need) if !need.follows_database() => {
+            // Parameter values are not known yet, and a later USE must not change the target, so neither may
+            // determine the shard.
+            Target::Schema(need) if !need.depends_on_database() => {
                 let args = s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]);
                 Some(need.shard(run.catalog, &args)?)
             }
@@ -125,19 +125,19 @@ fn home_of(
     }
 }
 
-/// EXECUTE name, DEALLOCATE PREPARE name, DROP PREPARE name: by whoever has the text.
+/// Runs EXECUTE, DEALLOCATE PREPARE or DROP PREPARE, in the proxy or on the shard that has the statement.
 pub(super) async fn execute_prepared(
     s: &mut Session,
     run: Run<'_>,
-    statement: impl CarryOut,
-) -> Done {
+    statement: impl Executor,
+) -> ExecResult {
     let tokens = &run.lexed.tokens;
     let executes = tokens
         .first()
         .is_some_and(|t| is_word(run.text, *t, b"EXECUTE"));
     let name = prepared_name(run, if executes { 1 } else { 2 });
     let known = name.as_ref().and_then(|n| s.client.statements.texts.get(n));
-    if let Some(known) = known.filter(|t| t.keeper == TextKeeper::Session).cloned() {
+    if let Some(known) = known.filter(|t| t.location == TextLocation::Session).cloned() {
         if executes {
             return named_text::execute(s, &known, run, statement).await;
         }
@@ -155,30 +155,30 @@ pub(super) async fn execute_prepared(
         return Err(PrepareError::UnknownHandler { handler, command }.into());
     };
     let used = match name {
-        Some(name) if executes => still_there(s, &name, shard, run).await?,
+        Some(name) if executes => revalidate(s, &name, shard, run).await?,
         _ => {
             forget_prepared(s, run, 2);
             None
         }
     };
-    let mut traits = run.plan.traits;
+    let mut flags = run.plan.flags;
     if let Some((_, plan)) = &used {
-        traits.calc_found_rows |= plan.traits.calc_found_rows;
-        traits.sets_last_insert_id |= plan.traits.sets_last_insert_id;
+        flags.calc_found_rows |= plan.flags.calc_found_rows;
+        flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;
     }
     let request = leased::request(s, run);
-    leased::run_request(s, shard, (request, None, traits), run).await
+    leased::run_request(s, shard, (request, None, flags), run).await
 }
 
-/// A prepared text means what its names mean now, and needs rights that its user has now: the table that it
-/// was prepared for may be gone, another one of its name have rows elsewhere, or its rows be on their way.
-/// What it uses is noted until the answer is dropped; its plan comes along.
-async fn still_there(
+/// Revalidates a statement prepared on a shard against the current catalog and privileges: its table may have
+/// been dropped, replaced or be in resharding. Returns the plan, and a guard that registers the statement's
+/// use of the catalog until it is dropped.
+async fn revalidate(
     s: &mut Session,
     name: &str,
     shard: ShardId,
     run: Run<'_>,
-) -> Result<Option<(Using, Rc<CachedPlan>)>, Stop> {
+) -> Result<Option<(EpochGuard, Rc<CachedPlan>)>, ExecError> {
     let Some(known) = s.client.statements.texts.get(name).cloned() else {
         return Ok(None);
     };
@@ -186,33 +186,33 @@ async fn still_there(
     let lexed = Lexed::new(text, known.mode, s.worker.flavor.get()).map_err(Refusal::syntax)?;
     let now = (s.client.database.clone(), s.client.settings.mode);
     (s.client.database, s.client.settings.mode) = (known.database.clone(), known.mode);
-    let open = super::typed_values::when_open(s, text, lexed.clone()).await;
+    let open = super::typed_values::plan_after_cutover(s, text, lexed.clone()).await;
     (s.client.database, s.client.settings.mode) = now;
     let (catalog, plan) = open?;
     s.client.authorize(&catalog, &plan.privileges)?;
-    check_conditions(&s.worker, &plan.changes)?;
+    check_safe_update(&s.worker, &plan.changes)?;
     let run = Run {
         catalog: &catalog,
         plan: &plan,
         ..run
     };
-    let using = run.uses_catalog(s);
+    let using = run.track_catalog_use(s);
     let epoch = catalog.epoch;
-    if known.keeper != (TextKeeper::Server { epoch }) {
-        if home_of(s, &plan, text, &lexed, run)? != Some(shard) {
+    if known.location != (TextLocation::Server { epoch }) {
+        if fixed_shard(s, &plan, text, &lexed, run)? != Some(shard) {
             return Err(PrepareError::NeedsPrepare.into());
         }
         if let Some(known) = s.client.statements.texts.get_mut(name) {
-            known.keeper = TextKeeper::Server { epoch };
+            known.location = TextLocation::Server { epoch };
         }
     }
-    if plan.traits.runs_statements {
+    if plan.flags.runs_statements {
         call::check(s, shard, (text, &lexed.tokens)).await?;
     }
     Ok(Some((using, plan)))
 }
 
-/// No connection is asked for this name any more.
+/// Removes the prepared statement named at token `at` from the session, and returns its name.
 fn forget_prepared(s: &mut Session, run: Run<'_>, at: usize) -> Option<String> {
     let name = prepared_name(run, at);
     for branch in s.branches.iter_mut() {
@@ -224,18 +224,18 @@ fn forget_prepared(s: &mut Session, run: Run<'_>, at: usize) -> Option<String> {
     name
 }
 
-/// Runs the text as if it had been sent, so that it is routed like any other.
+/// Runs EXECUTE IMMEDIATE as if the client had sent the text, so that it is routed like any statement.
 pub(super) async fn execute_immediate(
     s: &mut Session,
     literal: Option<&str>,
     run: Run<'_>,
-    statement: impl CarryOut,
-) -> Done {
-    const BEHIND_TEXT: usize = 3;
+    statement: impl Executor,
+) -> ExecResult {
+    const USING_TOKEN: usize = 3;
     let text = text_of(s, literal, run).await?;
     if !s.worker.flavor.get().mariadb {
         return Err(PrepareError::NestedDynamic.into());
     }
-    let values = named_text::values_given(s, (text.as_bytes(), BEHIND_TEXT), run).await?;
+    let values = named_text::using_values(s, (text.as_bytes(), USING_TOKEN), run).await?;
     named_text::run_with(s, (text.as_bytes(), &values), run, statement).await
 }

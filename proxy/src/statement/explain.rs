@@ -1,13 +1,12 @@
-//! EXPLAIN of a statement on tables with rows on several shards: each server that works on it answers for
-//! what it is sent, with its shard's name in a last column. Where the statement's values lead to one shard,
-//! that one answers as always.
+//! EXPLAIN of a cross-shard statement. Each shard involved explains the SQL it would receive, and a last
+//! column names the shard. A statement that routes to a single shard is passed through unchanged.
 
-use crate::exec::bound::Bound;
+use crate::exec::bound::BoundStatement;
 use crate::exec::gather::select::start;
 use crate::exec::planned_text::PlannedText;
 use crate::exec::{Run, any_shard, leased};
-use crate::session::waiting::Ending;
-use crate::session::{Done, Session, Stop};
+use crate::session::waiting::StatementCanceller;
+use crate::session::{ExecResult, Session, ExecError};
 use crate::show;
 use catalog::{Catalog, ShardId};
 use errors::{ReadError, WriteError};
@@ -22,31 +21,31 @@ use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::{ResultSet, RowFormat};
 
-/// Characters of a shard's name.
+/// The width of the shard name column, in characters.
 const NAME_CHARS: u32 = 64;
-/// Bytes of one shard's answer.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// The maximum size of one shard's result, in bytes.
+const RESULT_BYTES_MAX: usize = 16 << 20;
 
-/// The columns and rows of one shard's answer.
+/// The columns and rows of one shard's result.
 type ShardPlan = (Vec<ResultColumn>, Vec<TextRow>);
 
-/// What some shards are sent.
+/// A statement and the shards that would receive it.
 struct Part {
     shards: Vec<ShardId>,
     text: Vec<u8>,
-    /// The statement's parameters that it has.
+    /// The indexes of the original statement's parameters that `text` uses.
     params: Vec<u16>,
 }
 
-/// Explains the statement behind token `at`.
-pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
+/// Explains the statement that starts at token `at`.
+pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let text = run.text_from(at);
     let explained = PlannedText::new(s, run.catalog, text)?;
     let inner = explained.in_place_of(run);
     s.client.authorize(run.catalog, &inner.plan.privileges)?;
     let (routed, tables) = match &inner.plan.plan {
-        Plan::Forward(f) => (Some(f.route(&inner.route_context(s))?), &f.tables[..]),
-        // Every shard says the same of rows that it is given.
+        Plan::Query(f) => (Some(f.route(&inner.route_context(s))?), &f.tables[..]),
+        // The plan for inserting given rows is the same on every shard.
         Plan::Insert(insert) => {
             let shards = insert.table.sharding().map_or(&[][..], |s| s.shards());
             (shards.first().map(|s| Operator::One(*s)), &[][..])
@@ -57,7 +56,7 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     };
     let parts = match &routed {
         Some(Operator::One(shard)) => return leased::run(s, *shard, None, run).await,
-        Some(Operator::Any | Operator::LockEverywhere(_)) => {
+        Some(Operator::Any | Operator::LockAllShards(_)) => {
             let any = any_shard(s, run.catalog);
             return leased::run(s, any, None, run).await;
         }
@@ -67,34 +66,34 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
         }
         None => Vec::new(),
     };
-    // Another connection would wait for locks of the session.
+    // A separate connection would wait for the session's locks.
     let mut words = run.lexed.tokens.iter().take(at);
     let runs = words.any(|t| is_word(run.text, *t, b"ANALYZE"));
-    let waits = runs && inner.plan.traits.locking && s.branches.in_transaction();
+    let waits = runs && inner.plan.flags.locking && s.branches.in_transaction();
     let is_locked = s.branches.locked().next().is_some();
-    // On the session's own connections each shard would leave something of it behind.
-    let traits = run.plan.traits;
+    // On the session's own connections, each shard would keep a different part of the side effects.
+    let flags = run.plan.flags;
     let changes_session =
-        traits.writes_user_variables || traits.sets_last_insert_id || traits.stored_code;
+        flags.writes_user_variables || flags.sets_last_insert_id || flags.stored_code;
     if parts.is_empty() || waits || is_locked && changes_session {
-        let table = tables.first().map(|t| format!("the table {t}"));
+        let table = tables.first().map(|t| format!("table {t}"));
         let table = table.unwrap_or("tables".to_string());
-        return Err(ReadError::ExplainSeveral { table }.into());
+        return Err(ReadError::CrossShardExplain { table }.into());
     }
     let words = &run.text[..run.text.len() - text.len()];
     let mut out = ResultSet::default();
     for part in parts {
         let text = [words, &part.text].concat();
         for shard in part.shards {
-            let asked = (&text[..], &part.params[..]);
+            let query = (&text[..], &part.params[..]);
             let plan = match is_locked {
-                true => ask_under_locks(s, shard, asked, run).await?,
-                false => ask(s, shard, asked, run).await?,
+                true => explain_under_locks(s, shard, query, run).await?,
+                false => explain_on_shard(s, shard, query, run).await?,
             };
             add(&mut out, plan, run.catalog.shard_name(shard));
         }
     }
-    Ok(show::answer(s, &out, run))
+    Ok(show::send_result(s, &out, run))
 }
 
 fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -> Vec<Part> {
@@ -107,7 +106,7 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
         }]
     };
     match operator {
-        Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => Vec::new(),
+        Operator::One(_) | Operator::Any | Operator::LockAllShards(_) => Vec::new(),
         Operator::Scatter(shards) | Operator::Write(shards) | Operator::Replicate(shards) => {
             same(shards, text, all)
         }
@@ -119,7 +118,7 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
                 .iter()
                 .flat_map(|p| same(&p.shards, &p.select, &p.params));
             parts
-                .chain(route.copies.iter().flat_map(|c| copied(c, catalog)))
+                .chain(route.gather.iter().flat_map(|c| gather_reads(c, catalog)))
                 .collect()
         }
         Operator::Resolve(both) => {
@@ -128,19 +127,19 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
                 .flat_map(|q| same(&q.shards, &q.select, &q.params))
                 .collect()
         }
-        Operator::Find(both) => parts(&both.1, (text, all), catalog),
-        Operator::Gather(route) => copied(route, catalog),
-        Operator::Stage(route) => copied(&route.copies, catalog),
+        Operator::Lookup(both) => parts(&both.1, (text, all), catalog),
+        Operator::Gather(route) => gather_reads(route, catalog),
+        Operator::Stage(route) => gather_reads(&route.gather, catalog),
     }
 }
 
-/// How rows are read that are copied. The statement itself then runs on the copies.
-fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
+/// Returns the queries that read rows for a gather. The statement itself runs on the temporary tables.
+fn gather_reads(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
     let part = |read: TableRead<'_>| {
         let copied = read.copied;
         let table = catalog.tables.get(&copied.table.name)?;
         let columns = table.definition.columns.iter().map(|c| c.name.clone());
-        let mut columns: Vec<String> = columns.filter(|c| copied.table.keeps(c)).collect();
+        let mut columns: Vec<String> = columns.filter(|c| copied.table.needs_column(c)).collect();
         if columns.is_empty() {
             let first = table.definition.columns.first()?;
             columns.push(first.name.clone());
@@ -156,13 +155,13 @@ fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
     route.reads().filter_map(part).collect()
 }
 
-/// What a shard says of a text.
-async fn ask(
+/// Runs an EXPLAIN on a separate connection to the shard.
+async fn explain_on_shard(
     s: &Session,
     shard: ShardId,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
-) -> Result<ShardPlan, Stop> {
+) -> Result<ShardPlan, ExecError> {
     let pool = s.worker.pool(shard)?;
     let (settings, database) = (&s.client.settings.all, s.client.database.on_servers());
     let mut lease = pool.lease(s.client.class, settings, database).await?;
@@ -170,27 +169,27 @@ async fn ask(
     let conn = lease.conn()?;
     conn.plan_session(settings, database);
     if text.windows(2).any(|pair| pair == b":=") {
-        // It may assign a user variable, which no other session is to find.
-        conn.state_is_doubtful();
+        // The statement may assign a user variable, which must not leak to another session.
+        conn.mark_state_unknown();
     }
-    // ANALYZE takes as long as what it explains.
-    let ending = Ending::with_client(login, conn.thread_id);
-    let answer = answer(conn, (text, params), run);
-    ending.waits(&s.io, &s.client.info, answer).await
+    // ANALYZE runs as long as the statement it explains.
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    let result = query_plan(conn, (text, params), run);
+    ending.wait(&s.io, &s.client.info, result).await
 }
 
-/// The same on the connection that has the session's locks.
-async fn ask_under_locks(
+/// Runs an EXPLAIN on the session's connection that holds LOCK TABLES.
+async fn explain_under_locks(
     s: &mut Session,
     shard: ShardId,
-    asked: (&[u8], &[u16]),
+    query: (&[u8], &[u16]),
     run: Run<'_>,
-) -> Result<ShardPlan, Stop> {
+) -> Result<ShardPlan, ExecError> {
     if s.branches.locked().all(|locked| locked != shard) {
-        // No server would say so: this one has no locks at all.
+        // The shard would not report this error, because it holds no locks at all.
         return Err(WriteError::NotLocked.into());
     }
-    let variables = run.plan.traits.reads_user_variables;
+    let variables = run.plan.flags.reads_user_variables;
     let acquired = s
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, variables);
@@ -198,24 +197,24 @@ async fn ask_under_locks(
     let branch = s.branches.held(shard)?;
     let login = branch.lease.login();
     let conn = branch.conn()?;
-    let ending = Ending::with_client(login, conn.thread_id);
-    let answered = ending
-        .waits(&s.io, &s.client.info, answer(conn, asked, run))
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    let result = ending
+        .wait(&s.io, &s.client.info, query_plan(conn, query, run))
         .await;
-    s.branches.after_steps(&s.client, answered).await
+    s.branches.after_steps(&s.client, result).await
 }
 
-async fn answer(
+async fn query_plan(
     conn: &mut ServerConn,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
-) -> Result<ShardPlan, Stop> {
+) -> Result<ShardPlan, ExecError> {
     if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {
         return with_values(conn, text, (params, bound)).await;
     }
     conn.query(text).await?;
-    let answer = conn.answered().await?;
-    Ok(answer.rows().map_err(|e| conn.broken(e))?)
+    let result = conn.read_result().await?;
+    Ok(result.rows().map_err(|e| conn.broken(e))?)
 }
 
 fn add(out: &mut ResultSet, (columns, rows): ShardPlan, shard: &str) {
@@ -231,16 +230,16 @@ fn add(out: &mut ResultSet, (columns, rows): ShardPlan, shard: &str) {
     }
 }
 
-/// The answer to a text with parameters, whose values are texts and numbers.
+/// Runs an EXPLAIN that has parameters, and converts its binary rows (strings and numbers) to text.
 async fn with_values(
     conn: &mut ServerConn,
     text: &[u8],
-    (params, bound): (&[u16], &Bound<'_>),
-) -> Result<ShardPlan, Stop> {
+    (params, bound): (&[u16], &BoundStatement<'_>),
+) -> Result<ShardPlan, ExecError> {
     let (mut stream, mut rows) = (start(conn, text, (params, Some(bound))).await?, Vec::new());
     while stream.next(conn).await? {
-        if stream.bytes() > ANSWER_BYTES_MAX {
-            return Err(conn.broken("a plan is above 16 MiB").into());
+        if stream.bytes() > RESULT_BYTES_MAX {
+            return Err(conn.broken("EXPLAIN result exceeds 16 MiB").into());
         }
         let (columns, format) = (stream.columns(), RowFormat::Binary);
         let mut row = Vec::new();
@@ -256,7 +255,7 @@ async fn with_values(
         rows.push(row);
     }
     match stream.end() {
-        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
         _ => Ok((stream.columns().to_vec(), rows)),
     }
 }

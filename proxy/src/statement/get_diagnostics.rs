@@ -1,28 +1,28 @@
-//! GET DIAGNOSTICS: what the last statement left, into user variables of the session.
+//! GET DIAGNOSTICS: copies items from the previous statement's diagnostics area into user variables.
 
 use crate::exec::Run;
-use crate::session::{Done, Outcome, Session, Stop, allowed};
+use crate::session::{ExecResult, Outcome, Session, ExecError, allowed};
 use crate::show;
 use errors::{ReadError, sqlstate_of};
-use shard::verbs::read_back::{hex_of, is_nothing};
+use shard::verbs::read_back::{hex_of, is_null_literal};
 use sql::diagnostics::{ConditionItem, ConditionNumber, GetDiagnostics, StatementItem};
 use wire::reply::OkPacket;
 
-/// Neither ROW_COUNT() nor what SHOW WARNINGS shows changes by it.
-pub(super) async fn run(s: &mut Session, asked: &GetDiagnostics, run: Run<'_>) -> Done {
+/// Executes GET DIAGNOSTICS, which preserves ROW_COUNT() and the previous statement's warnings.
+pub(super) async fn run(s: &mut Session, request: &GetDiagnostics, run: Run<'_>) -> ExecResult {
     let mut warnings = 0;
-    match asked {
+    match request {
         GetDiagnostics::Statement(items) => {
             let values = items
                 .iter()
-                .map(|(name, item)| (variable(name), fact(s, *item)));
+                .map(|(name, item)| (variable(name), statement_item(s, *item)));
             let values: Vec<_> = values.collect();
-            allowed::keep(s, &values)?;
+            allowed::store_settings(s, &values)?;
         }
         GetDiagnostics::Condition(number, items) => {
-            show::diagnostics::fetch_again(s).await?;
+            show::diagnostics::refetch_warnings(s).await?;
             match values_of(s, number, items)? {
-                Some(values) => allowed::keep(s, &values)?,
+                Some(values) => allowed::store_settings(s, &values)?,
                 None => {
                     s.client.last.diagnostics.no_such_condition();
                     warnings = 1;
@@ -38,7 +38,7 @@ pub(super) async fn run(s: &mut Session, asked: &GetDiagnostics, run: Run<'_>) -
     Ok(Outcome::quiet())
 }
 
-/// The name under which settings have a user variable.
+/// The key of a user variable in the session's settings.
 fn variable(name: &str) -> String {
     format!("@{name}")
 }
@@ -47,19 +47,19 @@ fn unsigned(n: impl std::fmt::Display) -> String {
     format!("CAST({n} AS UNSIGNED)")
 }
 
-fn fact(s: &Session, item: StatementItem) -> String {
+fn statement_item(s: &Session, item: StatementItem) -> String {
     match item {
         StatementItem::Number => unsigned(s.client.last.diagnostics.count()),
         StatementItem::RowCount => s.client.last.row_count.to_string(),
     }
 }
 
-/// `None` if there is no condition of this number.
+/// Returns the assignments for a condition's items; `None` if there is no condition with this number.
 fn values_of(
     s: &Session,
     number: &ConditionNumber,
     items: &[(String, ConditionItem)],
-) -> Result<Option<Vec<(String, String)>>, Stop> {
+) -> Result<Option<Vec<(String, String)>>, ExecError> {
     let last = &s.client.last.diagnostics;
     let index = match number {
         ConditionNumber::Literal(n) => Some(*n),
@@ -70,7 +70,7 @@ fn values_of(
         return Ok(None);
     };
     let Some((_, code, text)) = last.conditions.get(index) else {
-        return Err(ReadError::WarningsGone.into());
+        return Err(ReadError::WarningsUnavailable.into());
     };
     let mut out = Vec::with_capacity(items.len());
     for (name, item) in items {
@@ -89,10 +89,10 @@ fn values_of(
     Ok(Some(out))
 }
 
-/// A whole number that a user variable has; NULL is none.
-fn number_in(s: &Session, name: &str) -> Result<Option<u64>, Stop> {
+/// Returns the integer value of a user variable; `None` for NULL.
+fn number_in(s: &Session, name: &str) -> Result<Option<u64>, ExecError> {
     let value = s.client.settings.all.get(&variable(name)).unwrap_or("NULL");
-    if is_nothing(value) {
+    if is_null_literal(value) {
         return Ok(None);
     }
     let cast = value.strip_prefix("CAST(");
@@ -105,11 +105,11 @@ fn number_in(s: &Session, name: &str) -> Result<Option<u64>, Stop> {
         .map_err(|_| ReadError::GetDiagnostics.into())
 }
 
-/// As servers have it: text of three-byte letters.
+/// Formats a string literal in utf8mb3, the character set of the server's diagnostics area.
 fn string(text: &str) -> String {
     let three_bytes = |c: char| if c.len_utf8() > 3 { '?' } else { c };
     let text: String = text.chars().map(three_bytes).collect();
     let hex = hex_of(text.as_bytes());
-    // Without a collation, whose name older servers have in another way.
+    // No COLLATE clause: older servers use a different name for the collation.
     format!("_utf8mb3 x'{hex}'")
 }

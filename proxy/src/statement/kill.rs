@@ -3,14 +3,14 @@
 use super::named_text::value_of;
 use crate::exec::Run;
 use crate::exec::kill::kill;
-use crate::session::{Done, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use router::Refusal;
 use sql::kill::KillTarget;
 use sql::parameters::ParameterValue;
 use wire::reply::OkPacket;
 
 /// Kills the target's connection, or with `query` only its running statement.
-pub(super) async fn run(s: &mut Session, target: &KillTarget, query: bool, run: Run<'_>) -> Done {
+pub(super) async fn run(s: &mut Session, target: &KillTarget, query: bool, run: Run<'_>) -> ExecResult {
     let id = match target {
         KillTarget::Id(id) => *id,
         KillTarget::Current => s.client.info.id.into(),

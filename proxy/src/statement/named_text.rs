@@ -1,27 +1,28 @@
-//! Texts of PREPARE that no single connection can keep: those for several shards, for the proxy itself, and
-//! those with values of the session. The session keeps them, and EXECUTE runs one as if it had been sent.
+//! SQL PREPARE statements that no single server connection can hold: cross-shard statements, statements that
+//! the proxy handles itself, and those that use session values. The session stores the text, and EXECUTE runs
+//! it as if the client had sent it.
 
 use super::typed_values;
-use crate::exec::admission::CarryOut;
+use crate::exec::admission::Executor;
 use crate::exec::planned_text::PlannedText;
 use crate::exec::{Run, columns, default_shard, leased, reading};
 use crate::session::statements::PreparedText;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use catalog::ShardId;
 use errors::PrepareError;
 use router::{Local, Plan, Refusal};
 use shard::ServerConn;
 use sql::cursor::Cursor;
-use sql::parameters::{self, Given, ParameterValue};
+use sql::parameters::{self, UsingArgument, ParameterValue};
 use sql::{Lexed, TokenKind};
 use wire::reply::OkPacket;
 
-/// Keeps a text under a name, once a shard has found its tables and columns.
-pub(super) async fn keep(s: &mut Session, name: String, text: PreparedText, run: Run<'_>) -> Done {
+/// Stores a statement under `name`, after a shard has validated its tables and columns.
+pub(super) async fn store(s: &mut Session, name: String, text: PreparedText, run: Run<'_>) -> ExecResult {
     let planned = PlannedText::new(s, run.catalog, text.text.as_bytes())?;
     let inner = planned.in_place_of(run);
-    check_alone(inner)?;
-    columns::of_statement(s, inner).await?;
+    check_single_statement(inner)?;
+    columns::describe(s, inner).await?;
     s.client.statements.texts.insert(name, text.clone());
     let ok = OkPacket {
         info: b"Statement prepared".to_vec(),
@@ -31,27 +32,27 @@ pub(super) async fn keep(s: &mut Session, name: String, text: PreparedText, run:
     Ok(Outcome::nothing())
 }
 
-/// EXECUTE name [USING ...], in the database and with the modes of its PREPARE.
+/// Runs `EXECUTE name [USING ...]` with the database and SQL modes that were current at PREPARE.
 pub(super) async fn execute(
     s: &mut Session,
     known: &PreparedText,
     run: Run<'_>,
-    statement: impl CarryOut,
-) -> Done {
-    const BEHIND_NAME: usize = 2;
+    statement: impl Executor,
+) -> ExecResult {
+    const USING_TOKEN: usize = 2;
     let text = known.text.as_bytes();
-    let mut values = values_given(s, (text, BEHIND_NAME), run).await?;
-    reading::as_prepared(s, (text, &known.settings), async |s| {
+    let mut values = using_values(s, (text, USING_TOKEN), run).await?;
+    reading::with_prepare_settings(s, (text, &known.settings), async |s| {
         let current = std::mem::replace(&mut s.client.database, known.database.clone());
         let mut uses = false;
-        let noting = async |s: &mut Session, run: Run<'_>| {
+        let execute_and_track = async |s: &mut Session, run: Run<'_>| {
             uses = matches!(&run.plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_)));
             statement(s, run).await
         };
-        let refusal = |place| PrepareError::ParameterPlace { place };
+        let refusal = |place| PrepareError::ParameterPosition { place };
         let fitted = typed_values::fit(s, (text, &mut values), run, refusal);
         let done = match Box::pin(fitted).await {
-            Ok(()) => run_with(s, (text, &values), run, noting).await,
+            Ok(()) => run_with(s, (text, &values), run, execute_and_track).await,
             Err(stop) => Err(stop),
         };
         if !(uses && done.is_ok()) {
@@ -62,13 +63,13 @@ pub(super) async fn execute(
     .await
 }
 
-/// Runs a text with these values for its `?`.
+/// Runs a statement with these values substituted for its `?` placeholders.
 pub(super) async fn run_with(
     s: &mut Session,
     (text, values): (&[u8], &[ParameterValue]),
     run: Run<'_>,
-    statement: impl CarryOut,
-) -> Done {
+    statement: impl Executor,
+) -> ExecResult {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     let tokens = Lexed::new(text, mode, flavor)
         .map_err(Refusal::syntax)?
@@ -76,21 +77,21 @@ pub(super) async fn run_with(
     if tokens.iter().filter(|t| t.kind == TokenKind::Param).count() != values.len() {
         return Err(PrepareError::WrongValues.into());
     }
-    let text = parameters::with_values((text, &tokens), (mode, flavor), values);
-    let text = text.map_err(|place| PrepareError::ParameterPlace { place })?;
-    // Values may have been asked for: tables can have moved meanwhile.
+    let text = parameters::substitute((text, &tokens), (mode, flavor), values);
+    let text = text.map_err(|place| PrepareError::ParameterPosition { place })?;
+    // Reading the values may have taken time, during which tables can have moved.
     let catalog = s.worker.catalog();
     let planned = PlannedText::new(s, &catalog, &text)?;
     let inner = Run {
         catalog: &catalog,
         ..planned.in_place_of(run)
     };
-    check_alone(inner)?;
+    check_single_statement(inner)?;
     Box::pin(statement(s, inner)).await
 }
 
-/// Refuses several statements in one text, and dynamic SQL inside of dynamic SQL.
-fn check_alone(run: Run<'_>) -> Result<(), Stop> {
+/// Refuses multiple statements in one text, and nested dynamic SQL.
+fn check_single_statement(run: Run<'_>) -> Result<(), ExecError> {
     let is_single = sql::split::statements(run.text, &run.lexed.tokens).len() == 1;
     let is_nested = matches!(&run.plan.plan, Plan::Local(l) if matches!(
         **l,
@@ -102,35 +103,35 @@ fn check_alone(run: Run<'_>) -> Result<(), Stop> {
     }
 }
 
-/// The values for a text, of the USING that may stand at a token.
-pub(super) async fn values_given(
+/// Evaluates the optional USING clause at token `at` into parameter values for `text`.
+pub(super) async fn using_values(
     s: &mut Session,
     (text, at): (&[u8], usize),
     run: Run<'_>,
-) -> Result<Vec<ParameterValue>, Stop> {
+) -> Result<Vec<ParameterValue>, ExecError> {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     let is_call = Lexed::new(text, mode, flavor)
         .is_ok_and(|l| Cursor::new(text, &l.tokens, mode).is_word("CALL"));
     let cursor = Cursor::new(run.text, &run.lexed.tokens, mode).at(at);
-    let given = parameters::given(cursor).ok_or(PrepareError::PreparedText)?;
+    let given = parameters::parse_using(cursor).ok_or(PrepareError::DynamicSqlExpression)?;
     let mut values = Vec::with_capacity(given.len());
     for given in given {
         values.push(match given {
-            Given::Value(value) => value,
-            // A procedure may assign it.
-            Given::Variable(name) if is_call => ParameterValue::Literal(name.to_vec()),
-            Given::Variable(name) => value_of(s, &String::from_utf8_lossy(name), run).await?,
+            UsingArgument::Value(value) => value,
+            // The variable may be an OUT parameter.
+            UsingArgument::Variable(name) if is_call => ParameterValue::Literal(name.to_vec()),
+            UsingArgument::Variable(name) => value_of(s, &String::from_utf8_lossy(name), run).await?,
         });
     }
     values
         .iter()
-        .try_for_each(|value| check_letters(s, value))?;
+        .try_for_each(|value| check_charset_safe(s, value))?;
     Ok(values)
 }
 
-/// Refuses a string that would not come out of a literal as it is: a quote or backslash could be the second
-/// byte of a letter, or the client's character set lack letters that the connection's has.
-fn check_letters(s: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
+/// Refuses a string that would not survive as a literal: a quote or backslash could be the second byte of a
+/// character, or the client's character set could lack characters that the connection's has.
+fn check_charset_safe(s: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
     let (ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes)) = value else {
         return Ok(());
     };
@@ -138,30 +139,30 @@ fn check_letters(s: &Session, value: &ParameterValue) -> Result<(), PrepareError
     let is_text = matches!(value, ParameterValue::Text(_));
     let may_have_lost = is_text && charset != "utf8mb4" && bytes.contains(&b'?');
     match may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
-        true => Err(PrepareError::ParameterPlace {
-            place: "that has letters beyond ASCII, or `?`, in this character set",
+        true => Err(PrepareError::ParameterPosition {
+            place: "that contains non-ASCII characters or `?` in this character set",
         }),
         false => Ok(()),
     }
 }
 
-/// The value of a user variable, named with its `@`.
+/// Reads the value of a user variable; `name` includes the `@`.
 pub(super) async fn value_of(
     s: &mut Session,
     name: &str,
     run: Run<'_>,
-) -> Result<ParameterValue, Stop> {
+) -> Result<ParameterValue, ExecError> {
     let shard = shard_with_variables(s, run).await?;
     let charset = s.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.parameter_in_variable(name, &charset).await;
-    Ok(leased::ask_by(s, shard, read).await?)
+    Ok(leased::run_command(s, shard, read).await?)
 }
 
-/// A shard whose connection has the session's user variables.
-pub(super) async fn shard_with_variables(s: &mut Session, run: Run<'_>) -> Result<ShardId, Stop> {
+/// Acquires a connection that has the session's user variables, and returns its shard.
+pub(super) async fn shard_with_variables(s: &mut Session, run: Run<'_>) -> Result<ShardId, ExecError> {
     let pinned = s.branches.iter().find(|b| !b.pins.is_empty());
     let shard = match pinned {
-        // What was assigned inside a statement is known there alone.
+        // Variables assigned inside a statement exist only on that connection.
         Some(branch) => branch.shard,
         None => default_shard(s, run.catalog)?,
     };

@@ -1,11 +1,11 @@
-//! SET STATEMENT variable = value FOR statement. Drivers write it for timeouts and row limits.
+//! `SET STATEMENT variable = value FOR statement`, which drivers use for timeouts and row limits.
 
-use crate::exec::admission::{CarryOut, check_conditions};
+use crate::exec::admission::{Executor, check_safe_update};
 use crate::exec::planned_text::PlannedText;
-use crate::exec::statement_variables::{remember, while_set};
+use crate::exec::statement_variables::{cache_values, run_with_variables};
 use crate::exec::{Run, any_shard, leased};
-use crate::session::waiting::unless_ended;
-use crate::session::{Done, Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{ExecResult, Session, ExecError};
 use crate::worker::texts::Assigned;
 use errors::PrepareError;
 use router::{Local, Operator, Plan};
@@ -14,36 +14,36 @@ use shard::verbs::read_back::system_variables;
 use sql::set::{Assignment, SetTarget};
 use sql::{Op, Token, TokenKind};
 
-/// Runs the statement behind token `at`: sent with its head where one shard has it, else the session has the
-/// variables for as long as it runs.
+/// Runs the inner statement, which starts at token `at`. A single-shard statement is sent together with the
+/// prefix; otherwise the variables are set on the session while it runs.
 pub(super) async fn run(
     s: &mut Session,
     at: usize,
     run: Run<'_>,
-    statement: impl CarryOut,
-) -> Done {
-    let behind = PlannedText::new(s, run.catalog, run.text_from(at))?;
-    let inner = behind.in_place_of(run);
+    statement: impl Executor,
+) -> ExecResult {
+    let planned = PlannedText::new(s, run.catalog, run.text_from(at))?;
+    let inner = planned.in_place_of(run);
     let plan = inner.plan;
-    // Nothing in such a head needs the session, and no server can take its end for another than we do.
+    // A constant prefix needs no session state, and the server cannot disagree about where it ends.
     let is_plain = is_constant(run.lexed.tokens.get(..at).unwrap_or_default());
     match &plan.plan {
-        Plan::Forward(f) if is_plain && f.is_sent_unchanged() => {
+        Plan::Query(f) if is_plain && f.is_sent_unchanged() => {
             let shard = match f.route(&inner.route_context(s)) {
                 Ok(Operator::One(shard)) => shard,
                 Ok(Operator::Any) => any_shard(s, run.catalog),
                 _ => return with_variables(s, at, (run, inner), statement).await,
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
-            check_conditions(&s.worker, &plan.changes)?;
-            s.branches.may_change = plan.changes.clone();
-            // The whole text goes there, with what its statement asks of the connection.
+            check_safe_update(&s.worker, &plan.changes)?;
+            s.branches.write_set = plan.changes.clone();
+            // Send the whole text, with the inner statement's requirements for the connection.
             let done = leased::run(s, shard, None, Run { plan, ..run }).await?;
-            if !plan.traits.stored_code
+            if !plan.flags.stored_code
                 && let Some(branch) = s.branches.get(shard)
             {
-                // The variables are what they were.
-                branch.conn()?.state_is_known();
+                // The server has restored the variables.
+                branch.conn()?.mark_state_known();
             }
             Ok(done)
         }
@@ -51,24 +51,24 @@ pub(super) async fn run(
     }
 }
 
-/// Runs the statement while the session has the variables: whatever shards it needs have them too.
+/// Runs the statement with the variables set on the session, so that they apply on every shard it uses.
 async fn with_variables(
     s: &mut Session,
     at: usize,
     (run, inner): (Run<'_>, Run<'_>),
-    statement: impl CarryOut,
-) -> Done {
-    let text = head(run, at);
+    statement: impl Executor,
+) -> ExecResult {
+    let text = assignments(run, at);
     let known = s.worker.statement_variables.borrow().get(text).cloned();
     let assigned = match known {
         Some(assigned) => assigned,
-        None => Box::pin(ask(s, text, run)).await?,
+        None => Box::pin(evaluate_assignments(s, text, run)).await?,
     };
-    while_set(s, &assigned, async |s| statement(s, inner).await).await
+    run_with_variables(s, &assigned, async |s| statement(s, inner).await).await
 }
 
-/// The assignments between STATEMENT and FOR.
-fn head<'a>(run: Run<'a>, at: usize) -> &'a [u8] {
+/// Returns the assignments between STATEMENT and FOR.
+fn assignments<'a>(run: Run<'a>, at: usize) -> &'a [u8] {
     let tokens = &run.lexed.tokens;
     let start = tokens.get(2).map_or(0, |t| t.start as usize);
     let end = at.checked_sub(2).and_then(|i| tokens.get(i));
@@ -76,45 +76,45 @@ fn head<'a>(run: Run<'a>, at: usize) -> &'a [u8] {
     run.text.get(start..end).unwrap_or_default()
 }
 
-/// Lets a server say whether the variables may stand there, and what their values are; on a connection beside
-/// those of the session, whose transaction has nothing to do with it.
-async fn ask(s: &mut Session, head: &[u8], run: Run<'_>) -> Result<Assigned, Stop> {
-    let text = String::from_utf8_lossy(head).into_owned();
+/// Has a server validate and evaluate the assignments. Uses a separate connection, so that the session's
+/// transaction is not affected.
+async fn evaluate_assignments(s: &mut Session, assignments: &[u8], run: Run<'_>) -> Result<Assigned, ExecError> {
+    let text = String::from_utf8_lossy(assignments).into_owned();
     let sql = format!("SET SESSION {text}").into_bytes();
     let set = PlannedText::new(s, run.catalog, &sql)?;
     let names = session_variables(&set.plan.plan).ok_or(PrepareError::SetStatement {
-        only: "variables of the session",
+        only: "session variables",
     })?;
     s.branches.release_idle();
     let pool = s.worker.pool(any_shard(s, run.catalog))?;
     let (all, database) = (&s.client.settings.all, s.client.database.on_servers());
-    let asking = async {
+    let query = async {
         let mut lease = pool.lease(s.client.class, all, database).await?;
         let conn = lease.conn()?;
         conn.plan_session(all, database);
-        // Not together with SET, which accepts subqueries and other variables.
+        // Check separately: plain SET also accepts subqueries and other variables.
         conn.check_statement_variables(&text).await?;
         let values = match conn.set_session(&text).await {
             Ok(_) => system_variables(conn, &names).await,
             Err(e) => Err(e),
         };
-        // Other sessions must not get a connection with these variables, whatever came of them.
+        // Never return the connection to the pool with these variables, even after an error.
         lease.discard();
         values
     };
-    let asked = unless_ended(&s.worker, &s.io, &s.client.info, asking).await?;
-    let assigned: Assigned = match asked {
+    let result = cancellable(&s.worker, &s.io, &s.client.info, query).await?;
+    let assigned: Assigned = match result {
         Ok(values) => values.into(),
-        Err(ShardError::Server { err, .. }) => return Err(Stop::Server(err)),
+        Err(ShardError::Server { err, .. }) => return Err(ExecError::Server(err)),
         Err(e) => return Err(e.into()),
     };
     if is_constant(&set.lexed.tokens) {
-        remember(s, head, &assigned);
+        cache_values(s, assignments, &assigned);
     }
     Ok(assigned)
 }
 
-/// The names of the variables that a SET changes, if they are all variables of the session.
+/// Returns the variables that a SET assigns; `None` unless all are session variables.
 fn session_variables(plan: &Plan) -> Option<Vec<String>> {
     let Plan::Local(local) = plan else {
         return None;
@@ -129,7 +129,7 @@ fn session_variables(plan: &Plan) -> Option<Vec<String>> {
     list.iter().map(name).collect()
 }
 
-/// True if the values are the same for every session.
+/// Returns true if the values do not depend on the session.
 fn is_constant(tokens: &[Token]) -> bool {
     let varies = |kind: TokenKind| {
         matches!(

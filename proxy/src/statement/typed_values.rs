@@ -1,8 +1,8 @@
-//! Values that are about to become literals, on MySQL servers: these say which types their parameters have.
+//! Converts parameter values to the types that a MySQL server infers for them, before they become literals.
 
 use crate::exec::{Run, columns, moving, plan};
 use crate::plans::CachedPlan;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::Catalog;
 use errors::PrepareError;
 use router::Refusal;
@@ -10,26 +10,26 @@ use router::parameter_types::{self, inner_query};
 use router::traits::is_word;
 use sql::Lexed;
 use sql::cursor::Cursor;
-use sql::parameters::{ParameterValue, check_kinds};
+use sql::parameters::{ParameterValue, check_mixed_types};
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::column::ResultColumn;
 
-/// Fits the values to the types that the parameters of a text have now. `refusal` makes the error for a value
-/// that no literal stands for.
+/// Converts `values` to the current parameter types of `text`. `refusal` builds the error for a value that no
+/// literal can represent.
 pub(crate) async fn fit(
     s: &mut Session,
     (text, values): (&[u8], &mut [ParameterValue]),
     run: Run<'_>,
     refusal: fn(&'static str) -> PrepareError,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     if s.worker.flavor.get().mariadb || values.is_empty() {
         return Ok(());
     }
     let lexed = lex(s, text)?;
-    // Idle connections go back before the session waits for others.
+    // Release idle connections before the session waits for others.
     s.branches.release_idle();
-    let (_, plan) = when_open(s, text, lexed.clone()).await?;
+    let (_, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
     let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
         return match parameter_types::takes_values(&plan.plan) {
             true => Ok(()),
@@ -52,9 +52,9 @@ async fn fit_to_text(
     (text, values): (&[u8], &mut [ParameterValue]),
     run: Run<'_>,
     refusal: fn(&'static str) -> PrepareError,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     let lexed = lex(s, text)?;
-    let (catalog, plan) = when_open(s, text, lexed.clone()).await?;
+    let (catalog, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
     s.client.authorize(&catalog, &plan.privileges)?;
     let inner = Run {
         text,
@@ -64,21 +64,21 @@ async fn fit_to_text(
         catalog: &catalog,
         ..run
     };
-    let prepared = columns::of_statement(s, inner).await?;
+    let prepared = columns::describe(s, inner).await?;
     s.branches.release_idle();
     let Some(prepared) = prepared else {
         return match lexed.tokens.iter().any(|t| is_word(text, *t, b"SELECT")) {
-            true => Err(refusal("beside a query in a definition, on MySQL servers").into()),
+            true => Err(refusal("in DDL that contains a query (on MySQL servers)").into()),
             false => Ok(()),
         };
     };
     let type_of = |definition: &Vec<u8>| ResultColumn::decode(definition).map(|c| c.kind);
     let types: Result<Vec<_>, _> = prepared.params.iter().map(type_of).collect();
-    let types = types.map_err(|_| refusal("whose type cannot be read"))?;
+    let types = types.map_err(|_| refusal("whose type cannot be determined"))?;
     let start = Cursor::new(text, &lexed.tokens, s.client.settings.mode);
     let fitted = parameter_types::fit((text, &lexed.tokens), &types, values);
     Ok(fitted
-        .and_then(|()| check_kinds(start, values))
+        .and_then(|()| check_mixed_types(start, values))
         .map_err(refusal)?)
 }
 
@@ -86,19 +86,19 @@ fn lex(s: &Session, text: &[u8]) -> Result<Lexed, Refusal> {
     Lexed::new(text, s.client.settings.mode, s.worker.flavor.get()).map_err(Refusal::syntax)
 }
 
-/// The plan of a text once rows of its tables are not being switched to other shards.
-pub(super) async fn when_open(
+/// Plans `text`, first waiting for any resharding cutover of its tables.
+pub(super) async fn plan_after_cutover(
     s: &mut Session,
     text: &[u8],
     mut lexed: Lexed,
-) -> Result<(Arc<Catalog>, Rc<CachedPlan>), Stop> {
+) -> Result<(Arc<Catalog>, Rc<CachedPlan>), ExecError> {
     let catalog = s.worker.catalog();
     let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    match &plan.moving {
-        Some(held) if !moving::may_go_on(s, held, &plan.statement)? => {
-            let again = moving::wait_until_open(s, held, (text, &lexed));
-            let again = Box::pin(again).await?;
-            Ok((again.catalog, again.plan))
+    match &plan.resharding {
+        Some(held) if !moving::may_proceed(s, held, &plan.statement)? => {
+            let replanned = moving::wait_for_cutover(s, held, (text, &lexed));
+            let replanned = Box::pin(replanned).await?;
+            Ok((replanned.catalog, replanned.plan))
         }
         _ => Ok((catalog, plan)),
     }

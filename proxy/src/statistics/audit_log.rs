@@ -1,4 +1,4 @@
-//! The audit log's file: who came, who was refused, who changed structure or users.
+//! The audit log file: logins, refused logins, DDL and account changes.
 
 use stats::audit::{AuditChain, AuditEntry, AuditEvent};
 use std::fs::{File, OpenOptions};
@@ -9,41 +9,41 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-/// Events that may wait for the file.
+/// Capacity of the queue of unwritten events.
 const WAITING_MAX: usize = 10_000;
 
-/// The file's front end; its thread ends with this value.
+/// A handle to the audit log. Dropping it stops the writer thread.
 #[derive(Debug)]
 pub(super) struct AuditLog {
     events: SyncSender<AuditEntry>,
-    /// Events that are missing in the file; the next one that it takes says so.
-    left_out: Arc<AtomicU64>,
+    /// Number of dropped events, which is reported with the next event written.
+    dropped: Arc<AtomicU64>,
 }
 
 impl AuditLog {
-    /// Goes on behind the last line of the file, or begins it.
+    /// Opens or creates the file and continues its hash chain.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let ((chain, whole), file) = (end_of(path)?, open(path)?);
-        if file.metadata()?.len() > whole {
-            file.set_len(whole)?;
+        let ((chain, complete_len), file) = (end_of(path)?, open(path)?);
+        if file.metadata()?.len() > complete_len {
+            file.set_len(complete_len)?;
         }
         let mut out = Output {
             chain,
             file,
             path: path.to_path_buf(),
-            left_out: Arc::default(),
+            dropped: Arc::default(),
         };
-        let left_out = out.left_out.clone();
+        let dropped = out.dropped.clone();
         let (events, waiting) = sync_channel(WAITING_MAX);
         let thread = std::thread::Builder::new().name("audit-log".to_string());
         thread.spawn(move || out.write_all(&waiting))?;
-        Ok(Self { events, left_out })
+        Ok(Self { events, dropped })
     }
 
-    /// Hands an event over; nobody waits for the file.
+    /// Queues an event without blocking.
     pub(super) fn put(&self, entry: AuditEntry) {
         if self.events.try_send(entry).is_err() {
-            self.left_out.fetch_add(1, Ordering::Relaxed);
+            self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
@@ -53,64 +53,64 @@ fn open(path: &Path) -> io::Result<File> {
     options.create(true).append(true).mode(0o600).open(path)
 }
 
-/// Where the chain of a file ends, and how many bytes of it are whole lines: the last one may be torn by a
-/// loss of power. A file whose last whole line is damaged begins anew, which its check names.
+/// Returns the end of a file's hash chain and the length of its complete lines; a power loss may have torn
+/// the last line. If the last complete line is damaged, a new chain starts, which verification reports.
 fn end_of(path: &Path) -> io::Result<(AuditChain, u64)> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Default::default()),
         Err(e) => return Err(e),
     };
-    let (mut last, mut whole, mut line) = (Vec::new(), 0, Vec::new());
+    let (mut last, mut complete_len, mut line) = (Vec::new(), 0, Vec::new());
     let mut lines = BufReader::new(file);
     while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
-        whole += line.len() as u64;
+        complete_len += line.len() as u64;
         std::mem::swap(&mut last, &mut line);
         line.clear();
     }
     let last = String::from_utf8_lossy(&last).trim_end().to_string();
-    let chain = AuditChain::behind(&last).map(|(_, chain)| chain);
-    Ok((chain.unwrap_or_default(), whole))
+    let chain = AuditChain::resume_after(&last).map(|(_, chain)| chain);
+    Ok((chain.unwrap_or_default(), complete_len))
 }
 
 struct Output {
     chain: AuditChain,
     file: File,
     path: PathBuf,
-    left_out: Arc<AtomicU64>,
+    dropped: Arc<AtomicU64>,
 }
 
 impl Output {
     fn write_all(&mut self, events: &Receiver<AuditEntry>) {
         while let Ok(entry) = events.recv() {
-            let left_out = self.left_out.swap(0, Ordering::Relaxed);
-            if left_out > 0 {
+            let dropped = self.dropped.swap(0, Ordering::Relaxed);
+            if dropped > 0 {
                 let gap = AuditEntry {
-                    event: AuditEvent::LeftOut,
+                    event: AuditEvent::Dropped,
                     user: String::new(),
                     host: String::new(),
                     session: 0,
-                    text: format!("{left_out} events"),
+                    text: format!("{dropped} events"),
                     error: None,
                     ..entry.clone()
                 };
-                self.write(gap, left_out);
+                self.write(gap, dropped);
             }
             self.write(entry, 1);
         }
     }
 
-    /// Writes an event that stands for so many; if the file does not take it, they are missing.
+    /// Writes an entry that represents `stands_for` events. If the write fails, they count as dropped.
     fn write(&mut self, entry: AuditEntry, stands_for: u64) {
         let mut next = self.chain.clone();
         let line = next.add(entry);
         match self.append(&line) {
             Ok(()) => self.chain = next,
             Err(error) => {
-                let before = self.left_out.fetch_add(stands_for, Ordering::Relaxed);
+                let before = self.dropped.fetch_add(stands_for, Ordering::Relaxed);
                 if before == 0 {
                     let file = self.path.display();
-                    tracing::error!(%error, %file, "the audit log cannot be written");
+                    tracing::error!(%error, %file, "cannot write the audit log");
                 }
             }
         }
@@ -120,7 +120,7 @@ impl Output {
         let ours = self.file.metadata()?;
         let there = std::fs::metadata(&self.path).ok();
         if there.is_none_or(|t| (t.dev(), t.ino()) != (ours.dev(), ours.ino())) {
-            // It was moved away, as logrotate does it.
+            // The file was moved away, for example by logrotate.
             self.file = open(&self.path)?;
         }
         let before = self.file.metadata()?.len();
@@ -152,8 +152,8 @@ mod tests {
         let mut chain = AuditChain::default();
         let lines = [entry("a"), entry("b")].map(|e| chain.add(e));
         std::fs::write(&path, lines.concat() + &lines[1][..30]).unwrap();
-        let (found, whole) = end_of(&path).unwrap();
+        let (found, complete_len) = end_of(&path).unwrap();
         std::fs::remove_file(&path).unwrap();
-        assert_eq!((found, whole), (chain, lines.concat().len() as u64));
+        assert_eq!((found, complete_len), (chain, lines.concat().len() as u64));
     }
 }

@@ -1,23 +1,24 @@
-//! How long statements took, for /metrics: read from the workers' totals when somebody asks.
+//! The statement latency histogram for /metrics, built from the workers' totals at scrape time.
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
-use stats::LoadSums;
+use stats::LoadTotals;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Bounds of the histogram: powers of two in microseconds, from 64 us to 67 s.
+/// Bucket bounds of the histogram: powers of two in microseconds, from 64 us to 67 s.
 const EXPONENTS: std::ops::RangeInclusive<u32> = 6..=26;
 
-/// What a page shows of them.
+/// The collector for statement latencies, errors and slow statements.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Durations(Arc<Mutex<(LoadSums, u64)>>);
+pub(crate) struct Durations(Arc<Mutex<(LoadTotals, u64)>>);
 
 impl Durations {
-    /// Sets what the next page shows: the totals, and the slow statements that were counted alone.
-    pub(crate) fn set(&self, totals: LoadSums, left_out: u64) {
+    /// Sets the values for the next scrape: the totals, and the number of slow statements that were not
+    /// logged.
+    pub(crate) fn set(&self, totals: LoadTotals, left_out: u64) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (totals, left_out);
     }
 }
@@ -36,7 +37,7 @@ impl Collector for Durations {
         buckets.push((f64::INFINITY, count - before));
         let (name, help) = (
             "statement_duration_seconds",
-            "From a statement's first byte to the end of its answer",
+            "Time from a statement's first byte to the end of its response",
         );
         let sum = totals.total_us as f64 / 1e6;
         encoder
@@ -45,7 +46,7 @@ impl Collector for Durations {
         for (name, help, n) in [
             (
                 "statement_errors",
-                "Statements that ended with an error, of a shard's server or the proxy's own",
+                "Statements that failed with an error from a shard or the proxy",
                 totals.errors,
             ),
             (
@@ -55,7 +56,7 @@ impl Collector for Durations {
             ),
             (
                 "slow_statements_left_out",
-                "Slow statements that are not in the slow log: too many came at once, or its file took none",
+                "Slow statements missing from the slow log because of its rate limit or a write failure",
                 *left_out,
             ),
         ] {

@@ -1,5 +1,5 @@
-//! The slow log's file. A thread of its own writes it: a disk that is full or hangs costs lines, which are
-//! counted, and never a statement's time.
+//! The slow log file. A dedicated thread writes it, so a full or hung disk loses entries, which are counted,
+//! but never delays a statement.
 
 use stats::SlowStatement;
 use stats::config::SlowLogFormat;
@@ -13,18 +13,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-/// Statements that may wait for the thread.
+/// Capacity of the queue of unwritten statements.
 const WAITING_MAX: usize = 1_000;
-/// Pause between two complaints about a file that takes nothing.
-const COMPLAINT_PAUSE: Duration = Duration::from_secs(60);
+/// Minimum interval between warnings about write failures.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The file's front end.
+/// A handle to the slow log file.
 #[derive(Debug)]
 pub(super) struct LogFile(SyncSender<Arc<SlowStatement>>);
 
 impl LogFile {
-    /// Opens or makes the file, and starts its thread, which ends with this value. `lost` counts statements
-    /// that the file did not take.
+    /// Opens or creates the file and starts the writer thread, which stops when the handle is dropped. `lost`
+    /// counts the statements that could not be written.
     pub(super) fn open(
         path: &Path,
         format: SlowLogFormat,
@@ -44,7 +44,7 @@ impl LogFile {
         Ok(Self(sender))
     }
 
-    /// Hands a statement over; false if too many wait already.
+    /// Queues a statement. Returns false if the queue is full.
     pub(super) fn put(&self, statement: Arc<SlowStatement>) -> bool {
         self.0.try_send(statement).is_ok()
     }
@@ -52,7 +52,7 @@ impl LogFile {
 
 fn open(path: &Path) -> io::Result<File> {
     use std::os::unix::fs::OpenOptionsExt;
-    // Statements are for those who may administrate.
+    // Only administrators may read the statements.
     let mut options = OpenOptions::new();
     options.create(true).append(true).mode(0o640).open(path)
 }
@@ -67,35 +67,35 @@ struct Output {
 
 impl Output {
     fn write_all(&mut self, statements: &Receiver<Arc<SlowStatement>>) {
-        let mut complained = None::<Instant>;
+        let mut warned_at = None::<Instant>;
         while let Ok(statement) = statements.recv() {
             let Err(error) = self.write(&statement) else {
                 continue;
             };
             let lost = self.lost.fetch_add(1, Ordering::Relaxed) + 1;
-            if complained.is_none_or(|at| at.elapsed() >= COMPLAINT_PAUSE) {
+            if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
                 let file = self.path.display();
-                tracing::warn!(%error, %file, lost, "the slow log cannot be written");
-                complained = Some(Instant::now());
+                tracing::warn!(%error, %file, lost, "cannot write the slow log");
+                warned_at = Some(Instant::now());
             }
         }
     }
 
     fn write(&mut self, statement: &SlowStatement) -> io::Result<()> {
-        self.follow()?;
+        self.rotate_if_needed()?;
         let mut lines = lines(statement, self.format);
         let before = self.file.metadata()?.len();
         if before == 0 && self.format == SlowLogFormat::Mysql {
             lines.insert_str(0, HEAD);
         }
         self.file.write_all(lines.as_bytes()).inspect_err(|_| {
-            // Half an entry would be read as a part of the next one.
+            // A partial entry would be parsed as part of the next one.
             let _ = self.file.set_len(before);
         })
     }
 
-    /// Goes on in a new file where this one was moved away, or is long enough.
-    fn follow(&mut self) -> io::Result<()> {
+    /// Switches to a new file if the current one was moved away or has reached its size limit.
+    fn rotate_if_needed(&mut self) -> io::Result<()> {
         let ours = self.file.metadata()?;
         let there = std::fs::metadata(&self.path).ok();
         let same = there.is_some_and(|t| (t.dev(), t.ino()) == (ours.dev(), ours.ino()));

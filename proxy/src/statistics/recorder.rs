@@ -1,18 +1,18 @@
-//! Counts the statements of one worker, each where it ends.
+//! Records the statistics of one worker's statements as they finish.
 
 use super::Statistics;
 use crate::plans::CachedPlan;
 use crate::registry::Registry;
 use crate::traffic::Admitted;
 use catalog::{Catalog, GroupId, PartitionId, ShardId};
-use peers::call::DigestsAsked;
+use peers::call::DigestsRequest;
 use router::plan::partitions::UsedPartitions;
 use router::{Local, Plan};
 use smallvec::SmallVec;
 use stats::audit::AuditEvent;
 use stats::trace::TraceContext;
 use stats::{
-    Digest, DigestSums, DigestTable, Measured, PartitionKey, PartitionLoad, PartitionTable,
+    Digest, DigestReport, DigestTable, Measurement, PartitionKey, PartitionLoad, PartitionTable,
 };
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -20,48 +20,48 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// The partitions of one statement in so many are counted, and stand for those of the others.
-const PARTITIONS_OF_ONE_IN: u64 = 32;
+/// Partition load is sampled for one in this many statements, and scaled up.
+const PARTITION_SAMPLE_RATE: u64 = 32;
 
-/// What a worker has counted.
+/// One worker's statement statistics.
 pub(crate) struct Recorder {
     shared: Arc<Statistics>,
     worker: usize,
     digests: RefCell<DigestTable>,
     partitions: RefCell<PartitionTable>,
-    /// Chooses the statements whose partitions are counted; never 0.
-    dice: Cell<u64>,
-    /// A second of the registry's clock, and the slow statements in it.
+    /// Random state for partition sampling; never 0.
+    rng: Cell<u64>,
+    /// The current second on the registry's clock, and the number of slow statements in it.
     slow: Cell<(u64, u64)>,
 }
 
-/// A statement that runs, until it is counted.
+/// The measurements of a running statement, until they are recorded.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub(crate) struct RunningStatement {
     pub began: Instant,
     pub ended: Option<Instant>,
     pub digest: Option<Rc<Digest>>,
-    /// What SHOW STATUS counts it as: itself, and what it runs.
+    /// The SHOW STATUS counters of the statement itself and of the statement that it executes.
     pub counted: (Option<Rc<str>>, Option<Rc<str>>),
-    /// What it is for the audit log.
+    /// The statement's audit event, if any.
     pub event: Option<AuditEvent>,
-    /// What it is traced as a part of.
+    /// The trace that the statement belongs to.
     pub trace: Option<TraceContext>,
-    /// When a traced one was planned.
+    /// When planning finished, for a traced statement.
     pub planned: Option<Instant>,
-    /// The partitions that it used, if they are counted, and whether it may have changed them.
+    /// The partitions used, if the statement is sampled, and whether it may have changed them.
     pub partitions: (UsedPartitions, bool),
-    /// Whether it is kept among the slow ones, once it is known to be one.
-    pub is_kept: Option<bool>,
-    /// How it ran, if it is kept.
+    /// Whether the statement goes into the slow log; `None` until it is known to be slow.
+    pub is_logged: Option<bool>,
+    /// The statement's plan, if it goes into the slow log.
     pub plan: Vec<(String, String)>,
-    /// What traffic rules count while it runs, once they have let it through.
+    /// The statement's slots in the traffic rules' concurrency limits, once it is admitted.
     pub admitted: Option<Vec<Admitted>>,
 }
 
-impl Running {
-    /// Notes what it turned out to be. A statement that runs another one counts as that.
-    pub(crate) fn is(&mut self, plan: &CachedPlan) {
+impl RunningStatement {
+    /// Records the statement's plan. A statement that executes another is counted under that one's digest.
+    pub(crate) fn set_plan(&mut self, plan: &CachedPlan) {
         self.digest = Some(plan.digest.clone());
         self.event = event_of(&plan.plan);
         let (itself, runs) = &mut self.counted;
@@ -75,13 +75,13 @@ impl Running {
     }
 }
 
-/// What a plan is for the audit log.
+/// Returns the audit event for a plan.
 fn event_of(plan: &Plan) -> Option<AuditEvent> {
     match plan {
-        Plan::Ddl(_) => Some(AuditEvent::Structure),
+        Plan::Ddl(_) => Some(AuditEvent::Ddl),
         Plan::Local(local) => match **local {
             Local::Account(_) => Some(AuditEvent::Account),
-            Local::Rule(_) => Some(AuditEvent::Structure),
+            Local::Rule(_) => Some(AuditEvent::Ddl),
             Local::Kill { .. } => Some(AuditEvent::Kill),
             _ => None,
         },
@@ -89,7 +89,7 @@ fn event_of(plan: &Plan) -> Option<AuditEvent> {
     }
 }
 
-/// What is said of a statement whose text could not be read.
+/// The digest text of a statement that could not be tokenized.
 const UNKNOWN_TEXT: &str = "(unknown)";
 
 pub(crate) fn digest_text_of(digest: Option<&Digest>) -> String {
@@ -101,42 +101,42 @@ pub(crate) fn micros(time: Duration) -> u64 {
 }
 
 impl Recorder {
-    /// Of worker number `worker`.
+    /// Creates the recorder of the worker with this index.
     pub(crate) fn new(shared: Arc<Statistics>, worker: usize) -> Self {
         Self {
             digests: RefCell::new(DigestTable::new(shared.digests_bytes())),
             shared,
             worker,
             partitions: RefCell::default(),
-            dice: Cell::new(worker as u64 + 1),
+            rng: Cell::new(worker as u64 + 1),
             slow: Cell::default(),
         }
     }
 
-    /// Milliseconds since 1970.
+    /// Returns the current Unix time in milliseconds.
     pub(crate) fn now_ms(&self, registry: &Registry) -> u64 {
         self.shared.start_ms.load(Ordering::Relaxed) + registry.now_ms()
     }
 
-    /// The same of another moment.
+    /// Converts `moment` to Unix time in milliseconds.
     pub(crate) fn ms_at(&self, registry: &Registry, moment: Instant) -> u64 {
         self.shared.start_ms.load(Ordering::Relaxed) + registry.ms_at(moment)
     }
 
-    /// The worker's digests.
-    pub(crate) fn digests(&self, asked: &DigestsAsked, catalog: &Catalog) -> DigestSums {
+    /// Returns the worker's digest statistics.
+    pub(crate) fn digests(&self, request: &DigestsRequest, catalog: &Catalog) -> DigestReport {
         let shard = |n| catalog.shard_name(ShardId(n)).to_string();
         let digests = self.digests.borrow();
-        digests.report(asked.order, asked.limit, asked.only, shard)
+        digests.report(request.order, request.limit, request.only, shard)
     }
 
-    /// The worker's partitions.
+    /// Returns the worker's load by partition.
     pub(crate) fn partitions(&self) -> Vec<(PartitionKey, PartitionLoad)> {
         self.partitions.borrow().all()
     }
 
-    /// Counts a statement that has ended; true if it was slow.
-    pub(crate) fn add(&self, running: &Running, m: &Measured<'_>) -> bool {
+    /// Records a finished statement. Returns true if it was slow.
+    pub(crate) fn add(&self, running: &RunningStatement, m: &Measurement<'_>) -> bool {
         self.add_partitions(running, m);
         let digest = running.digest.as_ref().map(|d| d.id);
         let slow = m.total_us >= self.shared.slow.threshold_us(m.user, digest);
@@ -155,7 +155,7 @@ impl Recorder {
         slow
     }
 
-    fn add_partitions(&self, running: &Running, m: &Measured<'_>) {
+    fn add_partitions(&self, running: &RunningStatement, m: &Measurement<'_>) {
         let (partitions, writes) = &running.partitions;
         if partitions.is_empty() {
             return;
@@ -167,22 +167,22 @@ impl Recorder {
         let keys: SmallVec<[PartitionKey; 4]> = partitions.iter().map(key).collect();
         let rows = m.rows_sent + m.rows_changed;
         let mut table = self.partitions.borrow_mut();
-        table.add(&keys, PARTITIONS_OF_ONE_IN, *writes, rows);
+        table.add(&keys, PARTITION_SAMPLE_RATE, *writes, rows);
     }
 
-    /// True for one statement in [`PARTITIONS_OF_ONE_IN`], by chance: a client that repeats the same few
-    /// would otherwise be counted for one of them alone.
+    /// Returns true for a random one in [`PARTITION_SAMPLE_RATE`] statements. A fixed stride could always pick
+    /// the same statement of a client that repeats a short sequence.
     pub(crate) fn counts_partitions(&self) -> bool {
-        let mut dice = self.dice.get();
+        let mut rng = self.rng.get();
         // Marsaglia's xorshift.
-        dice ^= dice << 13;
-        dice ^= dice >> 7;
-        dice ^= dice << 17;
-        self.dice.set(dice);
-        self.shared.config.digests && (dice >> 32).is_multiple_of(PARTITIONS_OF_ONE_IN)
+        rng ^= rng << 13;
+        rng ^= rng >> 7;
+        rng ^= rng << 17;
+        self.rng.set(rng);
+        self.shared.config.digests && (rng >> 32).is_multiple_of(PARTITION_SAMPLE_RATE)
     }
 
-    /// True if one more slow statement of this second may be kept.
+    /// Returns true if the slow log's rate limit allows another statement in this second.
     pub(crate) fn has_room(&self, now_s: u64) -> bool {
         let (second, n) = self.slow.get();
         let n = if second == now_s { n } else { 0 };

@@ -1,30 +1,31 @@
-//! Which statements are traced: those whose application says so in a comment, and one in so many others.
+//! Selects statements for tracing: those with a trace context from the application, and a sample of the rest.
 
 use stats::trace::{HexBytes, TraceContext, TracedStatement};
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc::Sender;
 
-/// Where traced statements go, and how many there are.
+/// The destination and sampling rate of traces.
 #[derive(Debug)]
 pub struct Traces {
-    /// Takes them, and never makes anybody wait.
+    /// The queue of traced statements; sending never blocks.
     pub sender: Sender<TracedStatement>,
-    /// One in so many statements is traced although nobody asks; 0 for none.
-    pub one_in: u64,
+    /// One in this many statements without a trace context is traced; 0 disables sampling.
+    pub sample_one_in: u64,
     seen: AtomicU64,
 }
 
 impl Traces {
-    /// Sends to `sender`.
-    pub fn new(sender: Sender<TracedStatement>, one_in: u64) -> Self {
+    /// Creates a tracer that sends to `sender`.
+    pub fn new(sender: Sender<TracedStatement>, sample_one_in: u64) -> Self {
         Self {
             sender,
-            one_in,
+            sample_one_in,
             seen: AtomicU64::new(0),
         }
     }
 
-    /// The trace that a statement is a part of, if it is traced: its own, or its connection's.
+    /// Returns the trace context of a statement, if it is traced: its own, its connection's, or a new sampled
+    /// one.
     pub(crate) fn context(
         &self,
         statement: &[u8],
@@ -34,7 +35,7 @@ impl Traces {
             return Some(context);
         }
         let seen = || self.seen.fetch_add(1, Ordering::Relaxed);
-        if self.one_in == 0 || !seen().is_multiple_of(self.one_in) {
+        if self.sample_one_in == 0 || !seen().is_multiple_of(self.sample_one_in) {
             return None;
         }
         let mut trace = [0; 16];
@@ -45,12 +46,12 @@ impl Traces {
         })
     }
 
-    /// Hands a statement over; too many at once are left out.
+    /// Queues a traced statement, dropping it if the queue is full.
     pub(crate) fn put(&self, mut statement: TracedStatement) {
         let Some(random) = txn::driver::random() else {
             return;
         };
-        // The numbers behind it are those of its parts, of which there are fewer than 128, and none is 0.
+        // The ids that follow are reserved for child spans, of which there are fewer than 128. No id is 0.
         statement.span = random & !127 | 128;
         let _ = self.sender.try_send(statement);
     }

@@ -1,52 +1,52 @@
-//! What a worker answers to other threads.
+//! Handles requests from other threads on a worker.
 
 use super::Worker;
-use super::lock_waits::GivesWay;
+use super::lock_waits::VictimKill;
 use crate::metrics::count;
-use crate::questions::{Behind, Epoch, Question};
-use peers::call::epochs::WorkerBehind;
+use crate::questions::{WorkerLag, EpochCheck, WorkerRequest};
+use peers::call::epochs::LaggingWorker;
 use std::rc::Rc;
 use tokio::sync::mpsc;
 
 impl Worker {
-    /// Answers questions for as long as the runtime lives.
-    pub(crate) fn answer(self: Rc<Self>, mut questions: mpsc::Receiver<Question>) {
+    /// Serves requests for the lifetime of the runtime.
+    pub(crate) fn serve_requests(self: Rc<Self>, mut requests: mpsc::Receiver<WorkerRequest>) {
         supervisor::spawn_local("worker_requests", async move || {
-            while let Some(question) = questions.recv().await {
-                // Who asked may have gone.
-                let _ = match question {
-                    Question::Behind(epoch, reply) => reply.send(self.behind(&epoch)).is_ok(),
-                    Question::Contenders(reply) => reply.send(self.lock_waits.contenders()).is_ok(),
-                    Question::Digests(asked, reply) => {
-                        let digests = self.recorder.digests(&asked, &self.catalog());
+            while let Some(request) = requests.recv().await {
+                // The requester may no longer be waiting.
+                let _ = match request {
+                    WorkerRequest::CheckEpoch(epoch, reply) => reply.send(self.epoch_lag(&epoch)).is_ok(),
+                    WorkerRequest::Contenders(reply) => reply.send(self.lock_waits.contenders()).is_ok(),
+                    WorkerRequest::Digests(query, reply) => {
+                        let digests = self.recorder.digests(&query, &self.catalog());
                         reply.send(digests).is_ok()
                     }
-                    Question::Partitions(reply) => reply.send(self.recorder.partitions()).is_ok(),
-                    Question::GiveWay(number, reply) => reply.send(self.give_way(number)).is_ok(),
+                    WorkerRequest::Partitions(reply) => reply.send(self.recorder.partitions()).is_ok(),
+                    WorkerRequest::KillVictim(number, reply) => reply.send(self.kill_victim(number)).is_ok(),
                 };
                 supervisor::succeeded();
             }
         });
     }
 
-    fn give_way(&self, number: u64) -> bool {
-        match self.lock_waits.give_way(number) {
-            GivesWay::Now => {
+    fn kill_victim(&self, number: u64) -> bool {
+        match self.lock_waits.kill_victim(number) {
+            VictimKill::Killed => {
                 count(&self.shared.metrics.deadlocks);
                 true
             }
-            GivesWay::Already => true,
-            GivesWay::IsOver => false,
+            VictimKill::AlreadyKilled => true,
+            VictimKill::Finished => false,
         }
     }
 
-    fn behind(&self, q: &Epoch) -> Behind {
+    fn epoch_lag(&self, check: &EpochCheck) -> WorkerLag {
         let (worker, epoch) = (self.index, self.epoch());
         let now = self.shared.registry.now_ms();
-        let concerns = |m: &router::Mentions| q.tables.iter().any(|t| m.may_mean(t));
-        Behind {
-            worker: (epoch < q.epoch).then_some(WorkerBehind { worker, epoch }),
-            statements: self.in_use.before(q.epoch, now, q.except, concerns),
+        let concerns = |m: &router::IdentifierSet| check.tables.iter().any(|t| m.may_reference(t));
+        WorkerLag {
+            worker: (epoch < check.epoch).then_some(LaggingWorker { worker, epoch }),
+            statements: self.in_use.before(check.epoch, now, check.except, concerns),
         }
     }
 }

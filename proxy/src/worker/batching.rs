@@ -1,22 +1,22 @@
-//! A worker with many pipelined statements asks Linux not to interrupt other threads for each packet
-//! (SCHED_BATCH, sched(7)). Where a core is free that changes nothing. Else the worker finds several
-//! packets at each turn, and sends their statements in one write. If there is a worker for each core, it also
-//! stays on its own: two that meet on one core leave another without work.
+//! Switches a worker with many pipelined statements to SCHED_BATCH (sched(7)), so that it does not preempt
+//! other threads for each packet. With a free core this changes nothing. Otherwise the worker finds several
+//! packets each time it runs, and sends their statements in one write. If there is one worker per core, it is
+//! also pinned to its core: two workers on one core would leave another core idle.
 //!
-//! A worker with few statements would only wait for others' time slices, so it goes back at once.
+//! A worker with few statements would only wait for other threads' time slices, so it switches back promptly.
 
 use super::scheduling::{self, Cores};
 use std::cell::Cell;
 
-/// The mean of statements in flight is over about so many of them.
+/// The moving average of statements in flight covers about this many statements.
 const MEAN_OVER: f32 = 32.0;
 
-/// How the worker's thread is scheduled, and the load that decides it.
+/// The scheduling state of a worker's thread, and the load that determines it.
 #[derive(Debug)]
 pub(crate) struct Batching {
-    /// Mean of statements in flight from which it batches; it goes on down to half of that.
+    /// Batching starts at this mean number of statements in flight, and stops below half of it.
     from: f32,
-    /// Which worker this is, of how many.
+    /// This worker's index and the number of workers.
     place: (usize, usize),
     in_flight: Cell<u32>,
     mean: Cell<f32>,
@@ -24,11 +24,12 @@ pub(crate) struct Batching {
     is_pinned: Cell<bool>,
 }
 
-/// A pipelined statement, until it is dropped.
+/// Counts a pipelined statement as in flight until dropped.
 pub(crate) struct InFlight<'b>(&'b Batching);
 
 impl Batching {
-    /// For the calling thread. It never batches if `from` is 0, or if an operator has chosen its policy.
+    /// Creates the state for the calling thread. Batching is disabled if `from` is 0 or an operator has set
+    /// the thread's policy.
     pub(crate) fn new(from: u16, place: (usize, usize)) -> Self {
         let may = from > 0 && scheduling::is_ordinary();
         Self {
@@ -45,18 +46,19 @@ impl Batching {
         self.in_flight.update(|n| n + 1);
         let now = self.in_flight.get() as f32;
         self.mean.update(|mean| mean + (now - mean) / MEAN_OVER);
-        self.follow();
+        self.apply_policy();
         InFlight(self)
     }
 
-    /// From time to time: a load that has stopped says so by no statement.
-    pub(crate) fn forget_past_load(&self) {
+    /// Lowers the mean to the current load. Called periodically, because an idle worker has no statements to
+    /// update it.
+    pub(crate) fn decay_load(&self) {
         self.mean
             .update(|mean| mean.min(self.in_flight.get() as f32));
-        self.follow();
+        self.apply_policy();
     }
 
-    fn follow(&self) {
+    fn apply_policy(&self) {
         let from = if self.is_on.get() {
             self.from / 2.0
         } else {
@@ -78,8 +80,8 @@ impl Batching {
         let own = all.0.get(index).filter(|_| is_due);
         let was_pinned = self.is_pinned.replace(own.is_some());
         match own {
-            Some(&core) => Cores(vec![core]).run_there(),
-            None if was_pinned => all.run_there(),
+            Some(&core) => Cores(vec![core]).set_affinity(),
+            None if was_pinned => all.set_affinity(),
             None => {}
         }
     }
@@ -91,10 +93,10 @@ impl Drop for InFlight<'_> {
     }
 }
 
-/// For a thread that a worker has started, and that would share its core.
-pub(crate) fn leave_the_workers_core() {
+/// Resets the CPU affinity of a thread spawned by a worker, which would otherwise inherit its core.
+pub(crate) fn reset_affinity() {
     if let Some(all) = Cores::of_process() {
-        all.run_there();
+        all.set_affinity();
     }
 }
 
@@ -107,25 +109,25 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_under_load_keeps_to_its_core_if_each_core_has_one() {
+    fn a_worker_under_load_is_pinned_if_each_core_has_one() {
         scheduling::set_batch(false);
         let all = Cores::of_process().unwrap();
         let (cores, now) = (all.0.len(), || Cores::of_this_thread().unwrap());
         let one_too_many = Batching::new(8, (0, cores + 1));
         rush(&one_too_many);
         assert_eq!(now(), all);
-        one_too_many.forget_past_load();
+        one_too_many.decay_load();
         let last = Batching::new(8, (cores - 1, cores));
         rush(&last);
         assert_eq!(now().0, all.0[cores - 1..]);
-        let started = std::thread::spawn(move || (leave_the_workers_core(), now()));
+        let started = std::thread::spawn(move || (reset_affinity(), now()));
         assert_eq!(started.join().unwrap().1, all);
-        last.forget_past_load();
+        last.decay_load();
         assert_eq!(now(), all);
     }
 
     #[test]
-    fn a_thread_batches_under_load_alone() {
+    fn a_thread_batches_only_under_load() {
         scheduling::set_batch(false);
         rush(&Batching::new(0, (0, 0)));
         assert!(scheduling::is_ordinary());
@@ -135,7 +137,7 @@ mod tests {
         (0..100).for_each(|_| drop(batching.begin()));
         assert!(scheduling::is_ordinary());
         rush(&batching);
-        batching.forget_past_load();
+        batching.decay_load();
         assert!(scheduling::is_ordinary());
     }
 }

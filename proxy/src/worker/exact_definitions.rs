@@ -1,5 +1,5 @@
-//! What shards have said that the `?` in a definition stand for. Asking takes a connection outside of the
-//! pools, so answers are kept and few are asked for at once.
+//! Caches exact table definitions, for those in which a shard shows some characters as `?`. Fetching one
+//! needs a connection outside the pools, so results are cached and concurrency is limited.
 
 use catalog::{ShardId, TableName};
 use std::cell::RefCell;
@@ -8,14 +8,15 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
-/// Bytes of the definitions that are kept, as shown and as they are.
+/// Maximum total size of the cached definitions, counting both the shown and the exact text.
 const BYTES_MAX: usize = 4 << 20;
-/// A change past the proxies that only puts one such letter for another shows in no epoch and no text.
+/// Cache lifetime. DDL that bypasses the proxies and only swaps one such character for another changes
+/// neither the epoch nor the shown text.
 const AGE_MAX: Duration = Duration::from_secs(10);
-/// Connections of a worker that ask one shard at once.
+/// Maximum concurrent connections from one worker to one shard for these queries.
 const CONNECTIONS_MAX: usize = 4;
 
-/// A definition as a shard shows it.
+/// A table definition as a shard shows it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ShownDefinition {
     pub shard: ShardId,
@@ -23,9 +24,9 @@ pub(crate) struct ShownDefinition {
     pub text: String,
 }
 
-/// Answers under one epoch of the catalog, each with the time at which it was asked for.
+/// The cached definitions of one catalog epoch, each with the time it was requested.
 #[derive(Default)]
-struct Answers {
+struct Cache {
     epoch: u64,
     bytes: usize,
     all: HashMap<ShownDefinition, (Instant, String)>,
@@ -33,8 +34,8 @@ struct Answers {
 
 #[derive(Default)]
 pub(crate) struct ExactDefinitions {
-    answers: RefCell<Answers>,
-    turns: RefCell<HashMap<ShardId, Rc<Semaphore>>>,
+    cache: RefCell<Cache>,
+    permits: RefCell<HashMap<ShardId, Rc<Semaphore>>>,
 }
 
 impl ExactDefinitions {
@@ -43,33 +44,33 @@ impl ExactDefinitions {
         shown: &ShownDefinition,
         (epoch, now): (u64, Instant),
     ) -> Option<String> {
-        let answers = self.answers.borrow();
-        let (asked, exact) = answers.all.get(shown)?;
-        (answers.epoch == epoch && now.duration_since(*asked) < AGE_MAX).then(|| exact.clone())
+        let cache = self.cache.borrow();
+        let (requested_at, exact) = cache.all.get(shown)?;
+        (cache.epoch == epoch && now.duration_since(*requested_at) < AGE_MAX).then(|| exact.clone())
     }
 
-    /// Epoch and time are those before the shard was asked.
-    pub(crate) fn keep(&self, shown: ShownDefinition, (epoch, asked): (u64, Instant), exact: &str) {
-        let mut answers = self.answers.borrow_mut();
+    /// Caches a definition. The epoch and time must be taken before the shard was queried.
+    pub(crate) fn insert(&self, shown: ShownDefinition, (epoch, requested_at): (u64, Instant), exact: &str) {
+        let mut cache = self.cache.borrow_mut();
         let bytes = shown.text.len() + exact.len();
-        if epoch < answers.epoch || bytes > BYTES_MAX {
+        if epoch < cache.epoch || bytes > BYTES_MAX {
             return;
         }
-        if epoch > answers.epoch || answers.bytes + bytes > BYTES_MAX {
-            *answers = Answers {
+        if epoch > cache.epoch || cache.bytes + bytes > BYTES_MAX {
+            *cache = Cache {
                 epoch,
-                ..Answers::default()
+                ..Cache::default()
             };
         }
-        answers.bytes += bytes;
-        answers.all.insert(shown, (asked, exact.to_string()));
+        cache.bytes += bytes;
+        cache.all.insert(shown, (requested_at, exact.to_string()));
     }
 
-    /// A connection that asks the shard needs one of its permits.
-    pub(crate) fn turns(&self, shard: ShardId) -> Rc<Semaphore> {
-        let mut turns = self.turns.borrow_mut();
+    /// Repermits the semaphore that limits the connections querying this shard.
+    pub(crate) fn permits(&self, shard: ShardId) -> Rc<Semaphore> {
+        let mut permits = self.permits.borrow_mut();
         let new = || Rc::new(Semaphore::new(CONNECTIONS_MAX));
-        turns.entry(shard).or_insert_with(new).clone()
+        permits.entry(shard).or_insert_with(new).clone()
     }
 }
 
@@ -86,25 +87,25 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_holds_for_its_text_and_epoch_and_for_a_while() {
+    fn an_entry_is_valid_for_its_text_and_epoch_until_it_expires() {
         let (known, now) = (ExactDefinitions::default(), Instant::now());
-        known.keep(shown("a?"), (7, now), "a😀");
+        known.insert(shown("a?"), (7, now), "a😀");
         assert_eq!(known.get(&shown("a?"), (7, now)).as_deref(), Some("a😀"));
         assert_eq!(known.get(&shown("b?"), (7, now)), None);
         assert_eq!(known.get(&shown("a?"), (8, now)), None);
         assert_eq!(known.get(&shown("a?"), (7, now + AGE_MAX)), None);
-        known.keep(shown("a?"), (8, now), "a😁");
-        known.keep(shown("a?"), (7, now), "late");
+        known.insert(shown("a?"), (8, now), "a😁");
+        known.insert(shown("a?"), (7, now), "late");
         assert_eq!(known.get(&shown("a?"), (8, now)).as_deref(), Some("a😁"));
     }
 
     #[test]
-    fn answers_take_bounded_memory() {
+    fn the_cache_takes_bounded_memory() {
         let (known, when) = (ExactDefinitions::default(), (1, Instant::now()));
         let half = "x".repeat(BYTES_MAX / 2);
-        known.keep(shown("a"), when, &half);
-        known.keep(shown("b"), when, &half);
-        known.keep(shown("c"), when, &half.repeat(2));
+        known.insert(shown("a"), when, &half);
+        known.insert(shown("b"), when, &half);
+        known.insert(shown("c"), when, &half.repeat(2));
         let kept = ["a", "b", "c"].map(|text| known.get(&shown(text), when).is_some());
         assert_eq!(kept, [false, true, false]);
     }

@@ -1,88 +1,88 @@
-//! The catalogs that the statements of one worker use: which epoch, for which tables, since when. A change
-//! of structure waits for those that are too old (`peers::Peers::wait_for_epoch`).
+//! Tracks which catalog epoch each statement of a worker uses, for which tables, and since when. DDL waits
+//! for the statements on older epochs (`peers::Peers::wait_for_epoch`).
 //!
-//! To note a statement takes a place in a list and gives it back; nothing is allocated once the list is as
-//! long as it gets, and nothing is locked, since only this thread ever looks.
+//! Registering a statement takes a slot in a list. Nothing is allocated once the list has reached its peak
+//! size, and nothing is locked, since only this thread accesses it.
 
-use peers::call::epochs::StatementBehind;
-use router::Mentions;
+use peers::call::epochs::StaleStatement;
+use router::IdentifierSet;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// A statement that runs, a cursor that one left open, or a transaction's claim on tables that move.
+/// A running statement, an open cursor, or a transaction's claim on tables that are being resharded.
 #[derive(Debug)]
 struct Use {
     epoch: u64,
     session: u32,
     since_ms: u64,
-    mentions: Rc<Mentions>,
+    mentions: Rc<IdentifierSet>,
 }
 
 #[derive(Debug, Default)]
-struct Places {
-    /// `None` where nobody is.
+struct Slots {
+    /// `None` for a free slot.
     all: Vec<Option<Use>>,
     free: Vec<usize>,
 }
 
-/// What the statements of a worker use.
+/// The epochs in use by a worker's statements.
 #[derive(Debug, Default)]
-pub(crate) struct InUse(RefCell<Places>);
+pub(crate) struct EpochTracker(RefCell<Slots>);
 
-/// One of them; ends when dropped.
+/// Marks an epoch as in use until dropped.
 #[derive(Debug)]
-pub(crate) struct Using {
-    list: Rc<InUse>,
-    place: usize,
+pub(crate) struct EpochGuard {
+    list: Rc<EpochTracker>,
+    slot: usize,
 }
 
-impl InUse {
-    /// Notes that a statement uses the catalog of an epoch, until the answer is dropped.
+impl EpochTracker {
+    /// Registers that a statement uses the catalog of `epoch`, until the returned guard is dropped.
     pub(crate) fn begin(
         self: &Rc<Self>,
         epoch: u64,
         session: u32,
         since_ms: u64,
-        mentions: &Rc<Mentions>,
-    ) -> Using {
+        mentions: &Rc<IdentifierSet>,
+    ) -> EpochGuard {
         let begun = Some(Use {
             epoch,
             session,
             since_ms,
             mentions: mentions.clone(),
         });
-        let mut places = self.0.borrow_mut();
-        let place = match places.free.pop() {
-            Some(place) => {
-                places.all[place] = begun;
-                place
+        let mut slots = self.0.borrow_mut();
+        let slot = match slots.free.pop() {
+            Some(slot) => {
+                slots.all[slot] = begun;
+                slot
             }
             None => {
-                places.all.push(begun);
-                places.all.len() - 1
+                slots.all.push(begun);
+                slots.all.len() - 1
             }
         };
-        Using {
+        EpochGuard {
             list: self.clone(),
-            place,
+            slot,
         }
     }
 
-    /// Statements of epochs before `epoch` that `concerns` is true of, except a session's own.
+    /// Lists the statements on epochs before `epoch` that match `concerns`, ignoring the session `except`.
     pub(crate) fn before(
         &self,
         epoch: u64,
         now_ms: u64,
         except: Option<u32>,
-        concerns: impl Fn(&Mentions) -> bool,
-    ) -> Vec<StatementBehind> {
-        let places = self.0.borrow();
-        let old = places
+        concerns: impl Fn(&IdentifierSet) -> bool,
+    ) -> Vec<StaleStatement> {
+        let slots = self.0.borrow();
+        let old = slots
             .all
             .iter()
             .flatten()
             .filter(|u| u.epoch < epoch && Some(u.session) != except && concerns(&u.mentions));
-        old.map(|u| StatementBehind {
+        old.map(|u| StaleStatement {
             session: u.session,
             epoch: u.epoch,
             for_ms: now_ms.saturating_sub(u.since_ms),
@@ -91,12 +91,12 @@ impl InUse {
     }
 }
 
-impl Drop for Using {
+impl Drop for EpochGuard {
     fn drop(&mut self) {
-        let mut places = self.list.0.borrow_mut();
-        if let Some(place) = places.all.get_mut(self.place) {
-            *place = None;
-            places.free.push(self.place);
+        let mut slots = self.list.0.borrow_mut();
+        if let Some(slot) = slots.all.get_mut(self.slot) {
+            *slot = None;
+            slots.free.push(self.slot);
         }
     }
 }
@@ -106,21 +106,21 @@ mod tests {
     use super::*;
     use sql::{Flavor, LexMode, Lexed};
 
-    fn mentions(text: &str) -> Rc<Mentions> {
+    fn mentions(text: &str) -> Rc<IdentifierSet> {
         let flavor = Flavor::from_version("10.11.0-MariaDB");
         let lexed = Lexed::new(text.as_bytes(), LexMode::default(), flavor).unwrap();
-        Rc::new(Mentions::of(Some("d"), text.as_bytes(), &lexed.tokens))
+        Rc::new(IdentifierSet::of(Some("d"), text.as_bytes(), &lexed.tokens))
     }
 
     #[test]
-    fn old_statements_on_the_table_are_named_until_they_end() {
-        let list = Rc::new(InUse::default());
-        let orders = |m: &Mentions| m.may_mean(&catalog::TableName::new("d", "orders"));
+    fn old_statements_on_the_table_are_listed_until_they_end() {
+        let list = Rc::new(EpochTracker::default());
+        let orders = |m: &IdentifierSet| m.may_reference(&catalog::TableName::new("d", "orders"));
         let one = list.begin(6, 1, 100, &mentions("SELECT * FROM orders"));
         let _new = list.begin(7, 2, 200, &mentions("SELECT * FROM orders"));
         let _other = list.begin(6, 3, 200, &mentions("SELECT * FROM users"));
         let found = list.before(7, 1_100, None, orders);
-        let expected = StatementBehind {
+        let expected = StaleStatement {
             session: 1,
             epoch: 6,
             for_ms: 1_000,
@@ -133,8 +133,8 @@ mod tests {
     }
 
     #[test]
-    fn places_are_used_again() {
-        let list = Rc::new(InUse::default());
+    fn slots_are_reused() {
+        let list = Rc::new(EpochTracker::default());
         let m = mentions("SELECT 1");
         let first = list.begin(1, 1, 0, &m);
         let second = list.begin(1, 2, 0, &m);

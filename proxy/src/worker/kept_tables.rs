@@ -1,35 +1,35 @@
-//! Tables whose changes a shard keeps images of, as far as this worker knows.
+//! A worker's cache of the tables that have undo logging enabled on each shard.
 
 use catalog::{ShardId, TableName};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::time::Instant;
 
-/// A shard that keeps images of a table.
+/// A shard on which undo logging is enabled for a table.
 #[derive(Clone, Copy)]
-pub(super) struct Ready {
+pub(super) struct UndoTable {
     pub(super) shard: ShardId,
     pub(super) since: Instant,
-    /// Average length of a row, as the server estimates it.
+    /// The average row length, as estimated by the server.
     pub(super) row_bytes: u64,
 }
 
-/// What was found ready under one epoch of the catalog. A change of structure ends the keeping of images
-/// before it begins, and begins with an epoch of its own.
+/// The tables found ready under one catalog epoch. DDL disables undo logging before it runs and starts a new
+/// epoch, which invalidates this cache.
 #[derive(Default)]
-pub(crate) struct KeptTables {
+pub(crate) struct UndoTableCache {
     pub(super) epoch: Cell<u64>,
-    pub(super) ready: RefCell<HashMap<TableName, Vec<Ready>>>,
+    pub(super) ready: RefCell<HashMap<TableName, Vec<UndoTable>>>,
 }
 
-impl KeptTables {
-    pub(super) fn find(&self, shard: ShardId, table: &TableName) -> Option<Ready> {
+impl UndoTableCache {
+    pub(super) fn find(&self, shard: ShardId, table: &TableName) -> Option<UndoTable> {
         let ready = self.ready.borrow();
         let shards = ready.get(table)?;
         shards.iter().find(|r| r.shard == shard).copied()
     }
 
-    pub(super) fn put(&self, table: &TableName, found: Ready) {
+    pub(super) fn put(&self, table: &TableName, found: UndoTable) {
         let mut ready = self.ready.borrow_mut();
         let shards = ready.entry(table.clone()).or_default();
         shards.retain(|r| r.shard != found.shard);

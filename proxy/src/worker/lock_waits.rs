@@ -1,9 +1,8 @@
-//! Statements that may be part of a deadlock over several shards: those that run while their transaction has
-//! branches on more than one. Single-shard transactions are left to their server, which sees all of their
-//! waits.
+//! Tracks the statements that may be part of a cross-shard deadlock: those whose transaction has branches on
+//! more than one shard. Single-shard transactions are left to their server, which sees all of their waits.
 //!
-//! A statement enters the list and leaves it, which is all that most ever do. Once one has run for
-//! `pool.deadlock_check_after_ms`, the proxy looks who waits for whom (`crate::deadlocks`).
+//! Most statements only enter and leave the list. Once one has run for `pool.deadlock_check_after_ms`, the
+//! proxy builds the wait-for graph (`crate::deadlocks`).
 
 use catalog::ShardId;
 use peers::call::{BranchConnection, Contender};
@@ -18,14 +17,14 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-/// Bits of a statement's number that count; those above are the worker's.
+/// Width of the counter in a statement's number; the higher bits hold the worker's index.
 const COUNT_BITS: u32 = 48;
 
-/// Who was seen so often has run for the time between two looks at least.
-const LOOKS: u8 = 2;
+/// A statement seen by this many polls has run for at least one full poll interval.
+const SLOW_AFTER_POLLS: u8 = 2;
 
-/// A branch's connection.
-struct Held {
+/// The connection of a branch.
+struct BranchThread {
     shard: ShardId,
     pool: Rc<ShardPool>,
     account: AccountId,
@@ -35,67 +34,67 @@ struct Held {
 struct Watched {
     session: u32,
     changed: u64,
-    branches: SmallVec<[Held; 2]>,
-    /// How often it was here when the list was looked at; no more than [`LOOKS`] are counted.
-    looks: u8,
-    gives_way: Rc<Cell<bool>>,
-    /// KILL is on its way to the servers.
-    ending: Option<JoinHandle<()>>,
+    branches: SmallVec<[BranchThread; 2]>,
+    /// Number of polls that have seen the statement, capped at [`SLOW_AFTER_POLLS`].
+    polls: u8,
+    is_victim: Rc<Cell<bool>>,
+    /// The task that sends KILL to the servers.
+    kill_task: Option<JoinHandle<()>>,
 }
 
-/// What a statement does that is told to give way.
-pub(super) enum GivesWay {
-    Now,
-    /// It was told before.
-    Already,
-    IsOver,
+/// The result of killing a statement as a deadlock victim.
+pub(super) enum VictimKill {
+    Killed,
+    /// The statement had been killed before.
+    AlreadyKilled,
+    Finished,
 }
 
-/// The statements of a worker.
+/// The tracked statements of a worker.
 pub(crate) struct LockWaits {
     list: RefCell<BTreeMap<u64, Watched>>,
     next: Cell<u64>,
-    is_looked_at: Cell<bool>,
-    /// Zero: deadlocks over several shards are not looked for.
+    is_polling: Cell<bool>,
+    /// The poll interval; zero disables cross-shard deadlock detection.
     after: Duration,
-    /// Told of each statement that has run for so long.
+    /// Notified when a statement has run for `after`.
     slow: Arc<Notify>,
 }
 
-/// A statement's place in the list, until it is dropped.
+/// Keeps a statement in the list until dropped.
 pub(crate) struct Watch {
     all: Rc<LockWaits>,
     number: u64,
     branches: usize,
-    gives_way: Rc<Cell<bool>>,
+    is_victim: Rc<Cell<bool>>,
 }
 
-/// True if the statement was ended to break a deadlock.
-pub(crate) async fn gave_way(watch: Option<Watch>) -> bool {
+/// Returns true if the statement was killed as a deadlock victim.
+pub(crate) async fn was_victim(watch: Option<Watch>) -> bool {
     match watch {
-        Some(watch) => watch.gave_way().await,
+        Some(watch) => watch.was_victim().await,
         None => false,
     }
 }
 
 impl LockWaits {
-    /// An empty list of the worker with this index.
+    /// Creates an empty list for the worker with this index.
     pub(super) fn new(index: usize, after: Duration, slow: Arc<Notify>) -> Rc<Self> {
         Rc::new(Self {
             list: RefCell::default(),
             next: Cell::new((index as u64) << COUNT_BITS),
-            is_looked_at: Cell::new(false),
+            is_polling: Cell::new(false),
             after,
             slow,
         })
     }
 
-    /// False if deadlocks over several shards are left to the servers' time limits.
+    /// Returns false if cross-shard deadlocks are left to the servers' lock wait timeouts.
     pub(crate) fn is_on(&self) -> bool {
         !self.after.is_zero()
     }
 
-    /// Watches a statement whose transaction has changed so many rows, over these connections.
+    /// Tracks a statement that runs on `leases`, in a transaction that has changed `changed` rows.
     pub(crate) fn watch<'l>(
         self: &Rc<Self>,
         session: u32,
@@ -107,49 +106,49 @@ impl LockWaits {
             branches += 1;
             let pool = lease.pool().clone();
             let conn = lease.conn().ok()?;
-            Some(Held {
+            Some(BranchThread {
                 shard,
                 pool,
                 account: conn.class.account,
                 thread_id: conn.thread_id,
             })
         });
-        let gives_way = Rc::new(Cell::new(false));
+        let is_victim = Rc::new(Cell::new(false));
         let watched = Watched {
             session,
             changed,
             branches: held.collect(),
-            looks: 0,
-            gives_way: gives_way.clone(),
-            ending: None,
+            polls: 0,
+            is_victim: is_victim.clone(),
+            kill_task: None,
         };
         let number = self.next.get();
         self.next.set(number + 1);
         self.list.borrow_mut().insert(number, watched);
-        if !self.is_looked_at.replace(true) {
-            tokio::task::spawn_local(self.clone().look());
+        if !self.is_polling.replace(true) {
+            tokio::task::spawn_local(self.clone().poll_list());
         }
         Watch {
             all: self.clone(),
             number,
             branches,
-            gives_way,
+            is_victim,
         }
     }
 
-    /// Looks at the list for as long as there is something on it.
-    async fn look(self: Rc<Self>) {
+    /// Polls the list for slow statements until it is empty.
+    async fn poll_list(self: Rc<Self>) {
         loop {
             tokio::time::sleep(self.after).await;
             let mut list = self.list.borrow_mut();
             if list.is_empty() {
-                self.is_looked_at.set(false);
+                self.is_polling.set(false);
                 return;
             }
             let mut is_one_slow = false;
-            for w in list.values_mut().filter(|w| w.looks < LOOKS) {
-                w.looks += 1;
-                is_one_slow |= w.looks == LOOKS;
+            for w in list.values_mut().filter(|w| w.polls < SLOW_AFTER_POLLS) {
+                w.polls += 1;
+                is_one_slow |= w.polls == SLOW_AFTER_POLLS;
             }
             drop(list);
             if is_one_slow {
@@ -158,9 +157,9 @@ impl LockWaits {
         }
     }
 
-    /// The statements.
+    /// Lists the tracked statements.
     pub(super) fn contenders(&self) -> Vec<Contender> {
-        let connection = |held: &Held| BranchConnection {
+        let connection = |held: &BranchThread| BranchConnection {
             shard: held.shard,
             server: address(&held.pool.login),
             thread_id: held.thread_id,
@@ -175,41 +174,41 @@ impl LockWaits {
         list.iter().map(contender).collect()
     }
 
-    /// Ends a statement on all its shards; its session takes the transaction back.
-    pub(super) fn give_way(&self, number: u64) -> GivesWay {
+    /// Kills a victim statement on all its shards. Its session then rolls back the transaction.
+    pub(super) fn kill_victim(&self, number: u64) -> VictimKill {
         let mut list = self.list.borrow_mut();
         let Some(w) = list.get_mut(&number) else {
-            return GivesWay::IsOver;
+            return VictimKill::Finished;
         };
-        let is_told = w.gives_way.replace(true);
-        if w.ending.as_ref().is_some_and(|e| !e.is_finished()) {
-            return GivesWay::Already;
+        let was_killed = w.is_victim.replace(true);
+        if w.kill_task.as_ref().is_some_and(|e| !e.is_finished()) {
+            return VictimKill::AlreadyKilled;
         }
-        let kill = |b: &Held| end(b.pool.login.with_account(b.account), b.thread_id);
+        let kill = |b: &BranchThread| spawn_kill(b.pool.login.with_account(b.account), b.thread_id);
         let kills: Vec<_> = w.branches.iter().map(kill).collect();
-        w.ending = Some(tokio::task::spawn_local(async move {
+        w.kill_task = Some(tokio::task::spawn_local(async move {
             for kill in kills {
                 let _ = kill.await;
             }
         }));
-        if is_told {
-            // The first KILL did not get through.
-            return GivesWay::Already;
+        if was_killed {
+            // The first KILL had no effect.
+            return VictimKill::AlreadyKilled;
         }
         tracing::info!(
             session = w.session,
-            "its transaction gives way in a deadlock over several shards"
+            "transaction chosen as the victim of a cross-shard deadlock"
         );
-        GivesWay::Now
+        VictimKill::Killed
     }
 }
 
-/// Host and port of a server, as every proxy knows it.
+/// Returns a server's `host:port`, which identifies it to all proxies.
 pub(crate) fn address(login: &Login) -> String {
     format!("{}:{}", login.host, login.port)
 }
 
-fn end(login: Login, thread_id: u32) -> JoinHandle<()> {
+fn spawn_kill(login: Login, thread_id: u32) -> JoinHandle<()> {
     tokio::task::spawn_local(async move {
         if let Err(error) = shard::kill_query(&login, thread_id).await {
             tracing::debug!(%error, "KILL QUERY did not reach the shard");
@@ -218,28 +217,28 @@ fn end(login: Login, thread_id: u32) -> JoinHandle<()> {
 }
 
 impl Watch {
-    /// True if the statement was ended, which is over now. A KILL that is still on its way is waited for, or
-    /// it would end a later statement.
-    pub(crate) async fn gave_way(&self) -> bool {
-        if !self.gives_way.get() {
+    /// Returns true if the finished statement was killed as a deadlock victim. Waits for a KILL still in
+    /// flight, which could otherwise hit a later statement.
+    pub(crate) async fn was_victim(&self) -> bool {
+        if !self.is_victim.get() {
             return false;
         }
         let ended = self.all.list.borrow_mut().remove(&self.number);
-        if let Some(ending) = ended.and_then(|w| w.ending) {
-            // It has a limit of its own.
-            let _ = ending.await;
+        if let Some(kill_task) = ended.and_then(|w| w.kill_task) {
+            // The KILL has its own timeout.
+            let _ = kill_task.await;
         }
         true
     }
 
-    /// True if a statement with so many branches needs no other watch.
+    /// Returns true if a statement with this many branches needs no new watch.
     pub(crate) fn covers(&self, branches: usize) -> bool {
-        self.branches == branches || self.gives_way.get()
+        self.branches == branches || self.is_victim.get()
     }
 
-    /// Set when the statement is ended.
-    pub(crate) fn gives_way(&self) -> Rc<Cell<bool>> {
-        self.gives_way.clone()
+    /// Returns the flag that is set when the statement is killed as a victim.
+    pub(crate) fn victim_flag(&self) -> Rc<Cell<bool>> {
+        self.is_victim.clone()
     }
 }
 

@@ -1,33 +1,34 @@
-//! Which pipeline a read takes, and when another one is opened.
+//! Selects the pipeline for a read, and opens new pipelines.
 //!
-//! Their number is bounded by the connections that a pool gives to pipelines. Where a profile finds none
-//! left, the profile that has not been used for longest gives way, unless it is in use.
+//! The number of pipelines is bounded by the connections that a pool allots to them. When none is left for a
+//! profile, the least recently used profile is evicted, unless it is in use.
 
 use super::Worker;
-use super::pipelines::Profiled;
+use super::pipelines::ProfilePipelines;
 use catalog::{InstanceId, ShardId};
-use router::ReadNeeds;
+use router::ReadDependencies;
 use shard::{ConnClass, Pipeline, Profile, Settings, ShardPool};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// Pause before the next try where a pipeline could not have a connection; statements run on leases.
+/// Delay before retrying after a pipeline failed to get a connection. Statements use leases meanwhile.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// For this long behind a request a profile gives no way to one that cannot use its connection: with more
-/// accounts than pipelines, each statement would log in anew. These run on leases.
+/// For this long after a request, a profile is not evicted for one that cannot reuse its connection.
+/// Otherwise, with more accounts than pipelines, every statement would need a new login. Such statements use
+/// leases instead.
 const IN_USE: Duration = Duration::from_millis(100);
 
-/// What a read needs of its pipeline.
-struct Wanted<'a> {
+/// The session profile that a read requires of its pipeline.
+struct Requirements<'a> {
     class: ConnClass,
     settings: Rc<Settings>,
     database: Option<&'a Rc<str>>,
-    /// A pipeline with another database does too.
+    /// A pipeline in any database is acceptable.
     any_database: bool,
 }
 
-impl Wanted<'_> {
+impl Requirements<'_> {
     fn is_served_by(&self, p: &Profile) -> bool {
         let same = p.class == self.class && Rc::ptr_eq(&p.settings, &self.settings);
         same && (self.any_database || p.database.as_ref() == self.database)
@@ -35,28 +36,28 @@ impl Wanted<'_> {
 }
 
 impl Worker {
-    /// The pipeline for a read by sessions like this one. If there should be another one, it is opened;
-    /// requests may be given to it at once. `None` if there is room for no more.
+    /// Returns the pipeline for a read with this session profile, opening one if needed. A new pipeline
+    /// accepts requests immediately. Returns `None` if there is no room for another.
     pub(crate) fn pipeline(
         &self,
         shard: ShardId,
         class: ConnClass,
         settings: &Rc<Settings>,
         database: Option<&Rc<str>>,
-        needs: ReadNeeds,
+        needs: ReadDependencies,
     ) -> Option<Rc<Pipeline>> {
         if self.shared.pool.pipelines_per_profile == 0 {
             return None;
         }
         let wanted = match needs.all_settings {
-            true => Wanted {
+            true => Requirements {
                 class,
                 settings: settings.clone(),
                 database,
                 any_database: false,
             },
-            false => Wanted {
-                // Rows found instead of rows changed: of writes alone.
+            false => Requirements {
+                // CLIENT_FOUND_ROWS affects only writes.
                 class: ConnClass {
                     found_rows: false,
                     ..class
@@ -67,25 +68,25 @@ impl Worker {
             },
         };
         let instance = self.primary_of(shard)?;
-        if let Some(pipe) = self.open_one(instance, &wanted) {
+        if let Some(pipe) = self.find_pipeline(instance, &wanted) {
             return Some(pipe);
         }
-        // Getting the pool may close pipelines of an old one, so nothing is borrowed here.
+        // Getting the pool may close the pipelines of an old pool, so no borrow may be held here.
         let pool = self.pool(shard).ok()?;
         let mut by_instance = self.pipelines.by_instance.borrow_mut();
         self.open_pipeline(by_instance.entry(instance).or_default(), &pool, &wanted)
     }
 
-    /// A pipeline that is there, unless its profile should have another one.
-    fn open_one(&self, instance: InstanceId, wanted: &Wanted<'_>) -> Option<Rc<Pipeline>> {
+    /// Returns an existing pipeline, unless the profile should get an additional one.
+    fn find_pipeline(&self, instance: InstanceId, wanted: &Requirements<'_>) -> Option<Rc<Pipeline>> {
         let mut by_instance = self.pipelines.by_instance.borrow_mut();
         let all = by_instance.get_mut(&instance)?;
         let entry = all.iter_mut().find(|p| wanted.is_served_by(&p.profile))?;
         self.least_busy(entry)
     }
 
-    /// The open pipeline with the fewest requests, once there are as many as a profile may have.
-    fn least_busy(&self, p: &mut Profiled) -> Option<Rc<Pipeline>> {
+    /// Returns the open pipeline with the fewest requests, once the profile has its full number of pipelines.
+    fn least_busy(&self, p: &mut ProfilePipelines) -> Option<Rc<Pipeline>> {
         p.pipes.retain(|p| !p.is_closed());
         if p.pipes.len() < self.shared.pool.pipelines_per_profile {
             return None;
@@ -93,21 +94,21 @@ impl Worker {
         p.pipes.iter().min_by_key(|p| p.depth()).cloned()
     }
 
-    /// Opens one more pipeline, if the pool has room or another profile gives way.
+    /// Opens another pipeline, if the pool has room or another profile can be evicted.
     fn open_pipeline(
         &self,
-        all: &mut Vec<Profiled>,
+        all: &mut Vec<ProfilePipelines>,
         pool: &Rc<ShardPool>,
-        wanted: &Wanted<'_>,
+        wanted: &Requirements<'_>,
     ) -> Option<Rc<Pipeline>> {
         let max = pool.limits().pipelines_max;
         let known = all.iter().position(|p| wanted.is_served_by(&p.profile));
-        let open = |p: &Profiled| p.pipes.iter().filter(|p| !p.is_closed()).count();
+        let open = |p: &ProfilePipelines| p.pipes.iter().filter(|p| !p.is_closed()).count();
         if all.iter().map(open).sum::<usize>() >= max {
             let existing = known.and_then(|at| all[at].pipes.first().cloned());
-            // A second pipeline of a profile displaces nobody.
+            // Never evict a profile to give another its second pipeline.
             return existing.or_else(|| {
-                give_way(all, wanted.class)?;
+                evict_lru(all, wanted.class)?;
                 self.open_pipeline(all, pool, wanted)
             });
         }
@@ -119,7 +120,7 @@ impl Worker {
                     settings: wanted.settings.clone(),
                     database: wanted.database.cloned(),
                 };
-                all.push(Profiled {
+                all.push(ProfilePipelines {
                     profile,
                     pipes: Vec::new(),
                     opened: None,
@@ -129,7 +130,7 @@ impl Worker {
         };
         let entry = &mut all[at];
         if entry.pipes.is_empty() && entry.opened.is_some_and(|t| t.elapsed() < RETRY) {
-            // The last one had no connection, or stalled: no second at once.
+            // The previous pipeline got no connection or stalled, so do not retry immediately.
             return None;
         }
         entry.opened = Some(Instant::now());
@@ -140,11 +141,11 @@ impl Worker {
     }
 }
 
-/// The profile that was not used for longest gives its connections up, if one is quiet.
-fn give_way(all: &mut Vec<Profiled>, to: ConnClass) -> Option<()> {
+/// Closes the pipelines of the least recently used idle profile, if there is one.
+fn evict_lru(all: &mut Vec<ProfilePipelines>, to: ConnClass) -> Option<()> {
     let quiet = all.iter().enumerate().filter(|(_, p)| p.is_quiet());
     let longest = quiet.min_by_key(|(_, p)| p.last_use());
-    let is_unused = |p: &Profiled| p.last_use().is_none_or(|t| t.elapsed() > IN_USE);
+    let is_unused = |p: &ProfilePipelines| p.last_use().is_none_or(|t| t.elapsed() > IN_USE);
     let (at, _) = longest.filter(|(_, p)| p.profile.class == to || is_unused(p))?;
     all.swap_remove(at).close();
     Some(())

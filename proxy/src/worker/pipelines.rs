@@ -1,4 +1,4 @@
-//! The pipelines of a worker: some for each session profile and instance that has fast reads.
+//! A worker's pipelines, grouped by instance and session profile.
 
 use catalog::InstanceId;
 use shard::{Pipeline, Profile};
@@ -7,18 +7,19 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// A profile's pipelines are closed after this time without a request, if connections idle longer.
+/// A profile's pipelines are closed after this long without a request, or after `pool.idle_s` if that is
+/// shorter.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The pipelines of one session profile to one shard.
-pub(super) struct Profiled {
+pub(super) struct ProfilePipelines {
     pub(super) profile: Profile,
     pub(super) pipes: Vec<Rc<Pipeline>>,
-    /// When the last one was opened.
+    /// When the most recent pipeline was opened.
     pub(super) opened: Option<Instant>,
 }
 
-impl Profiled {
+impl ProfilePipelines {
     pub(super) fn last_use(&self) -> Option<Instant> {
         self.pipes.iter().map(|p| p.last_use()).max()
     }
@@ -35,17 +36,17 @@ impl Profiled {
 /// All pipelines of a worker.
 #[derive(Default)]
 pub(super) struct Pipelines {
-    pub(super) by_instance: RefCell<HashMap<InstanceId, Vec<Profiled>>>,
+    pub(super) by_instance: RefCell<HashMap<InstanceId, Vec<ProfilePipelines>>>,
 }
 
 impl Pipelines {
-    /// No new requests for an instance; those that are on their way end.
+    /// Closes an instance's pipelines to new requests. Requests in flight complete.
     pub(super) fn drop_instance(&self, instance: InstanceId) {
         let gone = self.by_instance.borrow_mut().remove(&instance);
         gone.into_iter().flatten().for_each(|p| p.close());
     }
 
-    /// Closes what nobody has used for long.
+    /// Closes the pipelines that have been idle for too long.
     pub(super) fn close_idle(&self, idle: Duration) {
         let idle = idle.min(IDLE_MAX);
         for all in self.by_instance.borrow_mut().values_mut() {

@@ -1,5 +1,4 @@
-//! The pools of a worker: one for each instance that a statement has needed. Today that is the primary of its
-//! shard.
+//! A worker's connection pools, created on demand for each instance. Currently only primaries have pools.
 
 use super::{InstancePool, Worker};
 use catalog::{Catalog, InstanceId, ShardId};
@@ -10,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 impl Worker {
-    /// A connection with the proxy's own account, which sees the proxy's tables on the shard.
+    /// Opens a connection with the proxy's own account, which can access the system tables on the shard.
     pub(crate) async fn own_conn(
         &self,
         catalog: &Catalog,
@@ -27,10 +26,10 @@ impl Worker {
         ServerConn::connect(&handle.login, ConnClass::default(), Rc::default(), 1).await
     }
 
-    /// The pool of a shard's primary.
+    /// Returns the pool of a shard's primary.
     pub(crate) fn pool(&self, shard: ShardId) -> Result<Rc<ShardPool>, ShardError> {
         let version = self.shared.directory.version();
-        if self.pools_of.replace(version) != version {
+        if self.pools_version.replace(version) != version {
             self.drop_old_accounts();
         }
         let primary = self.primary_of(shard);
@@ -39,9 +38,9 @@ impl Worker {
         }
         let catalog = self.catalog();
         let name = catalog.shard_name(shard);
-        if catalog.guests.contains_key(&shard) {
-            let guest = name.to_string();
-            return Err(AvailabilityError::OnGuest { guest }.into());
+        if catalog.external_servers.contains_key(&shard) {
+            let server = name.to_string();
+            return Err(AvailabilityError::OnExternalServer { server }.into());
         }
         let shards = self.shared.shards();
         let unreachable = |why: &str| {
@@ -53,7 +52,7 @@ impl Worker {
         })?;
         let current = catalog.shards.get(&shard).filter(|s| handle.is_current(s));
         let Some(primary) = current.map(|s| s.primary()) else {
-            return Err(unreachable("it is moving to another address; try again"));
+            return Err(unreachable("its address is changing; try again"));
         };
         let (shared, worker) = (self.shared.clone(), self.index);
         let limits = move |health: &InstanceHealth| shared.pool_limits(worker, health);
@@ -61,27 +60,27 @@ impl Worker {
         let pool = ShardPool::new(login, health, limits(&handle.health), self.fresh.clone());
         let shared = self.shared.clone();
         pool.follow_health(limits, move || shared.registry.wake_sessions_of(worker));
-        let kept = InstancePool {
+        let entry = InstancePool {
             shard,
             pool: pool.clone(),
         };
-        self.pools.borrow_mut().insert(primary.id, kept);
+        self.pools.borrow_mut().insert(primary.id, entry);
         Ok(pool)
     }
 
-    /// The instance that takes a shard's statements.
-    /// True if the shard's primary passed its last health check.
+    /// Returns true if the shard's primary passed its last health check.
     pub(crate) fn is_up(&self, shard: ShardId) -> bool {
         self.pool(shard).is_ok_and(|pool| pool.is_up())
     }
 
+    /// Returns the instance that executes a shard's statements.
     pub(super) fn primary_of(&self, shard: ShardId) -> Option<InstanceId> {
         let catalog = self.catalog.borrow();
         Some(catalog.shards.get(&shard)?.primary().id)
     }
 
-    /// Instances that moved, or are gone from the catalog, get new pools; leases that are out end with their
-    /// statements or transactions.
+    /// Drops the pools of instances that were removed or changed their address. Existing leases last until
+    /// their statement or transaction ends.
     pub(super) fn drop_moved_instances(&self, new: &Catalog) {
         let catalog = self.catalog();
         let instances = |c: &'_ Catalog| {
@@ -97,7 +96,8 @@ impl Worker {
         }
     }
 
-    /// Pools whose account has been replaced go; leases that are out end with their work.
+    /// Drops the pools whose account was replaced or whose term has ended. Existing leases last until their
+    /// work ends.
     fn drop_old_accounts(&self) {
         let handles = self.shared.shards();
         let is_old = |p: &InstancePool| {
@@ -116,13 +116,13 @@ impl Worker {
     }
 
     fn drop_pool(&self, instance: InstanceId) {
-        // What is dropped with the pool may look at the pools: not while they are borrowed.
+        // Dropping a pool may access `pools`, so release the borrow first.
         let pool = self.pools.borrow_mut().remove(&instance);
         self.pipelines.drop_instance(instance);
         drop(pool);
     }
 
-    /// Closes what was idle too long.
+    /// Closes the connections and pipelines that have been idle for too long.
     pub(super) fn close_idle_connections(&self) {
         let pools: HashMap<_, _> = self.pools.borrow().clone();
         for p in pools.values() {
@@ -132,7 +132,7 @@ impl Worker {
         self.pipelines.close_idle(idle);
     }
 
-    /// Connections and waiting statements, by shard.
+    /// Returns the numbers of connections and waiting statements, by shard.
     pub(crate) fn pool_counts(&self) -> Vec<(ShardId, PoolCounts)> {
         let pools = self.pools.borrow();
         pools.values().map(|p| (p.shard, p.pool.counts())).collect()

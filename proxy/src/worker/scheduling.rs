@@ -1,5 +1,5 @@
-//! What a worker asks of Linux's scheduler for its own thread (sched(7)). None of it needs a privilege;
-//! where a sandbox refuses it, the thread runs as before.
+//! Linux scheduler settings for a worker's thread (sched(7)). None requires privileges; if a sandbox refuses
+//! a call, the thread runs as before.
 
 #[cfg(target_os = "linux")]
 pub(crate) use linux::{Cores, is_ordinary, set_batch};
@@ -11,9 +11,9 @@ pub(crate) use other::{Cores, is_ordinary, set_batch};
 mod linux {
     use libc::cpu_set_t;
 
-    /// False if an operator has chosen the thread's policy.
+    /// Returns true if the thread has the default policy, SCHED_OTHER.
     pub(crate) fn is_ordinary() -> bool {
-        // SAFETY: asks about the calling thread; no memory is involved.
+        // SAFETY: queries the calling thread; no memory is involved.
         unsafe { libc::sched_getscheduler(0) == libc::SCHED_OTHER }
     }
 
@@ -23,23 +23,24 @@ mod linux {
         } else {
             libc::SCHED_OTHER
         };
-        // SAFETY: sched_param is integers alone, for which zeroes are valid; the call only reads it.
+        // SAFETY: `sched_param` contains only integers, for which zeroes are valid; the call only reads it.
         unsafe { libc::sched_setscheduler(0, policy, &std::mem::zeroed()) };
     }
 
-    /// Cores that a thread may run on, by their numbers.
+    /// The numbers of the cores that a thread may run on.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub(crate) struct Cores(pub(crate) Vec<usize>);
 
     const SET_SIZE: usize = libc::CPU_SETSIZE as usize;
 
     fn empty_set() -> cpu_set_t {
-        // SAFETY: a set is integers alone, and zeroes are the empty one.
+        // SAFETY: a CPU set contains only integers, and all zeroes is the empty set.
         unsafe { std::mem::zeroed() }
     }
 
     impl Cores {
-        /// Those of the process's first thread, which is no worker: what an operator has allowed, as of now.
+        /// Returns the cores that the operator currently allows: those of the main thread, which is not a
+        /// worker.
         pub(crate) fn of_process() -> Option<Cores> {
             Cores::of(std::process::id().try_into().ok()?)
         }
@@ -51,21 +52,21 @@ mod linux {
 
         fn of(thread: libc::pid_t) -> Option<Cores> {
             let mut set = empty_set();
-            // SAFETY: the call writes no more than the size that it is given, which is the set's.
+            // SAFETY: the call writes at most the given size, which is the size of the set.
             let failed = unsafe { libc::sched_getaffinity(thread, size_of_val(&set), &mut set) };
-            // SAFETY: all numbers below SET_SIZE are in a set.
+            // SAFETY: every index below `SET_SIZE` is within the set.
             let cores = (0..SET_SIZE).filter(|&core| unsafe { libc::CPU_ISSET(core, &set) });
             (failed == 0).then(|| Cores(cores.collect()))
         }
 
-        /// The calling thread runs on these from now on.
-        pub(crate) fn run_there(&self) {
+        /// Restricts the calling thread to these cores.
+        pub(crate) fn set_affinity(&self) {
             let mut set = empty_set();
             for &core in self.0.iter().filter(|&&core| core < SET_SIZE) {
                 // SAFETY: as above.
                 unsafe { libc::CPU_SET(core, &mut set) };
             }
-            // SAFETY: the call reads no more than the size that it is given, which is the set's.
+            // SAFETY: the call reads at most the given size, which is the size of the set.
             unsafe { libc::sched_setaffinity(0, size_of_val(&set), &set) };
         }
     }
@@ -87,6 +88,6 @@ mod other {
             None
         }
 
-        pub(crate) fn run_there(&self) {}
+        pub(crate) fn set_affinity(&self) {}
     }
 }

@@ -1,4 +1,4 @@
-//! Texts that a worker knows: of prepared statements, and of SETs whose effect a shard has shown.
+//! A worker's caches keyed by statement text: prepared statements, and the effects of SET statements.
 
 use shard::Settings;
 use std::cell::{Cell, RefCell};
@@ -6,17 +6,17 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use wire::command::prepare::Prepared;
 
-/// SETs whose effect is known and that no shard need be asked about again.
+/// Maximum number of cached SET results.
 const KNOWN_SETS_MAX: usize = 1_000;
-/// Bytes of the texts of prepared statements that are known by number.
+/// Maximum total size of the numbered prepared statement texts.
 const TEXT_BYTES_MAX: usize = 16 << 20;
-/// Prepared statements whose columns are known without asking a shard.
+/// Maximum number of prepared statements with cached column definitions.
 const DEFINITIONS_MAX: usize = 4_000;
 
-/// The texts.
+/// The caches keyed by statement text.
 #[derive(Default)]
-pub(crate) struct Texts {
-    /// What settings are after a SET, by its text and what they were before.
+pub(crate) struct TextCaches {
+    /// The settings before and after a SET, by its text.
     known_sets: RefCell<HashMap<Box<[u8]>, Vec<[Rc<Settings>; 2]>>>,
     numbers: RefCell<HashMap<Rc<[u8]>, u64>>,
     bytes: Cell<usize>,
@@ -24,9 +24,9 @@ pub(crate) struct Texts {
     definitions: RefCell<(u64, HashMap<u64, Rc<Prepared>>)>,
 }
 
-impl Texts {
-    /// The number of a statement text (with database and settings folded in), for prepared statements
-    /// on server connections.
+impl TextCaches {
+    /// Returns the number that identifies a statement text on shard connections. `key` includes the database
+    /// and settings.
     pub(crate) fn number(&self, key: &[u8]) -> u64 {
         if let Some(n) = self.numbers.borrow().get(key) {
             return *n;
@@ -36,7 +36,7 @@ impl Texts {
         let mut all = self.numbers.borrow_mut();
         let mut bytes = self.bytes.get() + key.len();
         if bytes > TEXT_BYTES_MAX {
-            // Numbers are never reused, so forgetting only means preparing again.
+            // Numbers are never reused, so eviction only causes another prepare.
             all.clear();
             bytes = key.len();
         }
@@ -45,17 +45,17 @@ impl Texts {
         n
     }
 
-    /// What a session's settings are after a SET of literals, if a shard has shown it for the same settings
-    /// before.
-    pub(crate) fn known_set(&self, before: &Rc<Settings>, text: &[u8]) -> Option<Rc<Settings>> {
+    /// Returns the settings after a SET of literals, if a shard has already evaluated it for the same initial
+    /// settings.
+    pub(crate) fn cached_set(&self, before: &Rc<Settings>, text: &[u8]) -> Option<Rc<Settings>> {
         let all = self.known_sets.borrow();
         let mut known = all.get(text)?.iter();
         let [_, after] = known.find(|[b, _]| Rc::ptr_eq(b, before))?;
         Some(after.clone())
     }
 
-    /// Keeps what a shard has shown of a SET; both settings are interned.
-    pub(crate) fn know_set(&self, before: Rc<Settings>, text: &[u8], after: Rc<Settings>) {
+    /// Caches the result of a SET. Both settings must be interned.
+    pub(crate) fn cache_set(&self, before: Rc<Settings>, text: &[u8], after: Rc<Settings>) {
         let mut all = self.known_sets.borrow_mut();
         if all.values().map(Vec::len).sum::<usize>() >= KNOWN_SETS_MAX {
             all.clear();
@@ -63,15 +63,15 @@ impl Texts {
         all.entry(text.into()).or_default().push([before, after]);
     }
 
-    /// What a shard said of a statement when it was prepared, under this epoch of the catalog.
+    /// Returns the cached metadata of a prepared statement for this catalog epoch.
     pub(crate) fn prepared_definitions(&self, epoch: u64, key: u64) -> Option<Rc<Prepared>> {
         let all = self.definitions.borrow();
         let current = (all.0 == epoch).then_some(&all.1)?;
         current.get(&key).cloned()
     }
 
-    /// Keeps what a shard said of a statement.
-    pub(crate) fn keep_prepared_definitions(&self, epoch: u64, key: u64, prepared: &Prepared) {
+    /// Caches the metadata that a shard returned for a prepared statement.
+    pub(crate) fn cache_prepared_definitions(&self, epoch: u64, key: u64, prepared: &Prepared) {
         let mut all = self.definitions.borrow_mut();
         if all.0 != epoch || all.1.len() >= DEFINITIONS_MAX {
             *all = (epoch, HashMap::new());
@@ -80,7 +80,7 @@ impl Texts {
     }
 }
 
-/// Variables and what a server takes their values for.
+/// Variable names with their values as evaluated by a server.
 pub(crate) type Assigned = Rc<[(String, String)]>;
 
 #[cfg(test)]
@@ -88,8 +88,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stay_and_are_not_given_twice() {
-        let texts = Texts::default();
+    fn numbers_are_stable_and_never_reused() {
+        let texts = TextCaches::default();
         let one = texts.number(b"SELECT 1");
         assert_eq!(texts.number(b"SELECT 1"), one);
         let long = vec![b'x'; TEXT_BYTES_MAX];

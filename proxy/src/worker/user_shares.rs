@@ -1,4 +1,4 @@
-//! How many connections to a shard the sessions of one user may hold, so that other users find some.
+//! Limits the connections to a shard that one user's sessions may hold, so that other users are not starved.
 
 use catalog::ShardId;
 use errors::AvailabilityError;
@@ -8,24 +8,25 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The places of each user on each shard, for as long as one is taken or waited for.
+/// A semaphore per user and shard, which exists while a permit is held or awaited.
 pub(crate) struct UserShares {
     /// `pool.connections_per_user_percent`.
     percent: usize,
-    places: RefCell<HashMap<(ShardId, String), Arc<Semaphore>>>,
+    permits: RefCell<HashMap<(ShardId, String), Arc<Semaphore>>>,
 }
 
 impl UserShares {
     pub(super) fn new(percent: usize) -> Self {
-        let places = RefCell::default();
-        Self { percent, places }
+        let permits = RefCell::default();
+        Self { percent, permits }
     }
 
     pub(crate) fn are_limited(&self) -> bool {
         self.percent < 100
     }
 
-    /// A place for one more connection of a user, waited for like the connection itself.
+    /// Acquires a permit for one more connection of a user, with the same timeout as for the connection
+    /// itself.
     pub(crate) async fn take(
         &self,
         user: &str,
@@ -34,14 +35,14 @@ impl UserShares {
         let limits = pool.limits();
         let leases = limits.connections_max - limits.pipelines_reserved;
         let max = (leases * self.percent / 100).max(1);
-        let places = {
-            let mut all = self.places.borrow_mut();
+        let permits = {
+            let mut all = self.permits.borrow_mut();
             let entry = all.entry((shard, user.to_string()));
             entry.or_insert_with(|| Semaphore::new(max).into()).clone()
         };
-        let place = tokio::time::timeout(limits.wait, places.acquire_owned()).await;
-        let place = place.ok().and_then(Result::ok);
-        place.ok_or_else(|| AvailabilityError::UserShareExhausted {
+        let permit = tokio::time::timeout(limits.wait, permits.acquire_owned()).await;
+        let permit = permit.ok().and_then(Result::ok);
+        permit.ok_or_else(|| AvailabilityError::UserShareExhausted {
             user: user.to_string(),
             shard: pool.login.shard.to_string(),
             max,
@@ -49,7 +50,7 @@ impl UserShares {
     }
 
     pub(super) fn forget_unused(&self) {
-        let mut all = self.places.borrow_mut();
-        all.retain(|_, places| Arc::strong_count(places) > 1);
+        let mut all = self.permits.borrow_mut();
+        all.retain(|_, permits| Arc::strong_count(permits) > 1);
     }
 }

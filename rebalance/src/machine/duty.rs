@@ -1,53 +1,53 @@
-//! What is to be done for a job, by what the catalog says of it.
+//! Derives a job's next action from its state in the catalog.
 
 use catalog::reshard::Goal;
 use catalog::{Reshard, ReshardPhase};
 
-/// The next work of a job's driver.
+/// The next action of a job's driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
-    /// Copy and follow; switch when that is wanted.
+pub enum JobAction {
+    /// Run backfill and catch-up, and cut over when requested.
     Work,
-    /// Take a shard out of the cluster.
-    Leave,
-    /// The tables are held, and it is not known how far their switch came: give it up.
+    /// Remove a shard from the cluster.
+    RemoveShard,
+    /// Abort a cutover attempt whose progress is unknown and whose statements are still buffered.
     Recover,
-    /// Propose its end, for the epoch of this catalog alone: a later one may have other orders.
+    /// Propose ending the job, at this catalog's epoch only: a later epoch may have another goal.
     End,
-    /// Drop the copies that do not serve, and then forget the job.
+    /// Drop the shadow tables, then remove the job from the catalog.
     CleanUp,
 }
 
-impl Duty {
-    /// At a time in milliseconds since 1970.
-    pub fn of(job: &Reshard, now_ms: u64) -> Duty {
+impl JobAction {
+    /// Returns the action at `now_ms`, in milliseconds since the Unix epoch.
+    pub fn of(job: &Reshard, now_ms: u64) -> JobAction {
         match job.phase {
-            _ if is_to_end(job, now_ms) => Duty::End,
-            ReshardPhase::Held | ReshardPhase::HeldBack(_) => Duty::Recover,
-            ReshardPhase::Ending(_) => Duty::CleanUp,
-            ReshardPhase::Copying if !job.asked.leaves.is_empty() => Duty::Leave,
-            ReshardPhase::Copying | ReshardPhase::Switched(_) => Duty::Work,
+            _ if should_end(job, now_ms) => JobAction::End,
+            ReshardPhase::Buffering | ReshardPhase::RollbackBuffering(_) => JobAction::Recover,
+            ReshardPhase::Cleanup(_) => JobAction::CleanUp,
+            ReshardPhase::Copying if !job.spec.leaves.is_empty() => JobAction::RemoveShard,
+            ReshardPhase::Copying | ReshardPhase::CutOver(_) => JobAction::Work,
         }
     }
 }
 
-/// True if its goal is that the other copies serve.
-pub fn aims_at_switch(job: &Reshard) -> bool {
-    match job.phase.is_switched() {
-        true => job.asked.goal == Goal::SwitchedBack,
-        false => job.asked.goal == Goal::Switched,
+/// True if the job's goal requires a cutover, forward or back.
+pub fn wants_cutover(job: &Reshard) -> bool {
+    match job.phase.is_cut_over() {
+        true => job.spec.goal == Goal::RolledBack,
+        false => job.spec.goal == Goal::CutOver,
     }
 }
 
-/// What is ordered, or its time is over. What cannot even begin can end.
-pub(crate) fn is_to_end(job: &Reshard, now_ms: u64) -> bool {
-    let way_back_ms = job.asked.limits.way_back_s.saturating_mul(1_000);
+/// True if the job was told to end or its rollback window has expired. A job that cannot start can still end.
+pub(crate) fn should_end(job: &Reshard, now_ms: u64) -> bool {
+    let way_back_ms = job.spec.limits.rollback_window_s.saturating_mul(1_000);
     match job.phase {
-        ReshardPhase::Copying => job.asked.goal == Goal::Ended,
-        ReshardPhase::Switched(at) => match job.asked.goal {
-            Goal::Ended => true,
-            Goal::SwitchedBack => false,
-            Goal::Ready | Goal::Switched => now_ms.saturating_sub(at) >= way_back_ms,
+        ReshardPhase::Copying => job.spec.goal == Goal::Finished,
+        ReshardPhase::CutOver(at) => match job.spec.goal {
+            Goal::Finished => true,
+            Goal::RolledBack => false,
+            Goal::Ready | Goal::CutOver => now_ms.saturating_sub(at) >= way_back_ms,
         },
         _ => false,
     }

@@ -1,37 +1,36 @@
-//! How the copies of a table on one shard get the names again that they had before a switch began, however
-//! far it came.
+//! Computes the renames that restore a table's names on one shard, however far a cutover attempt got.
 
-/// A name that a copy can have.
+/// One of the three names involved in a table's cutover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Name {
-    /// The table's own, under which statements find it.
+pub enum CutoverName {
+    /// The table's own name, which statements use.
     Own,
-    /// That of the serving copy, once it has made room.
+    /// The name of the serving table after it is renamed away.
     Away,
-    /// That of the next copy, until it serves.
-    Next,
+    /// The name of the shadow table until it is renamed in.
+    Shadow,
 }
 
-/// Which of the names a shard has.
+/// Which of the names exist on a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Names {
-    /// See [`Name::Own`].
+pub struct ExistingNames {
+    /// See [`CutoverName::Own`].
     pub own: bool,
-    /// See [`Name::Away`].
+    /// See [`CutoverName::Away`].
     pub away: bool,
-    /// See [`Name::Next`].
-    pub next: bool,
+    /// See [`CutoverName::Shadow`].
+    pub shadow: bool,
 }
 
-/// The pairs of one RENAME, from and to; none if all is as it was. The shard `gives` its serving copy away in
-/// the switch, `gets` a next one, or both.
-pub fn put_back(there: Names, gives: bool, gets: bool) -> &'static [(Name, Name)] {
-    use Name::{Away, Next, Own};
+/// Returns the (from, to) pairs of one `RENAME TABLE`; empty if nothing was renamed. In the cutover the shard
+/// `gives` up a serving table, `gets` a new one, or both.
+pub fn revert_renames(there: ExistingNames, gives: bool, gets: bool) -> &'static [(CutoverName, CutoverName)] {
+    use CutoverName::{Away, Shadow, Own};
     match gives {
-        true if there.away && there.own => &[(Own, Next), (Away, Own)],
+        true if there.away && there.own => &[(Own, Shadow), (Away, Own)],
         true if there.away => &[(Away, Own)],
-        // Where nothing serves, the next copy has no business under the table's name.
-        false if gets && there.own && !there.next => &[(Own, Next)],
+        // The shard had no serving table, so the table with that name is the shadow table.
+        false if gets && there.own && !there.shadow => &[(Own, Shadow)],
         _ => &[],
     }
 }

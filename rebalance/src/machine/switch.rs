@@ -1,63 +1,63 @@
-//! One attempt to switch: the tables are held, their copies change names, and the catalog says so. Whatever
-//! goes wrong before that last step is undone, and nothing after it.
+//! The state machine of one cutover attempt: buffer statements, rename the tables, and commit to the catalog.
+//! A failure before the commit is reverted; nothing is reverted after it.
 //!
-//! A proposal to which no answer came may still arrive, at any time. So those that end a hold are bound to
-//! an epoch: a late one must not end the hold of a later attempt, whose copies have each other's names.
+//! A proposal without a reply may still arrive at any time. So the proposals that end buffering are bound to
+//! an epoch: a late one must not end the buffering of a later attempt that has already swapped the tables.
 
-use crate::Trouble;
+use crate::ReshardError;
 use catalog::{Catalog, JobId, Rejected, Reshard, ReshardStep};
 use meta_client::MetaError;
 
-/// How often a step is proposed while changes of other things come first.
+/// Limit on the retries of a proposal that keeps losing to other catalog changes.
 const TRIES_MAX: u32 = 100;
 
-/// What is done while statements wait.
+/// A step that runs while statements are buffered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// Every proxy works by this epoch or a later one, and no statement or transaction uses the tables.
+    /// Wait until every proxy has reached this epoch and no statement or transaction uses the tables.
     Drain(u64),
-    /// Proxies that are registered no more can do nothing on the shards.
+    /// Cut deregistered proxies off from the shards.
     Fence,
-    /// The serving copies give up the tables' names.
+    /// Rename the serving tables away.
     RenameAway,
-    /// The next copies get the last changes.
+    /// Apply the final changes to the shadow tables.
     CatchUp,
-    /// The next copies take the names.
+    /// Rename the shadow tables into place.
     RenameIn,
 }
 
-/// What the driver is to do; all but the last have a [`Reply`].
+/// An instruction to the driver; all except `End` expect a [`Reply`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Task {
-    /// Ask the metadata service; the reply is given once the catalog at hand shows what the service has said.
+    /// Submit a proposal, and reply once the local catalog reflects the metadata service's decision.
     Propose {
-        /// For what.
+        /// The proposed step.
         step: ReshardStep,
-        /// The only epoch at which it may happen.
+        /// If set, the only epoch at which the step may be applied.
         epoch: Option<u64>,
     },
-    /// Do this, for no longer than statements may wait.
+    /// Run a stage, within the time that statements may be buffered.
     Run(Stage),
-    /// End all work of the attempt on the shards.
-    LetGo {
-        /// Copies may have other names, and must [get theirs back](super::put_back()).
-        put_back: bool,
+    /// Stop all of the attempt's work on the shards.
+    Abort {
+        /// True if tables may have been renamed and need [`revert_renames`](super::revert_renames).
+        needs_revert: bool,
     },
     /// The attempt is over.
-    End(SwitchVerdict),
+    End(CutoverVerdict),
 }
 
-/// What became of a [`Task`].
+/// The result of a [`Task`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// It is done.
+    /// The task succeeded.
     Done,
-    /// The catalog is at another epoch. That can be the work of this very proposal, if it was sent twice.
+    /// The catalog is at another epoch, possibly because this very proposal was delivered twice.
     Stale,
-    /// A proposal was refused; of other work, a part may be done.
-    Failed(Trouble),
-    /// A proposal may have happened, or happen yet.
-    Unknown(Trouble),
+    /// A proposal was refused, or another task failed and may be partly done.
+    Failed(ReshardError),
+    /// A proposal may have been applied, or may be applied later.
+    Unknown(ReshardError),
 }
 
 impl From<MetaError> for Reply {
@@ -70,72 +70,72 @@ impl From<MetaError> for Reply {
     }
 }
 
-/// How an attempt has ended.
+/// The outcome of a cutover attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SwitchVerdict {
-    /// The other copies serve.
-    Switched,
-    /// All is as before, and statements go on.
-    GivenUp(Trouble),
-    /// The tables may be held still: the job goes on by what the catalog says.
-    Interrupted(Trouble),
+pub enum CutoverVerdict {
+    /// The former shadow tables now serve.
+    Committed,
+    /// Nothing has changed, and statements run again.
+    Aborted(ReshardError),
+    /// Statements may still be buffered; the job continues from its state in the catalog.
+    Interrupted(ReshardError),
 }
 
 #[derive(Debug, Clone)]
 enum State {
-    Holding,
+    Buffering,
     Running(Stage),
-    Switching {
+    Committing {
         tries: u32,
     },
-    /// Whether the last step has happened is not known, and nothing may be done before it is.
-    Asking,
-    LettingGo(Trouble),
+    /// The outcome of the commit is unknown, and nothing may be done until it is known.
+    Resolving,
+    Aborting(ReshardError),
     Releasing {
-        why: Trouble,
+        why: ReshardError,
         tries: u32,
     },
 }
 
-/// An attempt on its way.
+/// A cutover attempt in progress.
 #[derive(Debug, Clone)]
-pub struct Switch {
+pub struct CutoverMachine {
     job: JobId,
     driver: u64,
-    /// The new copies served when it began.
-    goes_back: bool,
-    /// No copy changes its name for a shard that leaves.
-    has_copies: bool,
+    /// True if the new tables were serving when the attempt began.
+    is_rollback: bool,
+    /// False for a shard removal, which renames no tables.
+    has_shadow_tables: bool,
     state: State,
 }
 
-impl Switch {
-    /// Begins one for a job whose next copies are complete.
-    pub fn begin(id: JobId, job: &Reshard) -> (Switch, Task) {
-        let (step, epoch) = (ReshardStep::Hold, None);
+impl CutoverMachine {
+    /// Starts an attempt for a job whose shadow tables are complete.
+    pub fn begin(id: JobId, job: &Reshard) -> (CutoverMachine, Task) {
+        let (step, epoch) = (ReshardStep::StartBuffering, None);
         let task = Task::Propose { step, epoch };
-        (Self::of(id, job, State::Holding), task)
+        (Self::of(id, job, State::Buffering), task)
     }
 
-    /// Gives up the one that has left the tables of a job held.
-    pub fn recover(id: JobId, job: &Reshard) -> (Switch, Task) {
-        let why = Trouble::new("an attempt to switch was interrupted");
-        let task = Task::LetGo { put_back: true };
-        (Self::of(id, job, State::LettingGo(why)), task)
+    /// Aborts the attempt that left the job's statements buffered.
+    pub fn recover(id: JobId, job: &Reshard) -> (CutoverMachine, Task) {
+        let why = ReshardError::new("a cutover attempt was interrupted");
+        let task = Task::Abort { needs_revert: true };
+        (Self::of(id, job, State::Aborting(why)), task)
     }
 
-    fn of(id: JobId, job: &Reshard, state: State) -> Switch {
-        Switch {
+    fn of(id: JobId, job: &Reshard, state: State) -> CutoverMachine {
+        CutoverMachine {
             job: id,
             driver: job.driver,
-            goes_back: job.phase.is_switched(),
-            has_copies: job.asked.leaves.is_empty(),
+            is_rollback: job.phase.is_cut_over(),
+            has_shadow_tables: job.spec.leaves.is_empty(),
             state,
         }
     }
 
-    /// The task behind the one that has this reply, by the newest catalog at hand and the time in
-    /// milliseconds since 1970.
+    /// Returns the next task, given the previous task's reply, the latest local catalog and the time in
+    /// milliseconds since the Unix epoch.
     pub fn next(&mut self, reply: Reply, catalog: &Catalog, now_ms: u64) -> Task {
         use Reply::{Done, Failed, Stale, Unknown};
         let job = catalog
@@ -143,44 +143,44 @@ impl Switch {
             .get(&self.job)
             .filter(|j| j.driver == self.driver);
         let Some(job) = job else {
-            return interrupted(Trouble::new("another proxy has taken the job over"));
+            return interrupted(ReshardError::new("another proxy has taken over the job"));
         };
-        let has_switched = job.phase.is_switched() != self.goes_back;
+        let has_committed = job.phase.is_cut_over() != self.is_rollback;
         let at = (&**job, catalog.epoch);
         match (self.state.clone(), reply) {
-            (State::Switching { .. } | State::Asking, _) if has_switched => {
-                Task::End(SwitchVerdict::Switched)
+            (State::Committing { .. } | State::Resolving, _) if has_committed => {
+                Task::End(CutoverVerdict::Committed)
             }
-            (State::Holding, Done) => self.run(Stage::Drain(catalog.epoch)),
-            (State::Running(stage), Done) => match self.behind(stage) {
+            (State::Buffering, Done) => self.run(Stage::Drain(catalog.epoch)),
+            (State::Running(stage), Done) => match self.stage_after(stage) {
                 Some(next) => self.run(next),
-                None => self.switch(at, now_ms, 0),
+                None => self.commit(at, now_ms, 0),
             },
             (State::Running(Stage::Drain(_) | Stage::Fence), Failed(why)) => {
-                self.let_go(why, false)
+                self.abort(why, false)
             }
-            (State::Running(_) | State::Switching { .. }, Failed(why)) => self.let_go(why, true),
-            (State::Switching { tries }, Stale) if tries < TRIES_MAX => {
-                self.switch(at, now_ms, tries)
+            (State::Running(_) | State::Committing { .. }, Failed(why)) => self.abort(why, true),
+            (State::Committing { tries }, Stale) if tries < TRIES_MAX => {
+                self.commit(at, now_ms, tries)
             }
-            (State::Switching { .. }, _) | (State::Asking, Unknown(_)) => self.ask(),
-            (State::Asking, Done) => self.let_go(
-                Trouble::new("the metadata service did not take the last step"),
+            (State::Committing { .. }, _) | (State::Resolving, Unknown(_)) => self.resolve(),
+            (State::Resolving, Done) => self.abort(
+                ReshardError::new("the metadata service did not commit the cutover"),
                 true,
             ),
-            (State::LettingGo(why), Done) => self.release(at, why, 0),
-            (State::Releasing { why, .. }, Done) => Task::End(SwitchVerdict::GivenUp(why)),
+            (State::Aborting(why), Done) => self.release(at, why, 0),
+            (State::Releasing { why, .. }, Done) => Task::End(CutoverVerdict::Aborted(why)),
             (State::Releasing { why, tries }, Stale) if tries < TRIES_MAX => {
                 self.release(at, why, tries)
             }
             (_, Failed(why) | Unknown(why)) => interrupted(why),
-            (_, Stale) => interrupted(Trouble::new("others keep changing the catalog")),
+            (_, Stale) => interrupted(ReshardError::new("too many concurrent catalog changes")),
         }
     }
 
-    fn behind(&self, stage: Stage) -> Option<Stage> {
+    fn stage_after(&self, stage: Stage) -> Option<Stage> {
         match stage {
-            Stage::Drain(_) => self.has_copies.then_some(Stage::Fence),
+            Stage::Drain(_) => self.has_shadow_tables.then_some(Stage::Fence),
             Stage::Fence => Some(Stage::RenameAway),
             Stage::RenameAway => Some(Stage::CatchUp),
             Stage::CatchUp => Some(Stage::RenameIn),
@@ -193,41 +193,41 @@ impl Switch {
         Task::Run(stage)
     }
 
-    fn switch(&mut self, (job, epoch): (&Reshard, u64), at_ms: u64, tries: u32) -> Task {
-        // With the epoch, no switch follows a pause that was acknowledged.
-        if job.asked.limits.paused {
-            return self.let_go(Trouble::new("it was paused before the last step"), true);
+    fn commit(&mut self, (job, epoch): (&Reshard, u64), at_ms: u64, tries: u32) -> Task {
+        // The commit is bound to the epoch, so no cutover follows an acknowledged pause.
+        if job.spec.limits.paused {
+            return self.abort(ReshardError::new("the job was paused before the cutover was committed"), true);
         }
-        self.state = State::Switching { tries: tries + 1 };
-        let (step, epoch) = (ReshardStep::Switch { at_ms }, Some(epoch));
+        self.state = State::Committing { tries: tries + 1 };
+        let (step, epoch) = (ReshardStep::Cutover { at_ms }, Some(epoch));
         Task::Propose { step, epoch }
     }
 
-    /// By a change that changes nothing: a last step that is still on its way finds another epoch behind it.
-    fn ask(&mut self) -> Task {
-        self.state = State::Asking;
+    /// Proposes a no-op that advances the epoch, so that a commit still in flight becomes stale.
+    fn resolve(&mut self) -> Task {
+        self.state = State::Resolving;
         let (by, instead_of) = (self.driver, self.driver);
-        let (step, epoch) = (ReshardStep::Drive { by, instead_of }, None);
+        let (step, epoch) = (ReshardStep::TakeOver { by, instead_of }, None);
         Task::Propose { step, epoch }
     }
 
-    fn let_go(&mut self, why: Trouble, has_renamed: bool) -> Task {
-        self.state = State::LettingGo(why);
-        let put_back = has_renamed && self.has_copies;
-        Task::LetGo { put_back }
+    fn abort(&mut self, why: ReshardError, has_renamed: bool) -> Task {
+        self.state = State::Aborting(why);
+        let needs_revert = has_renamed && self.has_shadow_tables;
+        Task::Abort { needs_revert }
     }
 
-    fn release(&mut self, (job, epoch): (&Reshard, u64), why: Trouble, tries: u32) -> Task {
-        if !job.phase.is_held() {
-            return Task::End(SwitchVerdict::GivenUp(why));
+    fn release(&mut self, (job, epoch): (&Reshard, u64), why: ReshardError, tries: u32) -> Task {
+        if !job.phase.is_buffering() {
+            return Task::End(CutoverVerdict::Aborted(why));
         }
         let tries = tries + 1;
         self.state = State::Releasing { why, tries };
-        let (step, epoch) = (ReshardStep::Release, Some(epoch));
+        let (step, epoch) = (ReshardStep::StopBuffering, Some(epoch));
         Task::Propose { step, epoch }
     }
 }
 
-fn interrupted(why: Trouble) -> Task {
-    Task::End(SwitchVerdict::Interrupted(why))
+fn interrupted(why: ReshardError) -> Task {
+    Task::End(CutoverVerdict::Interrupted(why))
 }

@@ -1,56 +1,57 @@
-//! What a proxy does for the job, a request at a time: the counterpart of `rebalance/src/{job,attempt}.rs`.
+//! Models a proxy that drives the job, one request at a time: the counterpart of `rebalance/src/job.rs` and
+//! `rebalance/src/attempt.rs`.
 
 use crate::Bug;
-use crate::luck::Fate;
+use crate::luck::Delivery;
 use crate::service::Proposal;
 use crate::shards::{Rename, SHARDS};
 use crate::world::{Late, Proxy, World};
 use catalog::ReshardStep;
 use meta_client::MetaError;
-use rebalance::machine::{Duty, Name, Reply, Stage, Switch, Task, aims_at_switch, put_back};
+use rebalance::machine::{JobAction, CutoverName, Reply, Stage, CutoverMachine, Task, wants_cutover, revert_renames};
 
 pub(crate) struct Attempt {
-    switch: Switch,
+    machine: CutoverMachine,
     task: Task,
     serves_new: bool,
     conns: [u64; SHARDS],
-    /// How many requests of the task are done.
+    /// Completed requests of the current task.
     done: usize,
 }
 
-fn silence() -> MetaError {
-    MetaError::Unknown("none came".to_string())
+fn no_response() -> MetaError {
+    MetaError::Unknown("no response".to_string())
 }
 
 fn reply(is_done: bool) -> Reply {
     match is_done {
         true => Reply::Done,
-        false => Reply::Failed(silence().into()),
+        false => Reply::Failed(no_response().into()),
     }
 }
 
 impl World {
     pub(crate) fn drive(&mut self, n: usize) -> Result<(), String> {
         let Some(mut attempt) = self.proxies[n].attempt.take() else {
-            return self.do_duty(n);
+            return self.start_action(n);
         };
         let reply = match attempt.task.clone() {
             Task::Propose { step, epoch } => Some(self.propose(n, step, epoch)?),
-            Task::Run(_) if self.luck.is_bad(16) => Some(reply(false)),
+            Task::Run(_) if self.rng.fault_once_in(16) => Some(reply(false)),
             Task::Run(stage) => self.run(stage, &mut attempt),
-            Task::LetGo { put_back: true } => self.put_back(n, &mut attempt),
-            Task::LetGo { put_back: false } => Some(Reply::Done),
+            Task::Abort { needs_revert: true } => self.revert(n, &mut attempt),
+            Task::Abort { needs_revert: false } => Some(Reply::Done),
             Task::End(_) => return Ok(()),
         };
         if let Some(reply) = reply {
             let (catalog, now_ms) = (&self.proxies[n].catalog, self.service.now_ms);
-            (attempt.task, attempt.done) = (attempt.switch.next(reply, catalog, now_ms), 0);
+            (attempt.task, attempt.done) = (attempt.machine.next(reply, catalog, now_ms), 0);
         }
         self.proxies[n].attempt = Some(attempt);
         Ok(())
     }
 
-    fn do_duty(&mut self, n: usize) -> Result<(), String> {
+    fn start_action(&mut self, n: usize) -> Result<(), String> {
         let (me, id) = (self.proxies[n].incarnation, self.service.id);
         let catalog = self.proxies[n].catalog.clone();
         let Some(job) = catalog.reshards.get(&id) else {
@@ -60,33 +61,33 @@ impl World {
             let (by, instead_of) = (me, job.driver);
             let lives = |p: &Proxy| p.is_registered && p.incarnation == instead_of;
             if !self.proxies.iter().any(lives) {
-                self.propose(n, ReshardStep::Drive { by, instead_of }, None)?;
+                self.propose(n, ReshardStep::TakeOver { by, instead_of }, None)?;
             }
             return Ok(());
         }
-        // Each connection to a shard begins by asking the service for that.
-        let (may_connect, serves_new) = (self.service.is_driver(me), job.phase.is_switched());
+        // Every new shard connection first checks with the metadata service that this proxy is the driver.
+        let (may_connect, serves_new) = (self.service.is_driver(me), job.phase.is_cut_over());
         let mut conns = [0; SHARDS];
-        let (switch, task) = match Duty::of(job, self.service.now_ms) {
-            Duty::End => {
+        let (machine, task) = match JobAction::of(job, self.service.now_ms) {
+            JobAction::End => {
                 return self
-                    .propose(n, ReshardStep::End, Some(catalog.epoch))
+                    .propose(n, ReshardStep::StartCleanup, Some(catalog.epoch))
                     .map(drop);
             }
-            Duty::CleanUp if may_connect => {
+            JobAction::CleanUp if may_connect => {
                 self.shards.clean_up();
-                return self.propose(n, ReshardStep::Forget, None).map(drop);
+                return self.propose(n, ReshardStep::Remove, None).map(drop);
             }
-            Duty::Recover => Switch::recover(id, job),
-            Duty::Work if may_connect && aims_at_switch(job) && !job.asked.limits.paused => {
+            JobAction::Recover => CutoverMachine::recover(id, job),
+            JobAction::Work if may_connect && wants_cutover(job) && !job.spec.limits.paused => {
                 conns = std::array::from_fn(|shard| self.connect(shard));
                 self.shards.prepare(serves_new);
-                Switch::begin(id, job)
+                CutoverMachine::begin(id, job)
             }
             _ => return Ok(()),
         };
         self.proxies[n].attempt = Some(Attempt {
-            switch,
+            machine,
             task,
             serves_new,
             conns,
@@ -96,7 +97,7 @@ impl World {
     }
 
     fn connect(&mut self, shard: usize) -> u64 {
-        let ends_others = self.bug != Some(Bug::EndsNoConnection);
+        let ends_others = self.bug != Some(Bug::KillsNoConnection);
         self.shards.connect(shard, ends_others)
     }
 
@@ -106,10 +107,10 @@ impl World {
         step: ReshardStep,
         epoch: Option<u64>,
     ) -> Result<Reply, String> {
-        let is_last = matches!(step, ReshardStep::Switch { .. });
+        let is_last = matches!(step, ReshardStep::Cutover { .. });
         let epoch = epoch.filter(|_| match self.bug {
-            Some(Bug::UnboundRelease) => step != ReshardStep::Release,
-            Some(Bug::UnboundEnd) => step != ReshardStep::End,
+            Some(Bug::UnboundRelease) => step != ReshardStep::StopBuffering,
+            Some(Bug::UnboundEnd) => step != ReshardStep::StartCleanup,
             Some(Bug::UnboundSwitch) => !is_last,
             _ => true,
         });
@@ -119,28 +120,28 @@ impl World {
             step,
             epoch,
         };
-        let fate = self.luck.fate();
-        if matches!(fate, Fate::AnswerLost | Fate::Twice) {
+        let delivery = self.rng.delivery();
+        if matches!(delivery, Delivery::ResponseLost | Delivery::Twice) {
             drop(self.service.apply(&proposal)?);
         }
-        let answer = match fate {
-            Fate::Fine | Fate::Twice => self.service.apply(&proposal)?,
-            _ if is_last && self.bug == Some(Bug::TakesSilenceForNo) => return Ok(reply(false)),
-            Fate::RequestLost | Fate::AnswerLost => Err(silence()),
-            Fate::Late => {
+        let response = match delivery {
+            Delivery::Fine | Delivery::Twice => self.service.apply(&proposal)?,
+            _ if is_last && self.bug == Some(Bug::TakesTimeoutForRefusal) => return Ok(reply(false)),
+            Delivery::RequestLost | Delivery::ResponseLost => Err(no_response()),
+            Delivery::Late => {
                 self.late.push(Late::Proposal(proposal));
-                Err(silence())
+                Err(no_response())
             }
         };
-        let reply = answer.map_or_else(Reply::from, |()| Reply::Done);
-        // Behind a stale one, the news may not come in time.
-        if reply == Reply::Done || reply == Reply::Stale && !self.luck.is_bad(3) {
+        let reply = response.map_or_else(Reply::from, |()| Reply::Done);
+        // After a stale proposal, the catalog update may not arrive in time.
+        if reply == Reply::Done || reply == Reply::Stale && !self.rng.fault_once_in(3) {
             self.proxies[n].catalog = self.service.newest();
         }
         Ok(reply)
     }
 
-    /// A part of a stage; `None` if there is more to do, or to wait for.
+    /// Runs part of a stage; `None` if there is more to do or to wait for.
     fn run(&mut self, stage: Stage, attempt: &mut Attempt) -> Option<Reply> {
         let (shard, serves_new) = (attempt.done, attempt.serves_new);
         let pairs: &[_] = match (stage, self.bug) {
@@ -165,10 +166,10 @@ impl World {
                 return Some(reply(is_open && self.shards.catch_up(serves_new).is_some()));
             }
             (Stage::RenameAway, _) if self.shards.is_in(shard, serves_new) => {
-                &[(Name::Own, Name::Away)]
+                &[(CutoverName::Own, CutoverName::Away)]
             }
             (Stage::RenameIn, _) if self.shards.is_in(shard, !serves_new) => {
-                &[(Name::Next, Name::Own)]
+                &[(CutoverName::Shadow, CutoverName::Own)]
             }
             _ => &[],
         };
@@ -179,8 +180,8 @@ impl World {
         (attempt.done == SHARDS).then_some(Reply::Done)
     }
 
-    /// For each shard a new connection, and then a RENAME.
-    fn put_back(&mut self, n: usize, attempt: &mut Attempt) -> Option<Reply> {
+    /// Reverts the renames: on each shard a new connection, then a RENAME.
+    fn revert(&mut self, n: usize, attempt: &mut Attempt) -> Option<Reply> {
         let (shard, serves_new) = (attempt.done / 2, attempt.serves_new);
         if attempt.done.is_multiple_of(2) {
             if !self.service.is_driver(self.proxies[n].incarnation) {
@@ -190,7 +191,7 @@ impl World {
         } else {
             let [gives, gets] =
                 [serves_new, !serves_new].map(|is_new| self.shards.is_in(shard, is_new));
-            let pairs = put_back(self.shards.names(shard, serves_new), gives, gets);
+            let pairs = revert_renames(self.shards.names(shard, serves_new), gives, gets);
             if !self.rename(shard, attempt, pairs) {
                 return Some(reply(false));
             }
@@ -199,8 +200,8 @@ impl World {
         (attempt.done == 2 * SHARDS).then_some(Reply::Done)
     }
 
-    /// True if an OK has come.
-    fn rename(&mut self, shard: usize, attempt: &Attempt, pairs: &'static [(Name, Name)]) -> bool {
+    /// Sends a RENAME; returns true if an OK was received.
+    fn rename(&mut self, shard: usize, attempt: &Attempt, pairs: &'static [(CutoverName, CutoverName)]) -> bool {
         let rename = Rename {
             shard,
             conn: attempt.conns[shard],
@@ -210,12 +211,12 @@ impl World {
         if pairs.is_empty() {
             return true;
         }
-        match self.luck.fate() {
-            // A connection repeats nothing.
-            Fate::Fine | Fate::Twice => return self.shards.rename(&rename),
-            Fate::RequestLost => {}
-            Fate::AnswerLost => drop(self.shards.rename(&rename)),
-            Fate::Late => self.late.push(Late::Rename(rename)),
+        match self.rng.delivery() {
+            // A connection does not duplicate requests.
+            Delivery::Fine | Delivery::Twice => return self.shards.rename(&rename),
+            Delivery::RequestLost => {}
+            Delivery::ResponseLost => drop(self.shards.rename(&rename)),
+            Delivery::Late => self.late.push(Late::Rename(rename)),
         }
         false
     }

@@ -1,28 +1,28 @@
-//! Numbers that a seed repeats, and what they do to messages.
+//! A seeded random number generator, and the message faults that it injects.
 
-/// What becomes of a request.
+/// The outcome of sending a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Delivery {
     Fine,
     RequestLost,
-    AnswerLost,
-    /// It arrives when its sender has given up.
+    ResponseLost,
+    /// The request arrives after its sender has timed out.
     Late,
-    /// The answer is that to a second copy, which the receiver takes for a new request.
+    /// The request is duplicated, and the sender gets the response to the second copy.
     Twice,
 }
 
-pub(crate) struct Luck {
+pub(crate) struct Rng {
     state: u64,
-    /// Nothing goes wrong any more.
-    pub(crate) is_calm: bool,
+    /// True once no more faults are injected.
+    pub(crate) faults_disabled: bool,
 }
 
-impl Luck {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         let state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-        let is_calm = false;
-        Self { state, is_calm }
+        let faults_disabled = false;
+        Self { state, faults_disabled }
     }
 
     pub(crate) fn below(&mut self, n: usize) -> usize {
@@ -32,20 +32,20 @@ impl Luck {
         (self.state >> 33) as usize % n
     }
 
-    /// True once in so many times, until it is calm.
-    pub(crate) fn is_bad(&mut self, once_in: usize) -> bool {
-        !self.is_calm && self.below(once_in) == 0
+    /// True once in `once_in` calls on average, until faults are disabled.
+    pub(crate) fn fault_once_in(&mut self, once_in: usize) -> bool {
+        !self.faults_disabled && self.below(once_in) == 0
     }
 
-    pub(crate) fn fate(&mut self) -> Fate {
-        use Fate::{AnswerLost, Fine, Late, RequestLost, Twice};
-        match self.is_bad(4) {
-            true => [RequestLost, AnswerLost, Late, Late, Twice][self.below(5)],
+    pub(crate) fn delivery(&mut self) -> Delivery {
+        use Delivery::{ResponseLost, Fine, Late, RequestLost, Twice};
+        match self.fault_once_in(4) {
+            true => [RequestLost, ResponseLost, Late, Late, Twice][self.below(5)],
             false => Fine,
         }
     }
 
-    /// One of those that wait, if there is one.
+    /// Removes a random element, if there is one.
     pub(crate) fn take<T>(&mut self, waiting: &mut Vec<T>) -> Option<T> {
         (!waiting.is_empty()).then(|| waiting.swap_remove(self.below(waiting.len())))
     }

@@ -1,6 +1,6 @@
-//! Redistributions over model shards, with the real catalog and the real [`rebalance::machine`], while
-//! applications write, a DBA changes their mind, proxies freeze and are fenced, and messages are lost,
-//! doubled or late. `SHARDWRIGHT_SEEDS=10000` runs more; a seed that fails is printed, and
+//! Simulates resharding on model shards with the real catalog and the real [`rebalance::machine`], while
+//! applications write, a DBA changes the goal, proxies freeze and are fenced, and messages are lost,
+//! duplicated or delayed. `SHARDWRIGHT_SEEDS=10000` runs more seeds; a failing seed is printed, and
 //! `SHARDWRIGHT_SEED=n` runs it alone.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -12,52 +12,52 @@ mod world;
 
 use catalog::ReshardStep;
 use catalog::reshard::{Goal, ReshardLimits};
-use rebalance::machine::aims_at_switch;
+use rebalance::machine::wants_cutover;
 use world::World;
 
-/// Steps with faults, and those without in which everything must come to its end.
-const STORM_STEPS: u32 = 1_500;
-const CALM_STEPS: u32 = 3_000;
+/// Steps with faults, and fault-free steps within which the job must finish.
+const FAULT_STEPS: u32 = 1_500;
+const RECOVERY_STEPS: u32 = 3_000;
 
-/// A rule of the protocol that is left out.
+/// A protocol rule that is deliberately violated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Bug {
-    /// These steps may happen at any epoch.
+    /// These steps are not bound to an epoch.
     UnboundRelease,
     UnboundSwitch,
     UnboundEnd,
-    /// A last step without an answer has not happened.
-    TakesSilenceForNo,
-    /// These stages do nothing.
+    /// A commit without a reply is assumed to have failed.
+    TakesTimeoutForRefusal,
+    /// These stages are skipped.
     NoDrain,
     NoFence,
     NoCatchUp,
-    /// Who puts copies back leaves the connection of the attempt alone.
-    EndsNoConnection,
+    /// Reverting the renames does not kill the attempt's connection.
+    KillsNoConnection,
 }
 
-/// Gives how often the tables have switched.
+/// Runs one seed and returns the number of cutovers.
 fn run(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
     let mut world = World::new(seed, bug);
-    for _ in 0..STORM_STEPS {
-        world.disturb()?;
+    for _ in 0..FAULT_STEPS {
+        world.inject_fault()?;
         world.step()?;
     }
-    world.calm_down();
-    world.order(ReshardStep::Limit(ReshardLimits::default()))?;
+    world.stop_faults();
+    world.admin_command(ReshardStep::SetLimits(ReshardLimits::default()))?;
     let is_at_goal = |w: &World| {
         let job = w.service.job();
-        job.is_none_or(|job| !job.phase.is_held() && !aims_at_switch(&job))
+        job.is_none_or(|job| !job.phase.is_buffering() && !wants_cutover(&job))
     };
-    until(&mut world, is_at_goal, "it does not reach its goal")?;
-    world.order(ReshardStep::Aim(Goal::Ended))?;
-    until(&mut world, |w| w.service.job().is_none(), "it does not end")?;
+    until(&mut world, is_at_goal, "the job does not reach its goal")?;
+    world.admin_command(ReshardStep::SetGoal(Goal::Finished))?;
+    until(&mut world, |w| w.service.job().is_none(), "the job does not end")?;
     world.check_end()?;
     Ok(world.service.switches)
 }
 
 fn until(world: &mut World, is_there: impl Fn(&World) -> bool, or: &str) -> Result<(), String> {
-    for _ in 0..CALM_STEPS {
+    for _ in 0..RECOVERY_STEPS {
         if is_there(world) {
             return Ok(());
         }
@@ -71,12 +71,12 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn no_row_is_lost_and_every_job_ends_whatever_happens() {
+fn no_row_is_lost_and_every_job_ends_despite_faults() {
     let seeds = match number("SHARDWRIGHT_SEED") {
         Some(one) => one..one + 1,
         None => 0..number("SHARDWRIGHT_SEEDS").unwrap_or(1000),
     };
-    // Seeds in which the tables never switched, once, and more often.
+    // Counts the seeds with no cutover, one, and more.
     let mut ends = [0; 3];
     for seed in seeds.clone() {
         match run(seed, None) {
@@ -88,19 +88,19 @@ fn no_row_is_lost_and_every_job_ends_whatever_happens() {
     assert!(ends.iter().all(|n| *n >= all / 20), "{ends:?}");
 }
 
-/// The simulation would notice: each rule of the protocol left out breaks it.
+/// Violating any one protocol rule must make the simulation fail.
 #[test]
-fn it_finds_planted_faults() {
+fn the_simulation_detects_planted_bugs() {
     use Bug::*;
     for bug in [
         UnboundRelease,
         UnboundSwitch,
         UnboundEnd,
-        TakesSilenceForNo,
+        TakesTimeoutForRefusal,
         NoDrain,
         NoFence,
         NoCatchUp,
-        EndsNoConnection,
+        KillsNoConnection,
     ] {
         let found = (0..5000).find(|seed| run(*seed, Some(bug)).is_err());
         assert!(found.is_some(), "{bug:?}");

@@ -1,19 +1,19 @@
-//! The metadata service: the real catalog, with every epoch that it has had.
+//! Models the metadata service: the real catalog, with its history of epochs.
 
-use catalog::reshard::{Goal, Moved, NewReshard, ReshardLimits};
+use catalog::reshard::{Goal, TableMove, NewReshard, ReshardLimits};
 use catalog::{
     Catalog, Command, JobId, Placement, Rejected, Reshard, ReshardStep, ShardId, Table,
     TableDefinition, TableId, TableName,
 };
 use meta_client::MetaError;
-use rebalance::machine::Duty;
+use rebalance::machine::JobAction;
 use std::sync::Arc;
 
-/// The table's place in the catalog stands for which of its copies serve.
+/// The table's placement in the catalog indicates which layout serves.
 const OLD: Placement = Placement::Single(ShardId(1));
 const NEW: Placement = Placement::Single(ShardId(2));
 
-/// True if the new copies serve by a catalog.
+/// True if the new layout serves according to `catalog`.
 pub(crate) fn serves_new(catalog: &Catalog) -> bool {
     catalog.tables.values().all(|t| t.placement == NEW)
 }
@@ -51,10 +51,10 @@ impl Service {
         Arc::make_mut(&mut catalog.tables).insert(table.name.clone(), Arc::new(table.clone()));
         let start = Command::StartReshard(NewReshard {
             text: "move".into(),
-            tables: vec![Moved::new(&table, NEW, None)],
+            tables: vec![TableMove::new(&table, NEW, None)],
             joins: Vec::new(),
             leaves: Vec::new(),
-            goal: Goal::Switched,
+            goal: Goal::CutOver,
             limits,
         });
         let catalog = catalog.apply(&start).unwrap();
@@ -78,14 +78,15 @@ impl Service {
         self.job().is_some_and(|job| job.driver == incarnation)
     }
 
-    /// A change of something else.
+    /// Advances the epoch, as an unrelated change would.
     pub(crate) fn next_epoch(&mut self) {
         let mut next = Catalog::clone(&self.newest());
         next.epoch += 1;
         self.catalogs.push(Arc::new(next));
     }
 
-    /// The answer to a proposal; the outer error is an order that was acknowledged and then not obeyed.
+    /// Applies a proposal and returns the reply. The outer error reports an admin command that was
+    /// acknowledged but not obeyed.
     pub(crate) fn apply(&mut self, p: &Proposal) -> Result<Result<(), MetaError>, String> {
         let (catalog, before) = (self.newest(), self.job());
         let now = catalog.epoch;
@@ -99,14 +100,14 @@ impl Service {
         }
         let before = before.unwrap();
         match p.step {
-            ReshardStep::Switch { .. } if before.asked.limits.paused => {
-                return Err("it has switched while it was paused".to_string());
+            ReshardStep::Cutover { .. } if before.spec.limits.paused => {
+                return Err("the job cut over while it was paused".to_string());
             }
-            ReshardStep::Switch { .. } => self.switches += 1,
-            ReshardStep::End
-                if !matches!(Duty::of(&before, self.now_ms), Duty::End | Duty::CleanUp) =>
+            ReshardStep::Cutover { .. } => self.switches += 1,
+            ReshardStep::StartCleanup
+                if !matches!(JobAction::of(&before, self.now_ms), JobAction::End | JobAction::CleanUp) =>
             {
-                return Err(format!("it ends while its goal is {:?}", before.asked.goal));
+                return Err(format!("the job ended while its goal was {:?}", before.spec.goal));
             }
             _ => {}
         }

@@ -1,27 +1,27 @@
-//! Shards as far as the switch is concerned: copies of one table under their names, and the one connection
-//! that may rename them. What real servers do is in `tests/it/reshard/trapped.rs`.
+//! Models the shards for cutover: one table's serving and shadow tables by name, and the one connection that
+//! may rename them. `tests/it/reshard/trapped.rs` tests real servers.
 
-use crate::luck::Luck;
-use rebalance::machine::{Name, Names};
+use crate::luck::Rng;
+use rebalance::machine::{CutoverName, ExistingNames};
 use std::collections::BTreeMap;
 
 pub(crate) const SHARDS: usize = 3;
 pub(crate) const KEYS: usize = 6;
 
-/// A name on a shard.
+/// A table name on a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Slot {
     Own,
-    /// Of the new copy if true, while it does not serve.
+    /// The name of a table while it is not serving; true for the new layout.
     Spare(bool),
 }
 
 impl Slot {
-    fn of(name: Name, serves_new: bool) -> Slot {
+    fn of(name: CutoverName, serves_new: bool) -> Slot {
         match name {
-            Name::Own => Slot::Own,
-            Name::Away => Slot::Spare(serves_new),
-            Name::Next => Slot::Spare(!serves_new),
+            CutoverName::Own => Slot::Own,
+            CutoverName::Away => Slot::Spare(serves_new),
+            CutoverName::Shadow => Slot::Spare(!serves_new),
         }
     }
 }
@@ -29,29 +29,29 @@ impl Slot {
 /// Values by key.
 type Rows = BTreeMap<usize, u64>;
 
-/// A RENAME on its way.
+/// A RENAME in flight.
 #[derive(Debug, Clone)]
 pub(crate) struct Rename {
     pub(crate) shard: usize,
     pub(crate) conn: u64,
     pub(crate) serves_new: bool,
-    pub(crate) pairs: &'static [(Name, Name)],
+    pub(crate) pairs: &'static [(CutoverName, CutoverName)],
 }
 
 pub(crate) struct Shards {
     copies: [BTreeMap<Slot, Rows>; SHARDS],
-    /// Connections below this one have been ended.
+    /// Connections with lower ids have been killed.
     oldest_conn: [u64; SHARDS],
     last_conn: u64,
-    /// The shard of each key in the old copies, and in the new ones.
+    /// The shard of each key, in the old and in the new layout.
     places: [[usize; KEYS]; 2],
 }
 
 impl Shards {
-    pub(crate) fn new(luck: &mut Luck) -> Self {
+    pub(crate) fn new(rng: &mut Rng) -> Self {
         let mut layout = || {
-            let (first, count) = (luck.below(SHARDS), 1 + luck.below(SHARDS));
-            std::array::from_fn(|_| (first + luck.below(count)) % SHARDS)
+            let (first, count) = (rng.below(SHARDS), 1 + rng.below(SHARDS));
+            std::array::from_fn(|_| (first + rng.below(count)) % SHARDS)
         };
         let mut shards = Self {
             copies: Default::default(),
@@ -70,12 +70,12 @@ impl Shards {
         self.places[usize::from(is_new)][key]
     }
 
-    /// True if the shard is to have one of the new copies, or of the old ones.
+    /// True if the shard has a table in the given layout.
     pub(crate) fn is_in(&self, shard: usize, is_new: bool) -> bool {
         self.places[usize::from(is_new)].contains(&shard)
     }
 
-    /// The row as statements find it.
+    /// Returns the row as statements see it.
     pub(crate) fn row(&mut self, shard: usize, key: usize) -> Option<&mut u64> {
         self.copies[shard].get_mut(&Slot::Own)?.get_mut(&key)
     }
@@ -92,16 +92,16 @@ impl Shards {
         conn >= self.oldest_conn[shard]
     }
 
-    pub(crate) fn names(&self, shard: usize, serves_new: bool) -> Names {
+    pub(crate) fn names(&self, shard: usize, serves_new: bool) -> ExistingNames {
         let has = |name| self.copies[shard].contains_key(&Slot::of(name, serves_new));
-        Names {
-            own: has(Name::Own),
-            away: has(Name::Away),
-            next: has(Name::Next),
+        ExistingNames {
+            own: has(CutoverName::Own),
+            away: has(CutoverName::Away),
+            shadow: has(CutoverName::Shadow),
         }
     }
 
-    /// All pairs or none; true if it is done.
+    /// Applies all pairs or none; returns true on success.
     pub(crate) fn rename(&mut self, r: &Rename) -> bool {
         let mut copies = self.copies[r.shard].clone();
         let is_valid = r.pairs.iter().all(|(from, to)| {
@@ -115,23 +115,24 @@ impl Shards {
         is_done
     }
 
-    /// Makes the next copies that are missing.
+    /// Creates the missing shadow tables.
     pub(crate) fn prepare(&mut self, serves_new: bool) {
         for shard in self.places[usize::from(!serves_new)] {
-            let next = Slot::of(Name::Next, serves_new);
+            let next = Slot::of(CutoverName::Shadow, serves_new);
             self.copies[shard].entry(next).or_default();
         }
     }
 
-    /// The next copies get the rows of those that were renamed away; `None` if one is not there.
+    /// Copies the rows of the renamed-away tables into the shadow tables; `None` if a table or row is
+    /// missing.
     pub(crate) fn catch_up(&mut self, serves_new: bool) -> Option<()> {
         for key in 0..KEYS {
             let (from, to) = (self.place(key, serves_new), self.place(key, !serves_new));
             let value = *self.copies[from]
-                .get(&Slot::of(Name::Away, serves_new))?
+                .get(&Slot::of(CutoverName::Away, serves_new))?
                 .get(&key)?;
             self.copies[to]
-                .get_mut(&Slot::of(Name::Next, serves_new))?
+                .get_mut(&Slot::of(CutoverName::Shadow, serves_new))?
                 .insert(key, value);
         }
         Some(())
@@ -143,7 +144,7 @@ impl Shards {
         }
     }
 
-    /// How many rows there are, under whatever name.
+    /// Counts the rows under all names.
     pub(crate) fn rows(&self) -> usize {
         self.copies
             .iter()

@@ -1,18 +1,19 @@
-//! Proxies with their statements, the DBA, the faults, and what must hold at every step.
+//! The simulated cluster: proxies and their statements, the DBA, faults, and the invariants checked at every
+//! step.
 
 use crate::Bug;
 use crate::driver::Attempt;
-use crate::luck::Luck;
+use crate::luck::Rng;
 use crate::service::{Proposal, Service, serves_new};
 use crate::shards::{KEYS, Rename, Shards};
 use catalog::reshard::{Goal, ReshardLimits};
 use catalog::{Catalog, ReshardStep};
 use std::sync::Arc;
 
-/// With those that are fenced and still run.
+/// Includes fenced proxies that are still running.
 const PROXIES_MAX: usize = 4;
 
-/// An update that is planned, and has not reached its shard.
+/// An update that is planned but has not reached its shard.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Statement {
     key: usize,
@@ -22,7 +23,7 @@ pub(crate) struct Statement {
 
 pub(crate) struct Proxy {
     pub(crate) incarnation: u64,
-    /// The newest that it has heard of.
+    /// The latest catalog that the proxy has received.
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) is_registered: bool,
     pub(crate) has_account: bool,
@@ -31,35 +32,35 @@ pub(crate) struct Proxy {
     pub(crate) attempt: Option<Attempt>,
 }
 
-/// A request whose sender has given up.
+/// A request whose sender has timed out.
 pub(crate) enum Late {
     Proposal(Proposal),
     Rename(Rename),
 }
 
 pub(crate) struct World {
-    pub(crate) luck: Luck,
+    pub(crate) rng: Rng,
     pub(crate) bug: Option<Bug>,
     pub(crate) service: Service,
     pub(crate) shards: Shards,
     pub(crate) proxies: Vec<Proxy>,
     pub(crate) late: Vec<Late>,
     last_incarnation: u64,
-    /// The last value of each row that a client has had an OK for.
+    /// The last acknowledged value of each row.
     acknowledged: [u64; KEYS],
 }
 
 impl World {
     pub(crate) fn new(seed: u64, bug: Option<Bug>) -> Self {
-        let mut luck = Luck::new(seed);
+        let mut rng = Rng::new(seed);
         let limits = ReshardLimits {
-            way_back_s: [20, 3600][luck.below(2)],
+            rollback_window_s: [20, 3600][rng.below(2)],
             ..ReshardLimits::default()
         };
         let mut world = Self {
             service: Service::new(limits),
-            shards: Shards::new(&mut luck),
-            luck,
+            shards: Shards::new(&mut rng),
+            rng,
             bug,
             proxies: Vec::new(),
             late: Vec::new(),
@@ -83,8 +84,8 @@ impl World {
         });
     }
 
-    /// Of the DBA; one that the phase does not allow is refused.
-    pub(crate) fn order(&mut self, step: ReshardStep) -> Result<(), String> {
+    /// Submits an admin command; the catalog refuses one that the phase does not allow.
+    pub(crate) fn admin_command(&mut self, step: ReshardStep) -> Result<(), String> {
         let (driver, epoch) = (0, None);
         self.service
             .apply(&Proposal {
@@ -95,35 +96,35 @@ impl World {
             .map(drop)
     }
 
-    /// Perhaps a fault or an order.
-    pub(crate) fn disturb(&mut self) -> Result<(), String> {
-        let n = self.luck.below(self.proxies.len());
-        match self.luck.below(400) {
+    /// Randomly injects a fault or an admin command.
+    pub(crate) fn inject_fault(&mut self) -> Result<(), String> {
+        let n = self.rng.below(self.proxies.len());
+        match self.rng.below(400) {
             0..2 => self.proxies[n].is_frozen = true,
             2..10 => self.proxies[n].is_frozen = false,
             10..16 if self.proxies[n].is_frozen && self.proxies[n].is_registered => self.replace(n),
             16..20 => self.service.next_epoch(),
             20..26 => {
-                use Goal::{Ended, Ready, Switched, SwitchedBack};
-                let goals = [Ready, Switched, Switched, SwitchedBack, SwitchedBack];
-                let goal = goals[self.luck.below(goals.len())];
-                let goal = if self.luck.is_bad(30) { Ended } else { goal };
-                self.order(ReshardStep::Aim(goal))?;
+                use Goal::{Finished, Ready, CutOver, RolledBack};
+                let goals = [Ready, CutOver, CutOver, RolledBack, RolledBack];
+                let goal = goals[self.rng.below(goals.len())];
+                let goal = if self.rng.fault_once_in(30) { Finished } else { goal };
+                self.admin_command(ReshardStep::SetGoal(goal))?;
             }
             26..30 => {
                 let Some(job) = self.service.job() else {
                     return Ok(());
                 };
-                let mut limits = job.asked.limits.clone();
-                limits.paused = self.luck.is_bad(4);
-                self.order(ReshardStep::Limit(limits))?;
+                let mut limits = job.spec.limits.clone();
+                limits.paused = self.rng.fault_once_in(4);
+                self.admin_command(ReshardStep::SetLimits(limits))?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    /// A proxy loses its registration, and does not know it. Another one starts.
+    /// Deregisters a proxy without its knowledge, and starts another.
     fn replace(&mut self, n: usize) {
         self.proxies[n].is_registered = false;
         if self.proxies.len() == PROXIES_MAX {
@@ -133,30 +134,30 @@ impl World {
         self.start_proxy();
     }
 
-    pub(crate) fn calm_down(&mut self) {
-        self.luck.is_calm = true;
+    pub(crate) fn stop_faults(&mut self) {
+        self.rng.faults_disabled = true;
         self.proxies.retain(|p| p.is_registered);
         self.proxies.iter_mut().for_each(|p| p.is_frozen = false);
     }
 
-    /// One thing happens, in a tenth of a second.
+    /// Simulates one event and advances the clock by 100 ms.
     pub(crate) fn step(&mut self) -> Result<(), String> {
         self.service.now_ms += 100;
-        let n = self.luck.below(self.proxies.len());
-        match self.luck.below(64) {
+        let n = self.rng.below(self.proxies.len());
+        match self.rng.below(64) {
             0 => self.deliver_late(),
             _ if self.proxies[n].is_frozen => Ok(()),
             1..12 => {
-                self.hear_news(n);
+                self.receive_catalog(n);
                 Ok(())
             }
-            12..32 => self.go_on_with_statement(n),
+            12..32 => self.step_statement(n),
             _ => self.drive(n),
         }
     }
 
     fn deliver_late(&mut self) -> Result<(), String> {
-        match self.luck.take(&mut self.late) {
+        match self.rng.take(&mut self.late) {
             Some(Late::Proposal(p)) => drop(self.service.apply(&p)?),
             Some(Late::Rename(r)) => drop(self.shards.rename(&r)),
             None => {}
@@ -164,21 +165,21 @@ impl World {
         Ok(())
     }
 
-    /// Of a later catalog, which need not be the newest.
-    fn hear_news(&mut self, n: usize) {
+    /// Delivers a later catalog, not necessarily the latest.
+    fn receive_catalog(&mut self, n: usize) {
         let (all, proxy) = (&self.service.catalogs, &mut self.proxies[n]);
         let later = &all[all.partition_point(|c| c.epoch <= proxy.catalog.epoch)..];
         if !later.is_empty() {
-            proxy.catalog = later[self.luck.below(later.len())].clone();
+            proxy.catalog = later[self.rng.below(later.len())].clone();
         }
     }
 
-    /// Plans an update, or runs the one that is planned: it must find the last acknowledged value.
-    fn go_on_with_statement(&mut self, n: usize) -> Result<(), String> {
+    /// Plans an update, or runs the planned one, which must find the last acknowledged value.
+    fn step_statement(&mut self, n: usize) -> Result<(), String> {
         let proxy = &mut self.proxies[n];
         let Some(statement) = proxy.statement.take() else {
-            let (catalog, key) = (&proxy.catalog, self.luck.below(KEYS));
-            let is_held = catalog.reshards.values().any(|job| job.phase.is_held());
+            let (catalog, key) = (&proxy.catalog, self.rng.below(KEYS));
+            let is_held = catalog.reshards.values().any(|job| job.phase.is_buffering());
             proxy.statement = (!is_held).then(|| Statement {
                 key,
                 shard: self.shards.place(key, serves_new(catalog)),
@@ -197,7 +198,7 @@ impl World {
         Ok(())
     }
 
-    /// Each row is there once, where the catalog says, and stays so whatever arrives yet.
+    /// Checks that each row exists exactly once, where the catalog says, even after all late requests arrive.
     pub(crate) fn check_end(&mut self) -> Result<(), String> {
         while !self.late.is_empty() {
             self.deliver_late()?;

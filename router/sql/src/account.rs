@@ -1,27 +1,27 @@
-//! CREATE, ALTER and DROP USER, GRANT, REVOKE and SET PASSWORD, as far as the catalog's users can follow
-//! them. What they cannot follow is said by name; no message repeats a password.
+//! Parser for CREATE, ALTER and DROP USER, GRANT, REVOKE and SET PASSWORD, limited to the features that the
+//! catalog's users have. An unsupported feature is reported by name. No message contains a password.
 
 use crate::cursor::Cursor;
 use crate::lexer::{Op, TokenKind};
 
 mod privileges;
-pub use privileges::Granted;
+pub use privileges::GrantedPrivileges;
 
-/// A user as a statement names it.
+/// A user as written in a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedUser {
-    /// The name; `None` for CURRENT_USER.
+    /// The user name; `None` for CURRENT_USER.
     pub name: Option<String>,
-    /// The host, if one stands there.
+    /// The host part, if present.
     pub host: Option<String>,
 }
 
-/// What a password is given as.
+/// A password in the form that the statement gives.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Secret {
-    /// Itself.
+    /// The plaintext password.
     Password(String),
-    /// What a server keeps of it for mysql_native_password.
+    /// The mysql_native_password hash.
     Hash(String),
 }
 
@@ -31,7 +31,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// A statement about users.
+/// An account management statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccountStatement {
     /// CREATE USER.
@@ -56,30 +56,30 @@ pub enum AccountStatement {
         if_exists: bool,
     },
     /// GRANT, or REVOKE.
-    Rights {
+    Privileges {
         /// REVOKE.
         revoke: bool,
-        /// What.
-        granted: Granted,
-        /// The database; `*` stands for all, `None` for the current one.
+        /// The privileges to grant or revoke.
+        granted: GrantedPrivileges,
+        /// The database: `*` for all databases, `None` for the current one.
         database: Option<String>,
         /// The users.
         users: Vec<NamedUser>,
     },
     /// REVOKE ALL PRIVILEGES, GRANT OPTION FROM users.
     RevokeAll(Vec<NamedUser>),
-    /// One of these with something that the catalog's users do not have.
+    /// An account management statement that uses the named unsupported feature.
     Unsupported(&'static str),
 }
 
 impl AccountStatement {
-    /// Users that it names.
+    /// Returns the users that the statement names.
     pub fn users(&self) -> Vec<&NamedUser> {
         match self {
             Self::Create { users, .. } | Self::Password { users, .. } => {
                 users.iter().map(|(user, _)| user).collect()
             }
-            Self::Drop { users, .. } | Self::Rights { users, .. } | Self::RevokeAll(users) => {
+            Self::Drop { users, .. } | Self::Privileges { users, .. } | Self::RevokeAll(users) => {
                 users.iter().collect()
             }
             Self::Unsupported(_) => Vec::new(),
@@ -87,24 +87,24 @@ impl AccountStatement {
     }
 }
 
-/// Stops reading: what is not supported.
-type Read<T> = Result<T, &'static str>;
+/// A parse result whose error names the unsupported feature.
+type ParseResult<T> = Result<T, &'static str>;
 
 const SYNTAX: &str = "this syntax";
 const ROLES: &str = "roles";
-const OPTIONS: &str = "options of users other than IDENTIFIED BY";
+const OPTIONS: &str = "account options other than IDENTIFIED BY";
 
-/// Reads a statement about users; `None` for any other.
+/// Parses an account management statement; returns `None` for other statements.
 pub fn parse(c: Cursor<'_>) -> Option<AccountStatement> {
     let mut at = c;
-    let read = match at.eat_one(&[
+    let statement = match at.eat_one(&[
         "CREATE", "ALTER", "DROP", "RENAME", "GRANT", "REVOKE", "SET",
     ])? {
         "SET" if at.eat("PASSWORD") => set_password(&mut at),
         "SET" if at.is_word("ROLE") || at.is_word("DEFAULT") => Err(ROLES),
         "SET" => return None,
-        "GRANT" => rights(&mut at, false),
-        "REVOKE" => rights(&mut at, true),
+        "GRANT" => grant_or_revoke(&mut at, false),
+        "REVOKE" => grant_or_revoke(&mut at, true),
         verb => {
             let or_replace = at.eat_all(&["OR", "REPLACE"]);
             match at.eat_one(&["USER", "ROLE"])? {
@@ -114,10 +114,10 @@ pub fn parse(c: Cursor<'_>) -> Option<AccountStatement> {
             }
         }
     };
-    Some(read.unwrap_or_else(AccountStatement::Unsupported))
+    Some(statement.unwrap_or_else(AccountStatement::Unsupported))
 }
 
-fn ended<T>(c: &mut Cursor<'_>, value: T, otherwise: &'static str) -> Read<T> {
+fn finish<T>(c: &mut Cursor<'_>, value: T, otherwise: &'static str) -> ParseResult<T> {
     c.eat_op(Op::Semicolon);
     if c.at_end() {
         Ok(value)
@@ -126,44 +126,44 @@ fn ended<T>(c: &mut Cursor<'_>, value: T, otherwise: &'static str) -> Read<T> {
     }
 }
 
-fn users(c: &mut Cursor<'_>, verb: &str) -> Read<AccountStatement> {
+fn users(c: &mut Cursor<'_>, verb: &str) -> ParseResult<AccountStatement> {
     match verb {
         "CREATE" => {
             let if_not_exists = c.eat_all(&["IF", "NOT", "EXISTS"]);
-            let users = with_secrets(c)?;
-            let read = AccountStatement::Create {
+            let users = users_with_passwords(c)?;
+            let statement = AccountStatement::Create {
                 users,
                 if_not_exists,
             };
-            ended(c, read, OPTIONS)
+            finish(c, statement, OPTIONS)
         }
         "ALTER" => {
             let if_exists = c.eat_all(&["IF", "EXISTS"]);
-            let users = with_secrets(c)?;
-            ended(c, AccountStatement::Password { users, if_exists }, OPTIONS)
+            let users = users_with_passwords(c)?;
+            finish(c, AccountStatement::Password { users, if_exists }, OPTIONS)
         }
         "DROP" => {
             let if_exists = c.eat_all(&["IF", "EXISTS"]);
-            let users = list(c)?;
-            ended(c, AccountStatement::Drop { users, if_exists }, SYNTAX)
+            let users = user_list(c)?;
+            finish(c, AccountStatement::Drop { users, if_exists }, SYNTAX)
         }
         _ => Err("RENAME USER"),
     }
 }
 
 /// `user [, user] ...`
-fn list(c: &mut Cursor<'_>) -> Read<Vec<NamedUser>> {
-    let mut out = vec![named(c)?];
+fn user_list(c: &mut Cursor<'_>) -> ParseResult<Vec<NamedUser>> {
+    let mut out = vec![named_user(c)?];
     while c.eat_op(Op::Comma) {
-        out.push(named(c)?);
+        out.push(named_user(c)?);
     }
     Ok(out)
 }
 
-pub(crate) fn named(c: &mut Cursor<'_>) -> Read<NamedUser> {
-    let own = c.is_word("CURRENT_USER");
+pub(crate) fn named_user(c: &mut Cursor<'_>) -> ParseResult<NamedUser> {
+    let is_current_user = c.is_word("CURRENT_USER");
     let name = c.name_or_string().ok_or(SYNTAX)?;
-    if own {
+    if is_current_user {
         c.eat_empty_parentheses();
         return Ok(NamedUser {
             name: None,
@@ -183,11 +183,11 @@ pub(crate) fn named(c: &mut Cursor<'_>) -> Read<NamedUser> {
     })
 }
 
-/// `user IDENTIFIED ... [, ...]` and what may follow without saying anything.
-fn with_secrets(c: &mut Cursor<'_>) -> Read<Vec<(NamedUser, Secret)>> {
+/// Parses `user IDENTIFIED ... [, ...]` and skips trailing options that only restate the defaults.
+fn users_with_passwords(c: &mut Cursor<'_>) -> ParseResult<Vec<(NamedUser, Secret)>> {
     let mut out = Vec::new();
     loop {
-        let user = named(c)?;
+        let user = named_user(c)?;
         if !c.eat("IDENTIFIED") {
             return Err("users without IDENTIFIED BY 'password'");
         }
@@ -204,11 +204,11 @@ fn with_secrets(c: &mut Cursor<'_>) -> Read<Vec<(NamedUser, Secret)>> {
     Ok(out)
 }
 
-/// What stands behind IDENTIFIED.
-fn secret(c: &mut Cursor<'_>) -> Read<Secret> {
+/// Parses the authentication option after IDENTIFIED.
+fn secret(c: &mut Cursor<'_>) -> ParseResult<Secret> {
     if c.eat("BY") {
         let hashed = c.eat("PASSWORD");
-        let text = c.string().ok_or("passwords that are no plain strings")?;
+        let text = c.string().ok_or("passwords that are not plain string literals")?;
         return Ok(if hashed {
             Secret::Hash(text)
         } else {
@@ -219,7 +219,7 @@ fn secret(c: &mut Cursor<'_>) -> Read<Secret> {
     let plugin = c.name_or_string().ok_or(SYNTAX)?;
     let plugins = ["mysql_native_password", "caching_sha2_password"];
     if !plugins.iter().any(|p| plugin.eq_ignore_ascii_case(p)) {
-        return Err("plugins other than mysql_native_password and caching_sha2_password");
+        return Err("authentication plugins other than mysql_native_password and caching_sha2_password");
     }
     if c.eat("BY") {
         return c.string().map(Secret::Password).ok_or(SYNTAX);
@@ -229,8 +229,8 @@ fn secret(c: &mut Cursor<'_>) -> Read<Secret> {
     value(c)
 }
 
-/// `PASSWORD('text')` or a hash.
-fn value(c: &mut Cursor<'_>) -> Read<Secret> {
+/// Parses `PASSWORD('text')` or a hash.
+fn value(c: &mut Cursor<'_>) -> ParseResult<Secret> {
     if c.eat("PASSWORD") {
         let open = c.eat_op(Op::LParen);
         let text = c.string().filter(|_| open).ok_or(SYNTAX)?;
@@ -242,11 +242,11 @@ fn value(c: &mut Cursor<'_>) -> Read<Secret> {
     c.string().map(Secret::Hash).ok_or(SYNTAX)
 }
 
-/// `SET PASSWORD [FOR user] = 'text' | PASSWORD('text')`. MariaDB takes a plain string for a hash, MySQL for
-/// the password; a hash is known by its form.
-fn set_password(c: &mut Cursor<'_>) -> Read<AccountStatement> {
+/// Parses `SET PASSWORD [FOR user] = 'text' | PASSWORD('text')`. MariaDB treats a plain string as a hash and
+/// MySQL as the password, so a hash is recognized by its format.
+fn set_password(c: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
     let user = match c.eat("FOR") {
-        true => named(c)?,
+        true => named_user(c)?,
         false => NamedUser {
             name: None,
             host: None,
@@ -259,11 +259,11 @@ fn set_password(c: &mut Cursor<'_>) -> Read<AccountStatement> {
         Secret::Hash(text) if !is_hash(&text) => Secret::Password(text),
         other => other,
     };
-    let read = AccountStatement::Password {
+    let statement = AccountStatement::Password {
         users: vec![(user, secret)],
         if_exists: false,
     };
-    ended(c, read, SYNTAX)
+    finish(c, statement, SYNTAX)
 }
 
 fn is_hash(text: &str) -> bool {
@@ -271,15 +271,15 @@ fn is_hash(text: &str) -> bool {
     hex.len() == 40 && hex.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
-/// What follows GRANT or REVOKE.
-fn rights(c: &mut Cursor<'_>, revoke: bool) -> Read<AccountStatement> {
-    let granted = privileges::read(c)?;
-    if revoke && granted == Granted::All && c.eat_op(Op::Comma) {
+/// Parses the rest of a GRANT or REVOKE statement.
+fn grant_or_revoke(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStatement> {
+    let granted = privileges::parse(c)?;
+    if revoke && granted == GrantedPrivileges::All && c.eat_op(Op::Comma) {
         if !(c.eat_all(&["GRANT", "OPTION"]) && c.eat("FROM")) {
             return Err(SYNTAX);
         }
-        let users = list(c)?;
-        return ended(c, AccountStatement::RevokeAll(users), SYNTAX);
+        let users = user_list(c)?;
+        return finish(c, AccountStatement::RevokeAll(users), SYNTAX);
     }
     if !c.eat("ON") {
         return Err(ROLES);
@@ -288,31 +288,31 @@ fn rights(c: &mut Cursor<'_>, revoke: bool) -> Read<AccountStatement> {
     if !c.eat(if revoke { "FROM" } else { "TO" }) {
         return Err(SYNTAX);
     }
-    let users = list(c)?;
+    let users = user_list(c)?;
     if c.is_word("IDENTIFIED") {
         return Err(
-            "GRANT that makes users or changes passwords: CREATE USER and ALTER USER do that",
+            "creating users or changing passwords with GRANT (use CREATE USER or ALTER USER)",
         );
     }
-    let passed_on = !revoke && c.eat_all(&["WITH", "GRANT", "OPTION"]);
-    // Whoever may do everything may grant it.
-    if passed_on && !(granted == Granted::All && database.as_deref() == Some("*")) {
+    let with_grant_option = !revoke && c.eat_all(&["WITH", "GRANT", "OPTION"]);
+    // A superuser can always grant privileges, so only there is the option accepted.
+    if with_grant_option && !(granted == GrantedPrivileges::All && database.as_deref() == Some("*")) {
         return Err("WITH GRANT OPTION other than with ALL PRIVILEGES ON *.*");
     }
-    let read = AccountStatement::Rights {
+    let statement = AccountStatement::Privileges {
         revoke,
         granted,
         database,
         users,
     };
-    ended(c, read, SYNTAX)
+    finish(c, statement, SYNTAX)
 }
 
-/// `*.*`, `database.*` or `*`.
-fn scope(c: &mut Cursor<'_>) -> Read<Option<String>> {
-    const GRAIN: &str = "rights on tables, columns and routines: rights are by database";
+/// Parses `*.*`, `database.*` or `*`.
+fn scope(c: &mut Cursor<'_>) -> ParseResult<Option<String>> {
+    const OBJECT_PRIVILEGES: &str = "privileges on tables, columns or routines";
     if c.is_word("FUNCTION") || c.is_word("PROCEDURE") || c.is_word("PACKAGE") {
-        return Err(GRAIN);
+        return Err(OBJECT_PRIVILEGES);
     }
     c.eat("TABLE");
     if c.eat_op(Op::Star) {
@@ -326,9 +326,9 @@ fn scope(c: &mut Cursor<'_>) -> Read<Option<String>> {
     }
     let database = c.name().ok_or(SYNTAX)?;
     match c.eat_op(Op::Dot) && c.eat_op(Op::Star) {
-        // GRANT reads patterns; names of the catalog are no patterns.
+        // GRANT treats the database name as a pattern; the catalog stores literal names.
         true => Ok(Some(database.replace("\\_", "_").replace("\\%", "%"))),
-        false => Err(GRAIN),
+        false => Err(OBJECT_PRIVILEGES),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a statement counts as in SHOW STATUS: `select` for Com_select.
+//! Maps a statement to its `Com_` counter in SHOW STATUS, for example `select` for `Com_select`.
 
 use crate::cursor::Cursor;
 use crate::insert::InsertSource;
@@ -6,7 +6,7 @@ use crate::lexer::{Op, TokenKind};
 use crate::statement::Statement;
 use crate::transaction::Transaction;
 
-/// What a CREATE, ALTER, DROP or RENAME is about, as counters call it.
+/// Object keywords of CREATE, ALTER, DROP and RENAME, with their spelling in counter names.
 const OBJECTS: [(&str, &str); 15] = [
     ("TABLE", "table"),
     ("TABLES", "table"),
@@ -25,8 +25,8 @@ const OBJECTS: [(&str, &str); 15] = [
     ("PACKAGE", "package"),
 ];
 
-/// Statements that are counted by their first words.
-const BY_WORDS: [(&[&str], &str); 26] = [
+/// Counters that are determined by a statement's leading keywords.
+const KEYWORD_COUNTERS: [(&[&str], &str); 26] = [
     (&["SET", "PASSWORD"], "set_password"),
     (&["SET"], "set_option"),
     (&["USE"], "change_db"),
@@ -55,8 +55,8 @@ const BY_WORDS: [(&[&str], &str); 26] = [
     (&["GET"], "get_diagnostics"),
 ];
 
-/// SHOW by the words behind it.
-const SHOWN: [(&[&str], &str); 29] = [
+/// Counters of SHOW statements, by the keywords after SHOW.
+const SHOW_COUNTERS: [(&[&str], &str); 29] = [
     (&["STATUS"], "show_status"),
     (&["VARIABLES"], "show_variables"),
     (&["TABLES"], "show_tables"),
@@ -88,8 +88,9 @@ const SHOWN: [(&[&str], &str); 29] = [
     (&["CREATE", "SCHEMA"], "show_create_db"),
 ];
 
-/// The name behind `Com_`; `None` if servers count no such statement.
-pub fn counted_as(statement: &Statement, c: Cursor<'_>) -> Option<String> {
+/// Returns the counter name without the `Com_` prefix, or `None` if servers have no counter for the
+/// statement.
+pub fn status_counter_name(statement: &Statement, c: Cursor<'_>) -> Option<String> {
     let name = match statement {
         Statement::Query => "select",
         Statement::Insert(i) => {
@@ -101,17 +102,17 @@ pub fn counted_as(statement: &Statement, c: Cursor<'_>) -> Option<String> {
                 (true, true) => "replace_select",
             }
         }
-        Statement::Update if joins(c, "SET") => "update_multi",
+        Statement::Update if has_multiple_tables(c, "SET") => "update_multi",
         Statement::Update => "update",
-        Statement::Delete if deletes_by_join(c) => "delete_multi",
+        Statement::Delete if is_multi_table_delete(c) => "delete_multi",
         Statement::Delete => "delete",
-        Statement::Transaction(t) => of_transaction(t),
-        _ => return by_words(c),
+        Statement::Transaction(t) => transaction_counter(t),
+        _ => return keyword_counter(c),
     };
     Some(name.to_string())
 }
 
-fn of_transaction(t: &Transaction) -> &'static str {
+fn transaction_counter(t: &Transaction) -> &'static str {
     match t {
         Transaction::Begin { .. } => "begin",
         Transaction::Commit(_) => "commit",
@@ -123,21 +124,21 @@ fn of_transaction(t: &Transaction) -> &'static str {
     }
 }
 
-fn by_words(mut c: Cursor<'_>) -> Option<String> {
+fn keyword_counter(mut c: Cursor<'_>) -> Option<String> {
     if c.eat("SHOW") {
-        return shown(c);
+        return show_counter(c);
     }
     if c.eat_one(&["DESCRIBE", "DESC"]).is_some() {
         return Some("show_fields".to_string());
     }
     let verb = ["CREATE", "ALTER", "DROP", "RENAME"];
     let Some(verb) = verb.into_iter().find(|v| c.is_word(v)) else {
-        return first_of(&BY_WORDS, c);
+        return first_match(&KEYWORD_COUNTERS, c);
     };
-    if let Some(other) = first_of(&BY_WORDS, c) {
+    if let Some(other) = first_match(&KEYWORD_COUNTERS, c) {
         return Some(other);
     }
-    // OR REPLACE, TEMPORARY, UNIQUE, DEFINER = ... stand between.
+    // Skip OR REPLACE, TEMPORARY, UNIQUE, DEFINER = ... up to the object keyword.
     let mut temporary = "";
     while !c.at_end() {
         if c.is_word("TEMPORARY") {
@@ -151,12 +152,12 @@ fn by_words(mut c: Cursor<'_>) -> Option<String> {
     None
 }
 
-fn shown(mut c: Cursor<'_>) -> Option<String> {
+fn show_counter(mut c: Cursor<'_>) -> Option<String> {
     while c
         .eat_one(&["FULL", "EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"])
         .is_some()
     {}
-    if let Some(known) = first_of(&SHOWN, c) {
+    if let Some(known) = first_match(&SHOW_COUNTERS, c) {
         return Some(known);
     }
     if !c.eat("CREATE") {
@@ -166,14 +167,14 @@ fn shown(mut c: Cursor<'_>) -> Option<String> {
     object.map(|(_, object)| format!("show_create_{object}"))
 }
 
-fn first_of(list: &[(&[&str], &str)], c: Cursor<'_>) -> Option<String> {
+fn first_match(list: &[(&[&str], &str)], c: Cursor<'_>) -> Option<String> {
     let begins = |words: &[&str]| words.iter().enumerate().all(|(n, w)| c.is_word_at(n, w));
     let found = list.iter().find(|(words, _)| begins(words));
     found.map(|(_, name)| name.to_string())
 }
 
-/// True if several tables stand before a word.
-fn joins(mut c: Cursor<'_>, end: &str) -> bool {
+/// True if more than one table is listed before the keyword `end`.
+fn has_multiple_tables(mut c: Cursor<'_>, end: &str) -> bool {
     while !c.at_end() && !c.is_word(end) {
         if c.is_op(Op::Comma) || c.is_word("JOIN") || c.is_word("STRAIGHT_JOIN") {
             return true;
@@ -186,7 +187,7 @@ fn joins(mut c: Cursor<'_>, end: &str) -> bool {
     false
 }
 
-fn deletes_by_join(mut c: Cursor<'_>) -> bool {
+fn is_multi_table_delete(mut c: Cursor<'_>) -> bool {
     c.next();
     while c
         .eat_one(&["LOW_PRIORITY", "QUICK", "IGNORE", "HISTORY"])
@@ -213,11 +214,11 @@ mod tests {
         let (text, mode) = (sql.as_bytes(), LexMode::default());
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         let statement = classify(text, &lexed, mode);
-        counted_as(&statement, Cursor::new(text, &lexed.tokens, mode))
+        status_counter_name(&statement, Cursor::new(text, &lexed.tokens, mode))
     }
 
     #[test]
-    fn names_are_those_of_servers() {
+    fn counter_names_match_the_servers() {
         for (sql, name) in [
             ("(SELECT 1)", "select"),
             ("WITH c AS (SELECT 1) SELECT * FROM c", "select"),

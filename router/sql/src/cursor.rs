@@ -1,11 +1,11 @@
-//! A cursor over tokens for our own small parsers.
+//! A token cursor for the hand-written parsers.
 
 use crate::ident::{ObjectName, name_of, spelling_of};
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::string_of;
 use crate::mode::LexMode;
 
-/// Reads tokens from the front; nothing is consumed unless a method says so.
+/// A position in a token list. Methods consume tokens only where their documentation says so.
 #[derive(Debug, Clone, Copy)]
 pub struct Cursor<'a> {
     /// The statement's text.
@@ -13,12 +13,12 @@ pub struct Cursor<'a> {
     tokens: &'a [Token],
     /// Index of the next token.
     pub index: usize,
-    /// How strings are read.
+    /// The mode used to unescape string literals.
     pub mode: LexMode,
 }
 
 impl<'a> Cursor<'a> {
-    /// A cursor at the first token.
+    /// Creates a cursor at the first token.
     pub fn new(text: &'a [u8], tokens: &'a [Token], mode: LexMode) -> Self {
         Self {
             text,
@@ -28,42 +28,42 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// A cursor over the same tokens at another index.
+    /// Returns a cursor over the same tokens at `index`.
     pub fn at(&self, index: usize) -> Self {
         Self { index, ..*self }
     }
 
-    /// The next token.
+    /// Returns the next token.
     pub fn peek(&self) -> Option<Token> {
         self.tokens.get(self.index).copied()
     }
 
-    /// The token `n` places on.
+    /// Returns the token `n` positions ahead.
     pub fn peek_at(&self, n: usize) -> Option<Token> {
         self.tokens.get(self.index + n).copied()
     }
 
-    /// Takes the next token.
-    #[allow(clippy::should_implement_trait)] // it is Copy and never iterated over
+    /// Consumes the next token.
+    #[allow(clippy::should_implement_trait)] // `Cursor` is `Copy` and is never iterated over
     pub fn next(&mut self) -> Option<Token> {
         let t = self.peek()?;
         self.index += 1;
         Some(t)
     }
 
-    /// True at the end, or at a last semicolon.
+    /// True if no tokens remain other than semicolons.
     pub fn at_end(&self) -> bool {
         self.tokens[self.index.min(self.tokens.len())..]
             .iter()
             .all(|t| t.kind == TokenKind::Op(Op::Semicolon))
     }
 
-    /// Byte position of the next token, or the end of the text.
+    /// Byte offset of the next token, or the length of the text at the end.
     pub fn position(&self) -> usize {
         self.peek().map_or(self.text.len(), |t| t.start as usize)
     }
 
-    /// Byte position behind the last token taken.
+    /// Byte offset just past the last consumed token.
     pub fn end_of_last(&self) -> usize {
         match self.index.checked_sub(1).and_then(|i| self.tokens.get(i)) {
             Some(t) => t.end as usize,
@@ -76,76 +76,76 @@ impl<'a> Cursor<'a> {
         &self.text[t.range()]
     }
 
-    /// True if the token `n` places on is this word without quotes, in any case.
+    /// True if the token `n` positions ahead is the unquoted `word`, ignoring case.
     pub fn is_word_at(&self, n: usize, word: &str) -> bool {
         let is_it = |t: Token| {
             t.kind == TokenKind::Word && self.bytes(t).eq_ignore_ascii_case(word.as_bytes())
         };
-        // Behind a dot every word is a name: `t.returning`.
+        // After a dot, every word is an identifier: `t.returning`.
         let before = (self.index + n).checked_sub(1);
         self.peek_at(n).is_some_and(is_it) && !before.is_some_and(|i| self.at(i).is_op(Op::Dot))
     }
 
-    /// True if the next token is this word.
+    /// True if the next token is `word`.
     pub fn is_word(&self, word: &str) -> bool {
         self.is_word_at(0, word)
     }
 
-    /// Takes the word if it comes next.
+    /// Consumes `word` if it is next.
     pub fn eat(&mut self, word: &str) -> bool {
-        let yes = self.is_word(word);
-        self.index += usize::from(yes);
-        yes
+        let matched = self.is_word(word);
+        self.index += usize::from(matched);
+        matched
     }
 
-    /// Takes these words if they come next, all or none.
+    /// Consumes the sequence `words` if all of it is next; otherwise consumes nothing.
     pub fn eat_all(&mut self, words: &[&str]) -> bool {
-        let yes = words.iter().enumerate().all(|(i, w)| self.is_word_at(i, w));
-        if yes {
+        let matched = words.iter().enumerate().all(|(i, w)| self.is_word_at(i, w));
+        if matched {
             self.index += words.len();
         }
-        yes
+        matched
     }
 
-    /// Takes one of these words; which one.
+    /// Consumes the next token if it is one of `words`, and returns the match.
     pub fn eat_one<'w>(&mut self, words: &[&'w str]) -> Option<&'w str> {
         words.iter().copied().find(|w| self.eat(w))
     }
 
-    /// True if the next token is this operator.
+    /// True if the next token is `op`.
     pub fn is_op(&self, op: Op) -> bool {
         self.peek().is_some_and(|t| t.kind == TokenKind::Op(op))
     }
 
-    /// Takes the operator if it comes next.
+    /// Consumes `op` if it is next.
     pub fn eat_op(&mut self, op: Op) -> bool {
-        let yes = self.is_op(op);
-        self.index += usize::from(yes);
-        yes
+        let matched = self.is_op(op);
+        self.index += usize::from(matched);
+        matched
     }
 
-    /// Takes a name.
+    /// Consumes an identifier, case-folded if the servers fold names.
     pub fn name(&mut self) -> Option<String> {
         let name = name_of(self.text, self.peek()?)?;
         self.index += 1;
         Some(name)
     }
 
-    /// Takes a name as it is written ([`spelling_of`]).
+    /// Consumes an identifier, preserving its case ([`spelling_of`]).
     pub fn spelling(&mut self) -> Option<String> {
         let name = spelling_of(self.text, self.peek()?)?;
         self.index += 1;
         Some(name)
     }
 
-    /// Takes the name of a trigger, whose case counts where that of its database does not.
+    /// Consumes a trigger name, which is case-sensitive even where its database name is not.
     pub(crate) fn trigger_name(&mut self) -> Option<ObjectName> {
         let database = self.object_name()?.database;
         let name = self.at(self.index - 1).spelling()?;
         Some(ObjectName { database, name })
     }
 
-    /// Takes `name` or `database.name`.
+    /// Consumes `name` or `database.name`.
     pub fn object_name(&mut self) -> Option<ObjectName> {
         let first = self.name()?;
         if self.is_op(Op::Dot) {
@@ -161,19 +161,19 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Takes a string literal.
+    /// Consumes a string literal.
     pub fn string(&mut self) -> Option<String> {
         let s = string_of(self.text, self.peek()?, self.mode)?;
         self.index += 1;
         Some(s)
     }
 
-    /// Takes a name as it is written, or a string.
+    /// Consumes an identifier (preserving its case) or a string literal.
     pub fn name_or_string(&mut self) -> Option<String> {
         self.spelling().or_else(|| self.string())
     }
 
-    /// Takes `( name, name, ... )`. On failure the cursor is at the offending token.
+    /// Consumes `( name, name, ... )`. On failure the cursor is at the offending token.
     pub fn name_list(&mut self) -> Option<Vec<String>> {
         self.eat_op(Op::LParen).then_some(())?;
         let mut names = vec![self.spelling()?];
@@ -183,23 +183,23 @@ impl<'a> Cursor<'a> {
         self.eat_op(Op::RParen).then_some(names)
     }
 
-    /// Takes `()` if it comes next.
+    /// Consumes `()` if it is next.
     pub(crate) fn eat_empty_parentheses(&mut self) -> bool {
-        let yes = self.is_op(Op::LParen) && self.at(self.index + 1).is_op(Op::RParen);
-        self.index += 2 * usize::from(yes);
-        yes
+        let matched = self.is_op(Op::LParen) && self.at(self.index + 1).is_op(Op::RParen);
+        self.index += 2 * usize::from(matched);
+        matched
     }
 
-    /// Takes the column list of a key and skips whatever follows each name (length, direction). Only for
-    /// text that a server parses too.
+    /// Consumes the column list of a key, skipping prefix lengths and sort directions. The syntax is not
+    /// validated, so use this only for statements that a server also parses.
     pub(crate) fn key_columns(&mut self) -> Option<Vec<String>> {
         let list = self.names_with_lengths()?;
         list.into_iter().map(|(name, _)| name).collect()
     }
 
-    /// The same of an index: a name with a length, of which it has a prefix only, is left out, and so is an
-    /// expression.
-    pub(crate) fn whole_columns(&mut self) -> Option<Vec<String>> {
+    /// Consumes the column list of an index and returns the fully indexed columns, omitting column prefixes
+    /// and expressions.
+    pub(crate) fn fully_indexed_columns(&mut self) -> Option<Vec<String>> {
         let list = self.names_with_lengths()?.into_iter();
         let whole = list.filter(|(_, has_length)| !has_length);
         Some(whole.filter_map(|(name, _)| name).collect())
@@ -232,7 +232,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Takes a group in parentheses, which comes next.
+    /// Consumes the parenthesized group that starts at the next token.
     pub fn skip_group(&mut self) -> Option<()> {
         let mut depth = 0usize;
         loop {
@@ -247,7 +247,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The rest of the tokens.
+    /// Returns the remaining tokens.
     pub fn rest(&self) -> &'a [Token] {
         &self.tokens[self.index.min(self.tokens.len())..]
     }

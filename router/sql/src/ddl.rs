@@ -1,4 +1,4 @@
-//! Statements that change structure, read from tokens as far as the catalog needs them.
+//! DDL parser. Extracts only what the catalog needs from the tokens.
 
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
@@ -31,7 +31,7 @@ pub enum Ddl {
         table: ObjectName,
         /// IF EXISTS.
         if_exists: bool,
-        /// What it changes, as far as the catalog cares.
+        /// The actions, in as much detail as the catalog needs.
         actions: Vec<AlterAction>,
     },
     /// RENAME TABLE a TO b, ...
@@ -49,23 +49,23 @@ pub enum Ddl {
         table: ObjectName,
         /// UNIQUE.
         unique: bool,
-        /// Columns that the index has whole.
+        /// The fully indexed columns (no prefixes or expressions).
         columns: Vec<String>,
     },
     /// DROP INDEX.
     DropIndex(ObjectName),
-    /// CREATE DATABASE, with the text for shards and an optional default shard.
+    /// CREATE DATABASE, with an optional default shard.
     CreateDatabase {
-        /// The name.
+        /// The database name.
         name: String,
         /// IF NOT EXISTS.
         if_not_exists: bool,
-        /// DEFAULT SHARD clause: its bytes and the shard.
+        /// The DEFAULT SHARD clause: its byte range and the shard name.
         shard: Option<(Range<usize>, String)>,
     },
     /// DROP DATABASE.
     DropDatabase {
-        /// The name.
+        /// The database name.
         name: String,
         /// IF EXISTS.
         if_exists: bool,
@@ -96,7 +96,7 @@ pub enum Ddl {
     Maintain(Vec<ObjectName>),
 }
 
-/// CREATE TABLE, as far as the catalog needs it.
+/// The parts of CREATE TABLE that the catalog needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTable {
     /// The table.
@@ -107,19 +107,20 @@ pub struct CreateTable {
     pub if_not_exists: bool,
     /// OR REPLACE.
     pub or_replace: bool,
-    /// LIKE this table.
+    /// The source table of CREATE TABLE ... LIKE.
     pub like: Option<ObjectName>,
-    /// Token index of the query that its rows come from, parentheses included.
+    /// Token index of the query in CREATE TABLE ... SELECT, including any opening parentheses.
     pub query: Option<usize>,
-    /// The rule in SHARD BY or in the COMMENT.
+    /// The sharding rule from the SHARD BY clause or the table comment.
     pub rule: Option<Rule>,
-    /// Bytes of the SHARD BY clause, which the shards must not see.
+    /// Byte range of the SHARD BY clause, which must not be sent to the shards.
     pub clause: Option<Range<usize>>,
-    /// Its foreign keys.
+    /// The table's foreign keys.
     pub foreign_keys: Vec<ForeignKeyClause>,
 }
 
-/// Reads a DDL statement; `None` if it is none. A broken clause of ours is an error.
+/// Parses a DDL statement; returns `None` for other statements, and an error for a malformed Shardwright
+/// clause.
 pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     let mut at = c;
     if at.eat("CREATE") {
@@ -138,7 +139,7 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         at.eat("TABLE");
         let table = at.object_name()?;
         eat_wait(&mut at)?;
-        return Some(whole(at, Ddl::Truncate(table)));
+        return Some(expect_end(at, Ddl::Truncate(table)));
     }
     if at
         .eat_one(&["ANALYZE", "OPTIMIZE", "CHECK", "REPAIR", "CHECKSUM"])
@@ -151,7 +152,7 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     None
 }
 
-/// `a, b.c`, up to whatever follows.
+/// Consumes a comma-separated list of object names, such as `a, b.c`.
 pub(crate) fn object_list(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
     let mut out = vec![c.object_name()?];
     while c.eat_op(Op::Comma) {
@@ -200,7 +201,7 @@ fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     None
 }
 
-/// What stands between CREATE and the kind: a definer can have the name of a kind.
+/// Skips the options between CREATE and the object type, since a definer can be named like an object type.
 fn skip_options(c: &mut Cursor<'_>) {
     loop {
         if c.eat("ALGORITHM") {
@@ -222,7 +223,7 @@ fn skip_options(c: &mut Cursor<'_>) {
     }
 }
 
-/// PACKAGE BODY name, but not a package that is called body.
+/// Consumes the BODY of `PACKAGE BODY name`, unless `body` is the name of the package.
 fn eat_body(c: &mut Cursor<'_>) {
     let mut next = *c;
     let begins = ["AS", "IS", "SQL", "COMMENT"];
@@ -288,7 +289,7 @@ fn create_index(mut c: Cursor<'_>, unique: bool) -> Option<Ddl> {
     Some(Ddl::CreateIndex {
         table,
         unique,
-        columns: c.whole_columns().unwrap_or_default(),
+        columns: c.fully_indexed_columns().unwrap_or_default(),
     })
 }
 
@@ -327,7 +328,7 @@ fn create_table(
     }
 }
 
-/// Finds the query, COMMENT and SHARD BY behind the definitions.
+/// Finds the query, COMMENT and SHARD BY after the column definitions.
 fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), ClauseError> {
     while !c.at_end() {
         let start = c.position();
@@ -336,15 +337,15 @@ fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), Clause
             out.clause = Some(start..c.end_of_last());
         } else if c.eat("COMMENT") {
             c.eat_op(Op::Eq);
-            let folds = c.peek().is_some_and(|t| t.folds);
+            let fold_case = c.peek().is_some_and(|t| t.fold_case);
             if let (Some(text), None) = (c.string(), &out.rule) {
-                out.rule = comment_rule(&text, start, folds)?;
+                out.rule = comment_rule(&text, start, fold_case)?;
             }
         } else if begins_query(*c) {
             out.query = Some(c.index);
             return Ok(());
         } else if c.is_op(Op::LParen) && c.is_word_at(1, "PARTITION") {
-            // VALUES means bounds there. Without its end, the statement is a server's to refuse.
+            // VALUES introduces partition bounds here. An unclosed list is left for the server to reject.
             c.skip_group().or_else(|| c.next().map(drop));
         } else {
             c.next();
@@ -353,7 +354,7 @@ fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), Clause
     Ok(())
 }
 
-/// True in front of a query, however many parentheses it is in.
+/// True if a query starts at the cursor, inside any number of parentheses.
 fn begins_query(mut c: Cursor<'_>) -> bool {
     while c.eat_op(Op::LParen) {}
     let is_with =
@@ -368,10 +369,10 @@ fn is_rule_text(comment: &str) -> bool {
     is_next("SHARD") && is_next("BY")
 }
 
-/// The rule in a table comment such as 'shard by hash(user_id)'.
-fn comment_rule(text: &str, at: usize, folds: bool) -> Result<Option<Rule>, ClauseError> {
+/// Parses the sharding rule in a table comment such as 'shard by hash(user_id)'.
+fn comment_rule(text: &str, at: usize, fold_case: bool) -> Result<Option<Rule>, ClauseError> {
     let mode = crate::LexMode::default();
-    let flavor = crate::Flavor::default().with_lower_case_names(folds);
+    let flavor = crate::Flavor::default().with_lower_case_names(fold_case);
     let Ok(l) = crate::Lexed::new(text.as_bytes(), mode, flavor) else {
         let expected = "a complete SHARD BY clause in the table comment";
         return match is_rule_text(text) {
@@ -401,7 +402,7 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
             if_exists,
             temporary,
         };
-        return Some(whole(c, drop));
+        return Some(expect_end(c, drop));
     }
     if temporary && !c.is_word("SEQUENCE") {
         let (at, expected) = (c.position(), "TABLE or SEQUENCE after DROP TEMPORARY");
@@ -410,7 +411,7 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
         let if_exists = c.eat_all(&["IF", "EXISTS"]);
         let name = c.name()?;
-        return Some(whole(c, Ddl::DropDatabase { name, if_exists }));
+        return Some(expect_end(c, Ddl::DropDatabase { name, if_exists }));
     }
     if c.eat_one(&["INDEX", "KEY"]).is_some() {
         c.eat_all(&["IF", "EXISTS"]);
@@ -422,7 +423,7 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         let if_exists = c.eat_all(&["IF", "EXISTS"]);
         let views = object_list(&mut c)?;
         c.eat_one(&["RESTRICT", "CASCADE"]);
-        return Some(whole(c, Ddl::DropView { views, if_exists }));
+        return Some(expect_end(c, Ddl::DropView { views, if_exists }));
     }
     let kind = c.eat_one(&[
         "PROCEDURE",
@@ -435,7 +436,7 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     c.eat_all(&["IF", "EXISTS"]);
     if kind == "TRIGGER" {
         let name = c.trigger_name()?;
-        return Some(whole(c, Ddl::Routine(name)));
+        return Some(expect_end(c, Ddl::Routine(name)));
     }
     routine_named(c, kind).map(Ok)
 }
@@ -448,10 +449,11 @@ fn routine_named(mut c: Cursor<'_>, kind: &str) -> Option<Ddl> {
     name.map(Ddl::Routine)
 }
 
-/// A statement that shards are sent in words of ours: no server sees, and refuses, what stands behind it.
-pub(crate) fn whole<T>(c: Cursor<'_>, read: T) -> Result<T, ClauseError> {
+/// Returns `parsed` if no tokens remain. Needed for statements whose original text is not sent to the shards,
+/// because no server would reject the trailing tokens.
+pub(crate) fn expect_end<T>(c: Cursor<'_>, parsed: T) -> Result<T, ClauseError> {
     match c.at_end() {
-        true => Ok(read),
+        true => Ok(parsed),
         false => Err(ClauseError {
             at: c.position(),
             expected: "the end of the statement",
@@ -491,7 +493,7 @@ pub fn lock_wait_seconds(mut c: Cursor<'_>) -> Option<u32> {
     }
 }
 
-/// `WAIT n` or `NOWAIT`, or nothing; `None` for WAIT without its number.
+/// Consumes an optional `WAIT n` or `NOWAIT`; returns `None` if WAIT has no number.
 fn eat_wait(c: &mut Cursor<'_>) -> Option<()> {
     if c.eat("WAIT") {
         c.next().filter(|t| t.kind == TokenKind::Int)?;

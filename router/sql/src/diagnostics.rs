@@ -1,37 +1,37 @@
-//! GET DIAGNOSTICS, as it is written outside of routines.
+//! Parser for GET DIAGNOSTICS outside stored programs.
 
 use crate::cursor::Cursor;
 use crate::lexer::{Op, TokenKind};
 use crate::user_variable::user_variable_name;
 
-/// What is asked for, and the user variables (without @, in lower case) that get it.
+/// The requested items, each with its target user variable (lower case, without `@`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GetDiagnostics {
-    /// About the last statement as a whole.
+    /// Statement information items of the last statement.
     Statement(Vec<(String, StatementItem)>),
-    /// About one of its conditions.
+    /// Condition information items of one of its conditions.
     Condition(ConditionNumber, Vec<(String, ConditionItem)>),
 }
 
-/// Which condition, from 1.
+/// A 1-based condition number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConditionNumber {
-    /// As written.
+    /// A literal number.
     Literal(u64),
-    /// What a user variable has.
+    /// The value of a user variable.
     Variable(String),
 }
 
-/// Facts of a statement.
+/// A statement information item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementItem {
-    /// How many conditions there are.
+    /// NUMBER: the number of conditions.
     Number,
     /// ROW_COUNT().
     RowCount,
 }
 
-/// Facts of a condition.
+/// A condition information item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConditionItem {
     /// RETURNED_SQLSTATE.
@@ -42,7 +42,7 @@ pub enum ConditionItem {
     Code,
 }
 
-/// Reads `GET [CURRENT] DIAGNOSTICS ...`; `None` for what a session cannot answer.
+/// Parses `GET [CURRENT] DIAGNOSTICS ...`; returns `None` for forms that session state cannot serve.
 pub fn parse(mut c: Cursor<'_>) -> Option<GetDiagnostics> {
     if !c.eat("GET") {
         return None;
@@ -72,7 +72,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<GetDiagnostics> {
     Some(GetDiagnostics::Condition(number, list(c, &items)?))
 }
 
-/// `@a = ITEM, @b = ITEM`, up to the end.
+/// Parses `@a = ITEM, @b = ITEM` up to the end of the statement.
 fn list<T: Copy>(mut c: Cursor<'_>, items: &[(&str, T)]) -> Option<Vec<(String, T)>> {
     let mut out = Vec::new();
     loop {
@@ -101,17 +101,17 @@ mod tests {
     }
 
     #[test]
-    fn what_sessions_can_answer_is_read() {
+    fn supported_forms_are_parsed() {
         let both = vec![
             ("n".to_string(), StatementItem::Number),
             ("r".to_string(), StatementItem::RowCount),
         ];
-        let asked = p("GET CURRENT DIAGNOSTICS @N = NUMBER, @`r` = row_count;");
-        assert_eq!(asked, Some(GetDiagnostics::Statement(both)));
+        let parsed = p("GET CURRENT DIAGNOSTICS @N = NUMBER, @`r` = row_count;");
+        assert_eq!(parsed, Some(GetDiagnostics::Statement(both)));
         let number = ConditionNumber::Variable("n".into());
         let code = vec![("c".to_string(), ConditionItem::Code)];
-        let asked = p("get diagnostics condition @n @c = mysql_errno");
-        assert_eq!(asked, Some(GetDiagnostics::Condition(number, code)));
+        let parsed = p("get diagnostics condition @n @c = mysql_errno");
+        assert_eq!(parsed, Some(GetDiagnostics::Condition(number, code)));
         for sql in [
             "get diagnostics",
             "get diagnostics n = number",

@@ -1,16 +1,16 @@
-//! The text of a digest: a statement without its values, as people read it in statistics and slow logs.
+//! Digest text: a normalized statement without values, as shown in statistics and the slow log.
 //!
-//! Statements that differ in literals, white space, comments, the case of key words, or the length of a
-//! list of values have one text. No byte of a literal is in it.
+//! Statements that differ only in literals, whitespace, comments, keyword case or the length of a value list
+//! have the same digest text. It never contains any part of a literal.
 
 use crate::lexer::{Op, Token, TokenKind};
-use crate::name_case::as_kept;
+use crate::name_case::stored_name;
 
-/// Bytes after which a text ends; statements that are equal up to there count as one.
+/// Length at which digest text is truncated. Statements that are equal up to there share a digest.
 pub(crate) const DIGEST_BYTES_MAX: usize = 64 << 10;
 
-/// Words that are written in capitals, sorted. Names are left as they are where their case can matter.
-const KEY_WORDS: [&str; 70] = [
+/// Keywords that are normalized to upper case, sorted. Identifiers keep their case where it can matter.
+const KEYWORDS: [&str; 70] = [
     "ALL",
     "ALTER",
     "ANALYZE",
@@ -82,18 +82,18 @@ const KEY_WORDS: [&str; 70] = [
     "WITH",
     "XOR",
 ];
-const KEY_WORD_BYTES_MAX: usize = 12;
+const KEYWORD_BYTES_MAX: usize = 12;
 
-fn key_word(word: &[u8]) -> Option<&'static str> {
-    let mut upper = [0; KEY_WORD_BYTES_MAX];
+fn keyword(word: &[u8]) -> Option<&'static str> {
+    let mut upper = [0; KEYWORD_BYTES_MAX];
     let upper = upper.get_mut(..word.len())?;
     upper.copy_from_slice(word);
     upper.make_ascii_uppercase();
-    let found = KEY_WORDS.binary_search_by(|k| k.as_bytes().cmp(upper));
-    found.ok().map(|at| KEY_WORDS[at])
+    let found = KEYWORDS.binary_search_by(|k| k.as_bytes().cmp(upper));
+    found.ok().map(|at| KEYWORDS[at])
 }
 
-/// The text of the statement whose tokens these are, which may be longer than people want to read.
+/// Returns the digest text of a tokenized statement. The text may be too long to display in full.
 pub fn digest_text(text: &[u8], tokens: &[Token]) -> String {
     let mut out = Writer::default();
     for (i, token) in tokens.iter().enumerate() {
@@ -112,44 +112,44 @@ pub fn digest_text(text: &[u8], tokens: &[Token]) -> String {
 #[derive(Default)]
 struct Writer {
     text: String,
-    /// Parentheses that are open.
+    /// Number of open parentheses.
     depth: usize,
-    /// No space comes before the next token.
-    tight: bool,
-    /// The last token was a word that a list of arguments can follow.
+    /// Write no space before the next token.
+    no_space: bool,
+    /// The previous token was a word that an argument list can follow.
     name: bool,
 }
 
 impl Writer {
     fn put(&mut self, token: Token, bytes: &[u8]) {
         let is_name = std::mem::take(&mut self.name);
-        // A traffic rule holds for every spelling of a table.
-        let kept = |bytes| as_kept(&name(bytes), token.folds).into_owned();
+        // Fold case, so that a traffic rule matches every spelling of a table name.
+        let fold = |bytes| stored_name(&name(bytes), token.fold_case).into_owned();
         match token.kind {
             _ if token.is_literal() => self.value(),
             TokenKind::Param => self.value(),
             TokenKind::Hint => self.word("/*+ ... */"),
             TokenKind::Op(op) => self.op(op, bytes, is_name),
-            TokenKind::Word => match key_word(bytes) {
+            TokenKind::Word => match keyword(bytes) {
                 Some(word) => self.word(word),
                 None => {
-                    self.word(&kept(bytes));
+                    self.word(&fold(bytes));
                     self.name = true;
                 }
             },
-            TokenKind::QuotedName => self.word(&kept(bytes)),
+            TokenKind::QuotedName => self.word(&fold(bytes)),
             _ => self.word(&name(bytes)),
         }
     }
 
     fn word(&mut self, word: &str) {
-        if !std::mem::take(&mut self.tight) && !self.text.is_empty() {
+        if !std::mem::take(&mut self.no_space) && !self.text.is_empty() {
             self.text.push(' ');
         }
         self.text.push_str(word);
     }
 
-    /// A value; of several in a list only the first is written.
+    /// Writes a value placeholder. Further values in the same list collapse to `...`.
     fn value(&mut self) {
         if self.depth > 0 && self.text.ends_with("?,") {
             self.text.push_str(" ...");
@@ -160,35 +160,35 @@ impl Writer {
         }
     }
 
-    fn op(&mut self, op: Op, bytes: &[u8], behind_name: bool) {
+    fn op(&mut self, op: Op, bytes: &[u8], after_name: bool) {
         match op {
             Op::LParen => {
-                self.tight |= behind_name;
+                self.no_space |= after_name;
                 self.word("(");
                 self.depth += 1;
-                self.tight = true;
+                self.no_space = true;
             }
             Op::RParen => {
-                self.tight = true;
+                self.no_space = true;
                 self.word(")");
                 self.depth = self.depth.saturating_sub(1);
-                self.fold_rows();
+                self.collapse_rows();
             }
             Op::Comma | Op::Semicolon => {
-                self.tight = true;
+                self.no_space = true;
                 self.word(&name(bytes));
             }
             Op::Dot => {
-                self.tight = true;
+                self.no_space = true;
                 self.word(".");
-                self.tight = true;
+                self.no_space = true;
             }
             _ => self.word(&name(bytes)),
         }
     }
 
-    /// Of several equal rows of values only the first is written.
-    fn fold_rows(&mut self) {
+    /// Collapses repeated rows of values to the first row followed by `...`.
+    fn collapse_rows(&mut self) {
         for row in ["(?)", "(?, ...)"] {
             let Some(before) = self.text.strip_suffix(row) else {
                 continue;
@@ -204,7 +204,8 @@ impl Writer {
     }
 }
 
-/// A name as a line of text: control characters would end it, or colour a terminal.
+/// Converts a name to one line of text, replacing control characters that could end the line or color a
+/// terminal.
 fn name(bytes: &[u8]) -> String {
     let bytes = &bytes[..bytes.len().min(DIGEST_BYTES_MAX)];
     let text = String::from_utf8_lossy(bytes);
@@ -227,9 +228,9 @@ mod tests {
     }
 
     #[test]
-    fn key_words_are_sorted() {
-        assert!(KEY_WORDS.is_sorted());
-        assert!(KEY_WORDS.iter().all(|k| k.len() <= KEY_WORD_BYTES_MAX));
+    fn keywords_are_sorted() {
+        assert!(KEYWORDS.is_sorted());
+        assert!(KEYWORDS.iter().all(|k| k.len() <= KEYWORD_BYTES_MAX));
     }
 
     #[test]
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_megabyte_of_values_is_a_line_and_names_cannot_break_it() {
+    fn long_lists_collapse_and_control_characters_are_replaced() {
         let many: Vec<_> = (0..100_000).map(|n| n.to_string()).collect();
         let many = format!("SELECT a FROM t WHERE b IN ({})", many.join(","));
         assert_eq!(digest(many), "SELECT a FROM t WHERE b IN (?, ...)");

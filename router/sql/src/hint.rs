@@ -1,11 +1,11 @@
-//! SET_VAR in MySQL's optimizer hints: a variable has a value for one statement, wherever the hint stands.
+//! MySQL's SET_VAR optimizer hint, which sets a variable for the whole statement wherever the hint appears.
 
 use crate::lexer::{Token, TokenKind};
 use std::ops::Range;
 
-/// Variables that say how a server works, and not what it answers; by how their names begin or end.
-const HARMLESS_BEGINNINGS: [&str; 3] = ["optimizer_", "range_", "eq_range_"];
-const HARMLESS_ENDS: [&str; 2] = ["_buffer_size", "_table_size"];
+/// Name prefixes, suffixes and full names of variables that affect only execution, not the result.
+const HARMLESS_PREFIXES: [&str; 3] = ["optimizer_", "range_", "eq_range_"];
+const HARMLESS_SUFFIXES: [&str; 2] = ["_buffer_size", "_table_size"];
 const HARMLESS: [&str; 7] = [
     "big_tables",
     "internal_tmp_mem_storage_engine",
@@ -16,29 +16,29 @@ const HARMLESS: [&str; 7] = [
     "use_secondary_engine",
 ];
 
-/// One SET_VAR.
+/// A SET_VAR hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetVar {
-    /// In lower case, without quotes.
+    /// The variable name, unquoted and in lower case.
     pub variable: String,
-    /// Where it stands in its comment.
-    pub place: Range<usize>,
+    /// Byte range of the hint within its comment.
+    pub range: Range<usize>,
 }
 
 fn is_harmless(name: &str) -> bool {
     HARMLESS.contains(&name)
-        || HARMLESS_BEGINNINGS.iter().any(|b| name.starts_with(b))
-        || HARMLESS_ENDS.iter().any(|e| name.ends_with(e))
+        || HARMLESS_PREFIXES.iter().any(|b| name.starts_with(b))
+        || HARMLESS_SUFFIXES.iter().any(|e| name.ends_with(e))
 }
 
-/// Words, what stands in quotes, and signs.
-fn pieces(comment: &[u8]) -> Vec<Range<usize>> {
-    let is_letter = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'$' | 0x80..);
+/// Splits a hint comment into words, quoted strings and punctuation.
+fn hint_tokens(comment: &[u8]) -> Vec<Range<usize>> {
+    let is_word_byte = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'$' | 0x80..);
     let (mut out, mut at) = (Vec::new(), 0);
     while let Some((first, rest)) = comment.get(at..).and_then(<[u8]>::split_first) {
         let more = match first {
             b'\'' | b'"' | b'`' => rest.iter().position(|b| b == first).map_or(0, |n| n + 1),
-            _ if is_letter(first) => rest.iter().take_while(|b| is_letter(b)).count(),
+            _ if is_word_byte(first) => rest.iter().take_while(|b| is_word_byte(b)).count(),
             _ => 0,
         };
         if !first.is_ascii_whitespace() && *first != 0x0b {
@@ -49,21 +49,21 @@ fn pieces(comment: &[u8]) -> Vec<Range<usize>> {
     out
 }
 
-/// Those of a comment, given with its signs, that may change what a statement answers or does. Whether they
-/// are well formed is for a server to say.
+/// Returns the SET_VAR hints in `comment` (including its delimiters) that may change a statement's result or
+/// effects. Syntax checking is left to the server.
 pub fn set_vars(comment: &[u8]) -> Vec<SetVar> {
-    let pieces = pieces(comment);
-    let text = |n: usize| pieces.get(n).map_or(&[][..], |p| &comment[p.clone()]);
+    let hint_tokens = hint_tokens(comment);
+    let text = |n: usize| hint_tokens.get(n).map_or(&[][..], |p| &comment[p.clone()]);
     let (mut out, mut n) = (Vec::new(), 0);
-    while n < pieces.len() {
+    while n < hint_tokens.len() {
         if text(n).eq_ignore_ascii_case(b"SET_VAR") && text(n + 1) == b"(" {
             let name = String::from_utf8_lossy(text(n + 2)).to_ascii_lowercase();
             let variable = name.trim_matches(['`', '"']).to_string();
-            let last = (n..pieces.len()).find(|n| text(*n) == b")");
-            let last = last.unwrap_or(pieces.len() - 1);
+            let last = (n..hint_tokens.len()).find(|n| text(*n) == b")");
+            let last = last.unwrap_or(hint_tokens.len() - 1);
             if !is_harmless(&variable) {
-                let place = pieces[n].start..pieces[last].end;
-                out.push(SetVar { variable, place });
+                let range = hint_tokens[n].start..hint_tokens[last].end;
+                out.push(SetVar { variable, range });
             }
             n = last;
         }
@@ -72,9 +72,9 @@ pub fn set_vars(comment: &[u8]) -> Vec<SetVar> {
     out
 }
 
-/// True if a server follows the hints that are token `at`. It passes over those that anything but blanks
-/// parts from their word, and those behind a word that begins no query or change.
-pub fn is_followed(text: &[u8], tokens: &[Token], at: usize) -> bool {
+/// True if the server honors the hint comment at token `at`. It ignores hints that are separated from their
+/// keyword by anything but whitespace, or whose keyword does not start a query or DML statement.
+pub fn is_honored(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let (Some([earlier @ .., verb, hint]), next) = (tokens.get(..=at), tokens.get(at + 1)) else {
         return false;
     };
@@ -90,13 +90,13 @@ pub fn is_followed(text: &[u8], tokens: &[Token], at: usize) -> bool {
         && !is_function
 }
 
-/// Puts blanks in their places, and in that of the comment if it has nothing else.
+/// Overwrites `hints` with spaces, or the whole comment if no other hint remains.
 pub fn blank_out(comment: &mut [u8], hints: &[SetVar]) {
     for hint in hints {
-        comment[hint.place.clone()].fill(b' ');
+        comment[hint.range.clone()].fill(b' ');
     }
-    let signs = comment.iter().filter(|b| !b.is_ascii_whitespace());
-    if signs.eq(b"/*+*/") {
+    let non_blank = comment.iter().filter(|b| !b.is_ascii_whitespace());
+    if non_blank.eq(b"/*+*/") {
         comment.fill(b' ');
     }
 }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_that_may_change_an_answer_are_found_and_taken_out() {
+    fn hints_that_may_change_the_result_are_found_and_removed() {
         let (names, rest) = read("/*+ BKA(`set_var(`) set_var (`Time_Zone` = 'a'')') */");
         assert_eq!(names, ["time_zone"]);
         assert_eq!(rest, "/*+BKA(`set_var(`)*/");

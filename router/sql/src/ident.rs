@@ -1,19 +1,19 @@
-//! Names: unquoting, qualified names, and quoting for text that we write.
+//! Identifiers: unquoting, qualified names, and quoting for generated SQL.
 
 use crate::lexer::{Token, TokenKind};
-use crate::name_case::{folded, is_unsure_capital};
+use crate::name_case::{folded, has_ambiguous_folding};
 
-/// A name with an optional database in front.
+/// An object name, optionally qualified with a database.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ObjectName {
     /// The database, if the statement named it.
     pub database: Option<String>,
-    /// The table, view, routine, ...
+    /// The name of the table, view, routine or other object.
     pub name: String,
 }
 
 impl ObjectName {
-    /// In backticks, with the database if it has one.
+    /// Returns the name in backticks, qualified with the database if there is one.
     pub fn quoted(&self) -> String {
         match &self.database {
             Some(database) => quote_qualified(database, &self.name),
@@ -31,16 +31,16 @@ impl std::fmt::Display for ObjectName {
     }
 }
 
-/// The name that a Word or QuotedName token stands for: in lower case for servers that keep databases and
-/// tables so. Columns and functions, whose case never counts, are folded with them, so that no reader needs
-/// to know what a name is of.
+/// Returns the identifier in a `Word` or `QuotedName` token, in lower case if the servers store database and
+/// table names that way. Column and function names, which are always case-insensitive, are folded too, so
+/// that callers need not know what kind of object is named.
 pub fn name_of(text: &[u8], token: Token) -> Option<String> {
     let name = spelling_of(text, token)?;
-    Some(if token.folds { folded(&name) } else { name })
+    Some(if token.fold_case { folded(&name) } else { name })
 }
 
-/// The same as it is written: for what clients are shown, and for users, shards and triggers, whose case
-/// counts on every server.
+/// Returns the identifier in a token with its case preserved. Used for names shown to clients, and for users,
+/// shards and triggers, which are case-sensitive on every server.
 pub fn spelling_of(text: &[u8], token: Token) -> Option<String> {
     let raw = std::str::from_utf8(text.get(token.range())?).ok()?;
     match token.kind {
@@ -54,30 +54,31 @@ pub fn spelling_of(text: &[u8], token: Token) -> Option<String> {
     }
 }
 
-/// The first name with a capital of which it is not sure what servers make of it; any might be a table's.
-pub fn unsure_name(text: &[u8], tokens: &[Token]) -> Option<String> {
-    let is_beyond_ascii = |t: &&Token| t.folds && !text[t.range()].is_ascii();
-    let mut names = (tokens.iter().filter(is_beyond_ascii)).filter_map(|t| spelling_of(text, *t));
-    names.find(|name| name.chars().any(is_unsure_capital))
+/// Returns the first identifier with an upper-case letter that servers may fold differently. All identifiers
+/// are checked, since any could be a table name.
+pub fn ambiguous_case_name(text: &[u8], tokens: &[Token]) -> Option<String> {
+    let is_non_ascii = |t: &&Token| t.fold_case && !text[t.range()].is_ascii();
+    let mut names = (tokens.iter().filter(is_non_ascii)).filter_map(|t| spelling_of(text, *t));
+    names.find(|name| name.chars().any(has_ambiguous_folding))
 }
 
-/// `database`.`name` in backticks.
+/// Formats `database`.`name` in backticks.
 pub fn quote_qualified(database: &str, name: &str) -> String {
     format!("{}.{}", quote_name(database), quote_name(name))
 }
 
-/// The name in backticks.
+/// Quotes a name with backticks.
 pub fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// The names in backticks, with commas between them.
+/// Quotes names with backticks and joins them with commas.
 pub fn quote_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     Vec::from_iter(names.into_iter().map(|n| quote_name(n.as_ref()))).join(", ")
 }
 
-/// The text as a string literal that reads the same under every sql_mode that has backslash escapes
-/// on, and under NO_BACKSLASH_ESCAPES if `no_backslash_escapes`.
+/// Quotes `value` as a string literal, valid under any sql_mode whose NO_BACKSLASH_ESCAPES setting matches
+/// `no_backslash_escapes`.
 pub fn quote_string(value: &str, no_backslash_escapes: bool) -> String {
     let mut out = String::with_capacity(value.len() + 2);
     out.push('\'');
@@ -104,14 +105,14 @@ mod tests {
     }
 
     #[test]
-    fn names_are_folded_for_servers_that_do() {
+    fn names_are_folded_with_lower_case_table_names() {
         let text = "`Or``ders`";
         let name = |lower_case| name_of(text.as_bytes(), tokens(text, lower_case)[0]).unwrap();
         assert_eq!([name(false), name(true)], ["Or`ders", "or`ders"]);
-        let unsure = |text: &str, on| unsure_name(text.as_bytes(), &tokens(text, on));
-        assert_eq!(unsure("DO `İd`", true).as_deref(), Some("İd"));
-        assert_eq!(unsure("DO `İd`", false), None);
-        assert_eq!(unsure("DO 'İ', @İ, Ä", true), None);
+        let ambiguous = |text: &str, on| ambiguous_case_name(text.as_bytes(), &tokens(text, on));
+        assert_eq!(ambiguous("DO `İd`", true).as_deref(), Some("İd"));
+        assert_eq!(ambiguous("DO `İd`", false), None);
+        assert_eq!(ambiguous("DO 'İ', @İ, Ä", true), None);
     }
 
     #[test]

@@ -1,25 +1,25 @@
-//! INSERT and REPLACE, read from tokens: rows, values and their places.
+//! Parser for INSERT and REPLACE: rows, values and their positions.
 //!
-//! Places are token indexes, so that a cached plan serves every text with the same digest.
+//! Positions are token indexes, so that a cached plan serves every statement with the same digest.
 
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
 use crate::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
 
-/// What becomes of a new row that another one is in the way of.
+/// How a duplicate key is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InsertVerb {
-    /// It is an error.
+    /// The statement fails.
     Insert,
-    /// It is left out.
+    /// The new row is skipped.
     Ignore,
-    /// The other one goes.
+    /// The existing row is deleted.
     Replace,
 }
 
 impl InsertVerb {
-    /// By the words that a statement has.
+    /// Chooses the verb from a statement's REPLACE and IGNORE keywords.
     pub fn of(replace: bool, ignore: bool) -> Self {
         match (replace, ignore) {
             (true, _) => Self::Replace,
@@ -28,7 +28,7 @@ impl InsertVerb {
         }
     }
 
-    /// The statement for a quoted table and list of columns; `rows` is a query, or VALUES.
+    /// Builds the statement for a quoted table and column list; `rows` is a query or a VALUES clause.
     pub fn text(self, table: &str, columns: &str, rows: &str) -> String {
         let verb = match self {
             Self::Insert => "INSERT",
@@ -39,17 +39,17 @@ impl InsertVerb {
     }
 }
 
-/// What a value of a row is.
+/// The kind of a value in a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
-    /// A literal token, with a minus sign in front if `negated`.
+    /// A literal, optionally negated.
     Literal {
         /// Index of the literal's token.
         token: u32,
-        /// A minus sign stands in front.
+        /// The literal is preceded by a minus sign.
         negated: bool,
     },
-    /// The parameter with this number, from 0.
+    /// The parameter with this 0-based index.
     Param(u16),
     /// NULL.
     Null,
@@ -59,12 +59,12 @@ pub enum ValueKind {
     Expression,
 }
 
-/// A value: its tokens, and what they are.
+/// A value in a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value {
     /// Token range.
     pub tokens: Range<u32>,
-    /// What it is.
+    /// The kind of value.
     pub kind: ValueKind,
 }
 
@@ -73,29 +73,29 @@ pub struct Value {
 pub struct Row {
     /// Token range, parentheses included.
     pub tokens: Range<u32>,
-    /// Numbers of the parameters inside.
+    /// Indexes of the parameters in the row.
     pub params: Range<u16>,
-    /// Its values.
+    /// The row's values.
     pub values: Vec<Value>,
 }
 
-/// Where the rows come from.
+/// The source of the inserted rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum InsertSource {
     /// VALUES (...), (...)
     Values(Vec<Row>),
-    /// SET a = 1, b = 2: as one row.
+    /// SET a = 1, b = 2, treated as one row.
     Set(Vec<Value>),
-    /// SELECT, TABLE or WITH, from this token on.
+    /// SELECT, TABLE or WITH, starting at this token index.
     Select(u32),
 }
 
-/// `AS new (a, b)` behind the rows: what ON DUPLICATE KEY UPDATE calls the row that was to be inserted.
+/// The row alias `AS new (a, b)`, by which ON DUPLICATE KEY UPDATE refers to the row being inserted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowAlias {
-    /// The row's name.
+    /// The alias.
     pub name: String,
-    /// Other names for its values, in their order, and the token range of their list with its parentheses.
+    /// Column aliases in order, and the token range of their list including the parentheses.
     pub columns: Option<(Vec<String>, Range<u32>)>,
 }
 
@@ -108,25 +108,25 @@ pub struct Insert {
     pub ignore: bool,
     /// The table.
     pub table: ObjectName,
-    /// The columns named, if any.
+    /// The column list, if any.
     pub columns: Option<Vec<String>>,
     /// Token index of the parenthesis that closes the column list.
     pub columns_close: Option<u32>,
     /// The rows.
     pub source: InsertSource,
-    /// Token index behind the rows.
+    /// Token index just past the rows.
     pub tail: u32,
-    /// Parameters in front of the rows' end (those behind belong to the tail).
+    /// Number of parameters before `tail`.
     pub params_in_rows: u16,
-    /// The name of the new row; it is the first part of the tail.
+    /// The row alias, which is the first part of the tail.
     pub alias: Option<RowAlias>,
     /// Columns assigned by ON DUPLICATE KEY UPDATE.
     pub on_duplicate: Option<Vec<String>>,
-    /// RETURNING follows.
+    /// The statement has a RETURNING clause.
     pub returning: bool,
 }
 
-/// Reads the statement; `None` if it is no INSERT or REPLACE, or not understood.
+/// Parses INSERT or REPLACE; returns `None` for other statements and for unrecognized syntax.
 pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
     let replace = c.eat("REPLACE");
     if !replace && !c.eat("INSERT") {
@@ -183,12 +183,12 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
 }
 
 fn eat_hint(c: &mut Cursor<'_>) -> bool {
-    let yes = c.peek().is_some_and(|t| t.kind == TokenKind::Hint);
-    c.index += usize::from(yes);
-    yes
+    let matched = c.peek().is_some_and(|t| t.kind == TokenKind::Hint);
+    c.index += usize::from(matched);
+    matched
 }
 
-/// `(a, t.b)`, also empty.
+/// Parses a column list such as `(a, t.b)`, which may be empty.
 fn column_list(c: &mut Cursor<'_>) -> Option<Vec<String>> {
     c.eat_op(Op::LParen);
     let mut out = Vec::new();
@@ -235,7 +235,7 @@ fn source(
     select.then_some(InsertSource::Select(c.index as u32))
 }
 
-/// Moves behind a query, to the clauses of the INSERT that follow it.
+/// Skips the source query, stopping at the INSERT clauses that follow it.
 fn skip_query(c: &mut Cursor<'_>, params: &mut u16) -> Option<()> {
     let mut depth = 0usize;
     while let Some(t) = c.peek() {
@@ -279,7 +279,7 @@ fn row(c: &mut Cursor<'_>, params: &mut u16) -> Option<Row> {
     })
 }
 
-/// One value, up to a comma or parenthesis outside of groups, or the end.
+/// Parses one value, up to a top-level comma, a closing parenthesis or the end of the rows.
 fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
     let start = c.index;
     let first_param = *params;
@@ -313,7 +313,7 @@ fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
     })
 }
 
-/// Behind a dot any word is a name.
+/// True after a dot, where every word is an identifier.
 fn is_qualified(c: &Cursor<'_>) -> bool {
     c.at(c.index.saturating_sub(1)).is_op(Op::Dot)
 }
@@ -375,7 +375,7 @@ fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
     Some(RowAlias { name, columns })
 }
 
-/// ON DUPLICATE KEY UPDATE and RETURNING.
+/// Parses ON DUPLICATE KEY UPDATE and detects RETURNING.
 fn tail_clauses(c: &mut Cursor<'_>) -> Option<(Option<Vec<String>>, bool)> {
     let mut on_duplicate = None;
     if c.eat_all(&["ON", "DUPLICATE", "KEY", "UPDATE"]) {
@@ -386,7 +386,7 @@ fn tail_clauses(c: &mut Cursor<'_>) -> Option<(Option<Vec<String>>, bool)> {
     (returning || c.at_end()).then_some((on_duplicate, returning))
 }
 
-/// Byte range of a token range.
+/// Converts a token range to a byte range.
 pub fn bytes_of(tokens: &[Token], range: &Range<u32>) -> Range<usize> {
     let first = tokens
         .get(range.start as usize)

@@ -1,27 +1,28 @@
-//! MySQL's JSON documents on their way to another server. They have decimals, dates and bytes, of which their
-//! text makes doubles and strings, and no server gives or takes their binary form. So the text travels with
-//! the type of each value, and what the text does not give again is put in its place by an expression.
+//! Exact copying of MySQL JSON documents between servers. Documents can contain decimals, dates and binary
+//! values, which their text form turns into doubles and strings, and servers neither send nor accept the
+//! binary format. So the text is read with the type of each value, and an expression restores the values that
+//! do not round-trip.
 
 mod scalar;
 mod tree;
 
-use scalar::{Kind, NAMES};
+use scalar::{Kind, TYPE_NAMES};
 use tree::Tree;
 
-/// The name of each column of an answer that [`selected`] has made.
+/// The alias of every result column produced by [`select_item`].
 pub const COLUMN: &str = "__shardwright_json";
-/// What the expression for one document may cost, in bytes of a statement.
+/// Maximum cost of the expression for one document, in statement bytes.
 const COST_MAX: usize = 16 << 20;
 
-/// An expression for the types in a column: of the whole, of all members and of all elements.
+/// Builds an expression that lists the JSON types in a column: of the root, all members and all elements.
 pub fn types_of(column: &str) -> String {
-    // A column that stands for an expression is no argument for JSON_TABLE by itself (1210).
+    // JSON_TABLE rejects a bare column that is an alias for an expression (error 1210).
     types(column, &format!("JSON_TABLE(COALESCE({column})"))
 }
 
-/// `table` is the FROM that lists values of the column, up to the path.
+/// Builds the type list expression. `table` is the FROM clause that enumerates the values, up to the path.
 fn types(column: &str, table: &str) -> String {
-    let names = Vec::from_iter(NAMES.iter().map(|(name, _)| format!("'{name}'"))).join(",");
+    let names = Vec::from_iter(TYPE_NAMES.iter().map(|(name, _)| format!("'{name}'"))).join(",");
     let number = |of: &str| format!("FIELD(IFNULL(JSON_TYPE({of}), 'NULL'), {names})");
     let list = |path: &str| {
         format!(
@@ -30,17 +31,17 @@ fn types(column: &str, table: &str) -> String {
             number("__shardwright_value")
         )
     };
-    let (whole, members, elements) = (number(column), list("$**.*"), list("$**[*]"));
-    format!("CONCAT({whole}, ';', {members}, ';', {elements})")
+    let (root, members, elements) = (number(column), list("$**.*"), list("$**[*]"));
+    format!("CONCAT({root}, ';', {members}, ';', {elements})")
 }
 
-/// The item of a select list that reads a column for [`Document::read`].
-pub fn selected(column: &str) -> String {
+/// Builds the select list item that reads a JSON column in the format that [`Document::read`] expects.
+pub fn select_item(column: &str) -> String {
     with_types(column, &types_of(column))
 }
 
-/// The same for a column of a view. It may stand for a subquery, which JSON_TABLE does not take (1210).
-pub fn selected_of_view(column: &str) -> String {
+/// Like [`select_item`] for a view column. That may be a subquery, which JSON_TABLE rejects (error 1210).
+pub fn view_select_item(column: &str) -> String {
     let table = format!(
         "(SELECT {column} AS __shardwright_whole) AS __shardwright_row, JSON_TABLE(__shardwright_whole"
     );
@@ -48,44 +49,44 @@ pub fn selected_of_view(column: &str) -> String {
 }
 
 fn with_types(column: &str, types: &str) -> String {
-    // CONCAT gives NULL beyond max_allowed_packet.
+    // CONCAT returns NULL if its result exceeds max_allowed_packet.
     let both = format!("IFNULL(CONCAT({types}, ';', {column}), '')");
     format!("IF({column} IS NULL, NULL, {both}) AS {COLUMN}")
 }
 
-/// A document as it is given to a server.
+/// A JSON document prepared for writing to a server.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Document<'v> {
-    /// The value of a parameter.
+    /// The document text, to be bound as a parameter.
     pub text: &'v [u8],
-    /// What stands for that parameter.
+    /// How the parameter appears in the statement.
     pub form: DocumentForm,
 }
 
-/// How a server gets a document from its text.
+/// How a server reconstructs a document from its text.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DocumentForm {
-    /// The text says all.
+    /// The text alone is exact.
     Text,
-    /// By an expression with one `?`.
+    /// An expression with one `?` restores the types.
     Expression {
-        /// In ASCII, and the same under every sql_mode.
+        /// The expression. It is ASCII and means the same under every sql_mode.
         sql: String,
-        /// Its bytes, and more for what a server needs memory for.
+        /// The expression's length in bytes, plus an allowance for the server memory that it needs.
         cost: usize,
     },
-    /// Not as it was; says why.
+    /// The document cannot be reconstructed exactly, for the given reason.
     Inexact(&'static str),
 }
 
 impl<'v> Document<'v> {
-    /// Reads a value that was [`selected`].
+    /// Parses a value returned by [`select_item`].
     pub fn read(value: &'v [u8]) -> Self {
         let mut parts = value.splitn(4, |b| *b == b';');
-        let [whole, members, elements, text] = [(); 4].map(|()| parts.next().unwrap_or_default());
+        let [root, members, elements, text] = [(); 4].map(|()| parts.next().unwrap_or_default());
         let form = match text.is_empty() {
             true => Err("it is longer than max_allowed_packet"),
-            false => form_of(text, [whole, members, elements]),
+            false => form_of(text, [root, members, elements]),
         };
         let form = form.unwrap_or_else(DocumentForm::Inexact);
         Self { text, form }
@@ -96,32 +97,32 @@ fn kinds(list: &[u8]) -> impl Iterator<Item = Option<Kind>> {
     let numbers = list.split(|b| !b.is_ascii_digit());
     numbers.filter(|n| !n.is_empty()).map(|digits| {
         let number: usize = str::from_utf8(digits).ok()?.parse().ok()?;
-        Some(NAMES.get(number.checked_sub(1)?)?.1)
+        Some(TYPE_NAMES.get(number.checked_sub(1)?)?.1)
     })
 }
 
 fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str> {
-    const UNFIT: &str = "the server names other types than its text has";
-    let tree = str::from_utf8(text).ok().and_then(Tree::of).ok_or(UNFIT)?;
+    const TYPE_MISMATCH: &str = "the value types reported by the server do not match its text";
+    let tree = str::from_utf8(text).ok().and_then(Tree::of).ok_or(TYPE_MISMATCH)?;
     let mut lists = types.map(kinds);
     let (mut sql, mut tables_cost) = (String::new(), 0);
-    for (n, list) in tree.as_listed() {
+    for (n, list) in tree.in_wildcard_order() {
         let (kind, value) = (lists[list].next().flatten(), tree.text_of(n));
-        let kind = kind.filter(|k| k.fits(value)).ok_or(UNFIT)?;
-        if kind.is_given_by(value) {
+        let kind = kind.filter(|k| k.matches_text(value)).ok_or(TYPE_MISMATCH)?;
+        if kind.round_trips(value) {
             continue;
         }
         let exact = kind.expression(value);
-        let (exact, cost) = exact.ok_or("it has a value that no expression gives again")?;
+        let (exact, cost) = exact.ok_or("it contains a value that no SQL expression can reproduce")?;
         let path = scalar::hex(tree.path_of(n).as_bytes());
         sql += &format!(",_utf8mb4 x'{path}',{exact}");
         tables_cost += cost;
         if sql.len() + tables_cost > COST_MAX {
-            return Err("it has too many values that its text does not give again");
+            return Err("it contains too many values that lose their type as text");
         }
     }
     if lists.iter_mut().any(|list| list.next().is_some()) {
-        return Err(UNFIT);
+        return Err(TYPE_MISMATCH);
     }
     Ok(match sql.is_empty() {
         true => DocumentForm::Text,
@@ -136,9 +137,9 @@ fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str>
 mod tests {
     use super::*;
 
-    /// `types` has names for the numbers that a server sends.
+    /// Returns the form of a document. `types` uses type names in place of the numbers that a server sends.
     fn form(types: &str, text: &str) -> DocumentForm {
-        let number = |name: &str| NAMES.iter().position(|n| n.0 == name).map_or(0, |n| n + 1);
+        let number = |name: &str| TYPE_NAMES.iter().position(|n| n.0 == name).map_or(0, |n| n + 1);
         let list = |list: &str| {
             let names = list.split(',').filter(|n| !n.is_empty());
             format!("{:?}", Vec::from_iter(names.map(number)))
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_text_does_not_give_is_replaced() {
+    fn only_values_that_do_not_round_trip_are_replaced() {
         let text = r#"{"a": [1.5, {"c": 2}], "b": "x;\"]"}"#;
         let plain = form("OBJECT;ARRAY,STRING,INTEGER;DOUBLE,OBJECT", text);
         assert_eq!(plain, DocumentForm::Text);
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_never_taken_for_exact() {
+    fn mismatched_documents_are_inexact() {
         let many = format!("[{}]", ["\"base64:type252:\""; 2000].join(", "));
         for (types, text) in [
             ("ARRAY;;", "[1]"),

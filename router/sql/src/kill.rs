@@ -1,7 +1,7 @@
-//! KILL. Connection ids are those of the proxies, so no form of it may be forwarded to a shard.
+//! Parser for KILL. Connection ids belong to the proxies, so no form of KILL may be forwarded to a shard.
 
 use crate::cursor::Cursor;
-use crate::ddl::whole;
+use crate::ddl::expect_end;
 use crate::{Op, Statement, TokenKind};
 
 /// The connection that a KILL names.
@@ -35,7 +35,7 @@ pub(crate) fn parse(mut c: Cursor<'_>) -> Statement {
     let is_enclosed = c.eat_op(Op::LParen);
     let target = target(&mut c).filter(|_| !is_enclosed || c.eat_op(Op::RParen));
     match target {
-        Some(_) => whole(c, Statement::Kill { query, target }).unwrap_or_else(Statement::BadClause),
+        Some(_) => expect_end(c, Statement::Kill { query, target }).unwrap_or_else(Statement::BadClause),
         None => Statement::Kill { query, target },
     }
 }

@@ -1,26 +1,26 @@
-//! One pass over a statement: tokens with byte positions, and its digest key.
+//! The lexer. One pass over a statement produces tokens with byte offsets and the digest key.
 //!
-//! Source: MySQL manual "Language Structure", MariaDB sql_lex.cc for the corners (names that begin
-//! with digits, version comments, `--` needing white space behind it).
+//! Source: MySQL manual "Language Structure", and MariaDB sql_lex.cc for the edge cases (identifiers that
+//! start with digits, version comments, the whitespace required after `--`).
 
 mod error;
 
 pub use error::LexError;
 
-use crate::mode::{BeyondAscii, CLAUSE_VERSION, Flavor, LexMode};
+use crate::mode::{NonAscii, CLAUSE_VERSION, Flavor, LexMode};
 
-/// What a token is.
+/// The kind of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenKind {
-    /// A keyword or name without quotes.
+    /// A keyword or unquoted identifier.
     Word,
-    /// A name in backticks (or double quotes under ANSI_QUOTES).
+    /// An identifier in backticks (or double quotes under ANSI_QUOTES).
     QuotedName,
-    /// A string in quotes.
+    /// A string literal.
     Str,
-    /// A whole number.
+    /// An integer.
     Int,
-    /// A number with a point.
+    /// A number with a decimal point.
     Decimal,
     /// A number with an exponent.
     Float,
@@ -34,9 +34,9 @@ pub enum TokenKind {
     UserVar,
     /// @@name, with its scope
     SysVar,
-    /// An operator or a mark.
+    /// An operator or punctuation.
     Op(Op),
-    /// An optimizer hint comment, /*+ ... */, where the servers read one: it is a plain comment elsewhere.
+    /// An optimizer hint, /*+ ... */, in a position where servers parse one. Elsewhere it is a comment.
     Hint,
 }
 
@@ -84,47 +84,47 @@ pub enum Op {
 /// A token: bytes `start..end` of the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Token {
-    /// What it is.
+    /// The token kind.
     pub kind: TokenKind,
-    /// First byte.
+    /// Offset of the first byte.
     pub start: u32,
-    /// Byte behind the last.
+    /// Offset just past the last byte.
     pub end: u32,
-    /// As a name it stands for its lower case ([`Flavor::lower_case_names`]).
-    pub folds: bool,
+    /// As an identifier, the token is folded to lower case ([`Flavor::lower_case_names`]).
+    pub fold_case: bool,
 }
 
 impl Token {
-    /// Its bytes as a range.
+    /// Returns the token's byte range.
     pub fn range(self) -> std::ops::Range<usize> {
         self.start as usize..self.end as usize
     }
 
-    /// True for values that differ between runs of the same statement.
+    /// True for literals, whose values may differ between executions of the same statement.
     pub fn is_literal(self) -> bool {
         use TokenKind::*;
         matches!(self.kind, Str | Int | Decimal | Float | Hex | Bit)
     }
 }
 
-/// Tokens that one statement may have (a 64 MiB INSERT of numbers has less).
+/// Maximum number of tokens in a statement (a 64 MiB INSERT of numbers has fewer).
 pub(crate) const TOKENS_MAX: usize = 40_000_000;
 
-/// Tokens and digest key of a text; kept and filled again, so that nothing is allocated.
+/// The tokens and digest key of a statement. The buffers are reused to avoid allocation.
 #[derive(Debug, Default, Clone)]
 pub struct Lexed {
     /// The tokens.
     pub tokens: Vec<Token>,
-    /// The statement with literals replaced by their class, and without spaces that mean nothing.
+    /// The digest key: the statement with literals replaced by their class and redundant spaces removed.
     pub key: Vec<u8>,
-    /// A version comment was opened: byte positions inside are still right.
+    /// The statement contains a version comment. Byte offsets inside it remain valid.
     pub version_comment: bool,
-    /// A name has bytes beyond ASCII that are not UTF-8: which object it means is not known here.
+    /// An identifier has non-ASCII bytes in a character set other than UTF-8, so it cannot be resolved.
     pub has_undecoded_names: bool,
 }
 
 impl Lexed {
-    /// Reads `text` afresh.
+    /// Tokenizes `text`, replacing the previous contents.
     pub fn read(&mut self, text: &[u8], mode: LexMode, flavor: Flavor) -> Result<(), LexError> {
         self.tokens.clear();
         self.key.clear();
@@ -143,12 +143,12 @@ impl Lexed {
         lexer.run()
     }
 
-    /// True if it was read for servers that keep names so ([`Flavor::lower_case_names`]).
-    pub fn is_for(&self, lower_case_names: bool) -> bool {
-        (self.tokens.first()).is_none_or(|t| t.folds == lower_case_names)
+    /// True if the tokens were produced with this [`Flavor::lower_case_names`] setting.
+    pub fn matches_name_case(&self, lower_case_names: bool) -> bool {
+        (self.tokens.first()).is_none_or(|t| t.fold_case == lower_case_names)
     }
 
-    /// Reads `text` into a new value.
+    /// Tokenizes `text` into new buffers.
     pub fn new(text: &[u8], mode: LexMode, flavor: Flavor) -> Result<Self, LexError> {
         let mut out = Self::default();
         out.read(text, mode, flavor)?;
@@ -162,14 +162,14 @@ struct Lexer<'a, 'o> {
     mode: LexMode,
     flavor: Flavor,
     in_version: Option<usize>,
-    /// Where a server stops to skip the comment with our clause that is being read.
+    /// Inside a SHARD BY version comment: the offset at which a server would end that comment.
     clause_end: Option<usize>,
-    /// The first token of the statement that is being read.
+    /// Index of the first token of the current statement.
     first: usize,
     out: &'o mut Lexed,
 }
 
-/// Bytes of a name without quotes.
+/// True for a byte that can appear in an unquoted identifier.
 pub(crate) fn is_name_byte(b: u8) -> bool {
     b.is_ascii_alphanumeric() || b == b'_' || b == b'$' || b >= 0x80
 }
@@ -205,12 +205,12 @@ impl Lexer<'_, '_> {
                         return Err(LexError::Comment(self.pos));
                     }
                 }
-                b'.' if self.at(self.pos + 1).is_ascii_digit() && !self.behind_name() => {
+                b'.' if self.at(self.pos + 1).is_ascii_digit() && !self.after_name() => {
                     self.number();
                 }
                 b'@' => self.variable()?,
                 b'?' => self.push(TokenKind::Param, self.pos, self.pos + 1),
-                // NULL, whatever follows: `\NFROM t` is NULL FROM t.
+                // `\N` is NULL whatever follows: `\NFROM t` is NULL FROM t.
                 b'\\' if self.at(self.pos + 1) == b'N' => {
                     self.push(TokenKind::Word, self.pos, self.pos + 2);
                 }
@@ -229,23 +229,23 @@ impl Lexer<'_, '_> {
         }
     }
 
-    /// What makes two dashes a comment: white space or a control character.
+    /// True if byte `i` is whitespace or a control character, which makes a preceding `--` a comment.
     fn space_at(&self, i: usize) -> bool {
         let byte = self.text.get(i);
         byte.is_none_or(|b| *b <= b' ' || *b == 0x7f || self.is_other_space(*b))
     }
 
     fn is_other_space(&self, b: u8) -> bool {
-        self.mode.beyond_ascii == BeyondAscii::OtherWithSpace(b)
+        self.mode.non_ascii == NonAscii::OtherWithSpace(b)
     }
 
-    /// True for a byte of a name without quotes, in the character set of the text.
+    /// True for a byte that can appear in an unquoted identifier in the statement's character set.
     fn is_in_name(&self, b: u8) -> bool {
         is_name_byte(b) && !self.is_other_space(b)
     }
 
-    /// A point right behind a name belongs to a qualified name, even before a digit.
-    fn behind_name(&self) -> bool {
+    /// True directly after an identifier, where a dot is a qualifier even if a digit follows.
+    fn after_name(&self) -> bool {
         self.out.tokens.last().is_some_and(|t| {
             t.end as usize == self.pos && matches!(t.kind, TokenKind::Word | TokenKind::QuotedName)
         })
@@ -257,11 +257,11 @@ impl Lexer<'_, '_> {
             kind,
             start: start as u32,
             end: end as u32,
-            folds: self.flavor.lower_case_names,
+            fold_case: self.flavor.lower_case_names,
         });
         let key = &mut self.out.key;
         let text = &self.text[start..end];
-        if self.mode.beyond_ascii != BeyondAscii::Utf8 {
+        if self.mode.non_ascii != NonAscii::Utf8 {
             use TokenKind::{QuotedName, UserVar, Word};
             let is_name = matches!(kind, Word | QuotedName | UserVar);
             self.out.has_undecoded_names |= is_name && !text.is_ascii();
@@ -283,7 +283,7 @@ impl Lexer<'_, '_> {
             TokenKind::Bit => key.push(0x16),
             TokenKind::Param => key.push(b'?'),
             TokenKind::Op(op) => {
-                // `max (x)` may call another function than `max(x)`.
+                // `max (x)` may call a different function than `max(x)`.
                 let before = self.out.tokens.iter().rev().nth(1);
                 let is_apart = |t: &Token| t.kind == TokenKind::Word && t.end as usize != start;
                 if op == Op::LParen && before.is_some_and(is_apart) {
@@ -297,7 +297,7 @@ impl Lexer<'_, '_> {
     fn word(&mut self) -> Result<(), LexError> {
         let start = self.pos;
         let b = self.text[start] | 0x20;
-        // Behind a point there stands a name: t.x'a' is t.x, called a. But 1..x'41' is a range.
+        // An identifier follows a dot: t.x'a' is t.x with the alias a. But 1..x'41' is a range.
         let is_named = || self.after_dot(start) && (start < 2 || self.text[start - 2] != b'.');
         if self.at(start + 1) == b'\'' && !is_named() {
             match b {
@@ -324,8 +324,8 @@ impl Lexer<'_, '_> {
         Ok(())
     }
 
-    /// x'41' or b'01': it ends at the first quote. With anything else than digits in between a server
-    /// refuses the statement, whatever follows; those before it in the packet are run.
+    /// Scans x'41' or b'01', which ends at the first quote. If it contains a non-digit, the server rejects
+    /// the statement whatever follows, but still runs earlier statements in the packet.
     fn digits_in_quotes(&mut self, kind: TokenKind, is_digit: fn(&u8) -> bool) {
         let (start, first) = (self.pos, self.pos + 2);
         let digits = self.text[first..].iter().take_while(|b| is_digit(b));
@@ -464,7 +464,7 @@ impl Lexer<'_, '_> {
         if i + 1 >= self.text.len() {
             return Err(LexError::Comment(start));
         }
-        if self.at(start + 2) == b'+' && self.flavor.has_hints() && self.behind_verb() {
+        if self.at(start + 2) == b'+' && self.flavor.has_hints() && self.after_verb() {
             self.push(TokenKind::Hint, start, i + 2);
         } else {
             self.pos = i + 2;
@@ -472,8 +472,8 @@ impl Lexer<'_, '_> {
         Ok(())
     }
 
-    /// Behind a word that hints can follow.
-    fn behind_verb(&self) -> bool {
+    /// True after a keyword that optimizer hints can follow.
+    fn after_verb(&self) -> bool {
         let last = self.out.tokens.last();
         last.filter(|t| t.kind == TokenKind::Word).is_some_and(|t| {
             let verbs = ["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE"];
@@ -485,8 +485,8 @@ impl Lexer<'_, '_> {
         self.text[token.range()].eq_ignore_ascii_case(word.as_bytes())
     }
 
-    /// True if the rule of a CREATE TABLE stands here. Servers skip that comment, so nothing else may be
-    /// read in one.
+    /// True if the SHARD BY clause of a CREATE TABLE starts at `at`. Servers skip the enclosing comment, so
+    /// nothing else may be tokenized inside one.
     fn has_clause(&self, at: usize) -> bool {
         let tokens = &self.out.tokens[self.first..];
         let mut head = tokens.iter().take(5);
@@ -501,7 +501,7 @@ impl Lexer<'_, '_> {
         creates && is_table && shards
     }
 
-    /// A version comment that is not run may hold plain comments, and those hold none.
+    /// Skips a version comment that is not executed. It may contain one level of plain comments.
     fn skip_nested(&mut self, start: usize) -> Result<(), LexError> {
         let (mut i, mut inside) = (start + 2, false);
         loop {
@@ -532,7 +532,7 @@ impl Lexer<'_, '_> {
         };
         let b = self.at(self.pos);
         if matches!(b, b'`' | b'\'' | b'"') {
-            // Strings escape in user variable names as strings do; quoted names do not.
+            // String-quoted variable names use string escapes; identifier-quoted names do not.
             let inner = match b {
                 b'`' => TokenKind::QuotedName,
                 b'"' if self.mode.ansi_quotes => TokenKind::QuotedName,

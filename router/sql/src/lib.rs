@@ -1,8 +1,9 @@
-//! SQL text as MySQL and MariaDB read it: tokens, digests, statement kinds, clauses of our own.
+//! Lexing and parsing of MySQL and MariaDB SQL: tokens, digests, statement kinds and Shardwright's own
+//! clauses.
 //!
-//! Layer 0, pure. One tokenizer serves everything: the digest, our own parsers (transactions, SET,
-//! DDL, INSERT) and, through [`parse`], the sqlparser crate, which gets our tokens instead of making
-//! its own. A statement is never printed from a tree: what must change is spliced into its text.
+//! Layer 0, no I/O. One lexer feeds the digest, the hand-written parsers (transactions, SET, DDL, INSERT)
+//! and, through [`parse`], the sqlparser crate, whose own tokenizer is not used. SQL is never printed from an
+//! AST: rewrites are spliced into the original text.
 
 pub mod account;
 pub mod counted;
@@ -36,6 +37,6 @@ pub mod user_variable;
 
 pub use ident::ObjectName;
 pub use lexer::{LexError, Lexed, Op, Token, TokenKind};
-pub use mode::{BeyondAscii, Flavor, LexMode};
+pub use mode::{NonAscii, Flavor, LexMode};
 pub use outline::{Outline, TokenRange};
 pub use statement::{Statement, classify};

@@ -1,10 +1,10 @@
-//! The value of a literal, as routing needs it.
+//! Quoting and unescaping of string literals.
 
 use crate::lexer::{Token, TokenKind};
 use crate::mode::LexMode;
 use std::borrow::Cow;
 
-/// The bytes of a string literal with quotes and escapes taken away.
+/// Returns the bytes of a string literal without its quotes and with escapes resolved.
 ///
 /// Source: MySQL "String Literals", table of escape sequences. `\%` and `\_` keep their backslash.
 pub fn unescape<'a>(raw: &'a [u8], mode: LexMode) -> Option<Cow<'a, [u8]>> {
@@ -55,7 +55,7 @@ pub(crate) fn string_of(text: &[u8], token: Token, mode: LexMode) -> Option<Stri
     String::from_utf8(bytes.into_owned()).ok()
 }
 
-/// A string literal with these bytes.
+/// Quotes `text` as a string literal for `mode`.
 pub fn quoted(text: &[u8], mode: LexMode) -> Vec<u8> {
     let mut out = vec![b'\''];
     for b in text {

@@ -1,4 +1,4 @@
-//! `LOAD DATA [LOCAL] INFILE`: only what routing needs.
+//! Parser for `LOAD DATA [LOCAL] INFILE`. Extracts only what routing needs.
 
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
@@ -8,13 +8,13 @@ use crate::ident::ObjectName;
 pub struct Load {
     /// LOCAL: the client sends the file.
     pub local: bool,
-    /// REPLACE: rows of the file win over those that are there.
+    /// REPLACE: input rows replace existing rows with the same key.
     pub replace: bool,
     /// The table.
     pub table: ObjectName,
 }
 
-/// Reads the statement; `None` if it is none.
+/// Parses LOAD DATA or LOAD XML; returns `None` for other statements.
 pub fn parse(mut c: Cursor<'_>) -> Option<Load> {
     if !c.eat("LOAD") {
         return None;

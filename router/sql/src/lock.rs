@@ -1,4 +1,4 @@
-//! LOCK TABLES: its tables, each with the bytes that say how it is locked.
+//! Parser for LOCK TABLES: the tables, each with the byte range of its lock specification.
 
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
@@ -10,22 +10,22 @@ use std::ops::Range;
 pub struct LockTables {
     /// The tables.
     pub tables: Vec<LockedTable>,
-    /// Bytes behind them: WAIT n, NOWAIT, or none.
+    /// Byte range of the trailing WAIT n or NOWAIT; empty if there is none.
     pub tail: Range<usize>,
 }
 
-/// One table of LOCK TABLES.
+/// A table in LOCK TABLES.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockedTable {
-    /// Its name.
+    /// The table name.
     pub table: ObjectName,
-    /// The name by which statements use it.
+    /// The name that statements must use for the table: its alias, or else its own name.
     pub alias: String,
-    /// Bytes of name, alias and kind of lock.
+    /// Byte range of the name, alias and lock type.
     pub range: Range<usize>,
 }
 
-/// Reads LOCK TABLES; `None` if it is something else, or nothing that a server takes.
+/// Parses LOCK TABLES; returns `None` for other statements and for invalid syntax.
 pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
     if !c.eat("LOCK") {
         return None;
@@ -41,7 +41,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
             alias = c.name()?;
         }
         kind(&mut c)?;
-        // Up to the comma: a dump has LOCAL in a comment for some versions.
+        // Extend the range to the comma, because dumps put LOCAL in a version comment.
         let range = start..c.position();
         tables.push(LockedTable {
             table,

@@ -1,38 +1,38 @@
-//! What changes how text is read: sql_mode, and which server will run it.
+//! Settings that affect lexing and parsing: sql_mode, the character set, and the server flavor and version.
 
-/// The parts of sql_mode that change how a statement and its values are read.
+/// The sql_mode flags and character set that affect how a statement and its values are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash)]
 pub struct LexMode {
-    /// "x" is a name, not a string.
+    /// ANSI_QUOTES: "x" is an identifier, not a string.
     pub ansi_quotes: bool,
-    /// A backslash in a string is a plain character.
+    /// NO_BACKSLASH_ESCAPES: a backslash in a string is an ordinary character.
     pub no_backslash_escapes: bool,
-    /// || concatenates instead of meaning OR.
+    /// PIPES_AS_CONCAT: `||` is concatenation, not OR.
     pub pipes_as_concat: bool,
-    /// The name of a built-in function may have a space behind it.
+    /// IGNORE_SPACE: a space may follow the name of a built-in function.
     pub ignore_space: bool,
-    /// The grammar is another one (sql_mode=ORACLE); statements on sharded tables are refused.
-    pub foreign_grammar: bool,
-    /// No STRICT_ mode: a value that does not fit a column is changed rather than refused.
-    pub lenient: bool,
-    /// The character set of the text, as far as names and white space care.
-    pub beyond_ascii: BeyondAscii,
+    /// sql_mode=ORACLE, which selects a different grammar. Statements on sharded tables are refused.
+    pub oracle_grammar: bool,
+    /// Strict mode is off: a value that does not fit its column is adjusted instead of rejected.
+    pub non_strict: bool,
+    /// How the statement's character set affects identifiers and whitespace.
+    pub non_ascii: NonAscii,
 }
 
-/// What bytes beyond ASCII are outside of strings.
+/// How non-ASCII bytes outside string literals are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash)]
-pub enum BeyondAscii {
-    /// Parts of names, which the catalog has in UTF-8 too.
+pub enum NonAscii {
+    /// As parts of identifiers in UTF-8, the encoding that the catalog uses.
     #[default]
     Utf8,
-    /// Parts of names in another character set, which are not decoded here.
+    /// As parts of identifiers in another character set, which is not decoded.
     Other,
-    /// The same, but for one byte that is white space: a no-break space.
+    /// Like `Other`, except that the given byte (a no-break space) is whitespace.
     OtherWithSpace(u8),
 }
 
-impl BeyondAscii {
-    /// Those of a character set (lower-case name). The spaces are what MariaDB 10.11 reads as such.
+impl NonAscii {
+    /// Classifies a character set by its lower-case name. The whitespace bytes match MariaDB 10.11.
     pub fn of(charset: &str) -> Self {
         match charset {
             "utf8" | "utf8mb3" | "utf8mb4" => Self::Utf8,
@@ -54,10 +54,10 @@ impl BeyondAscii {
 }
 
 impl LexMode {
-    /// Reads a sql_mode value as the server prints it ("ANSI_QUOTES,STRICT_TRANS_TABLES").
+    /// Parses a sql_mode value as the server prints it ("ANSI_QUOTES,STRICT_TRANS_TABLES").
     pub fn from_sql_mode(value: &str) -> Self {
         let mut mode = Self {
-            lenient: true,
+            non_strict: true,
             ..Self::default()
         };
         for part in value.split(',') {
@@ -66,7 +66,7 @@ impl LexMode {
                 "NO_BACKSLASH_ESCAPES" => mode.no_backslash_escapes = true,
                 "PIPES_AS_CONCAT" => mode.pipes_as_concat = true,
                 "IGNORE_SPACE" => mode.ignore_space = true,
-                "STRICT_TRANS_TABLES" | "STRICT_ALL_TABLES" | "TRADITIONAL" => mode.lenient = false,
+                "STRICT_TRANS_TABLES" | "STRICT_ALL_TABLES" | "TRADITIONAL" => mode.non_strict = false,
                 "ANSI" | "MSSQL" | "DB2" | "POSTGRESQL" | "MAXDB" => {
                     mode.ansi_quotes = true;
                     mode.pipes_as_concat = true;
@@ -76,7 +76,7 @@ impl LexMode {
                     mode.ansi_quotes = true;
                     mode.pipes_as_concat = true;
                     mode.ignore_space = true;
-                    mode.foreign_grammar = true;
+                    mode.oracle_grammar = true;
                 }
                 _ => {}
             }
@@ -84,43 +84,43 @@ impl LexMode {
         mode
     }
 
-    /// True if `[x]` is a name under this sql_mode, which nothing here reads so.
+    /// True if `[x]` is a quoted identifier under this sql_mode. The lexer does not support that.
     pub fn has_bracket_quotes(sql_mode: &str) -> bool {
         let mut parts = sql_mode.split(',');
         parts.any(|p| p.trim().eq_ignore_ascii_case("MSSQL"))
     }
 
-    /// All settings as a few bits, for cache keys.
+    /// Packs all settings into one byte, for cache keys.
     pub fn bits(self) -> u8 {
         u8::from(self.ansi_quotes)
             | u8::from(self.no_backslash_escapes) << 1
             | u8::from(self.pipes_as_concat) << 2
-            | u8::from(self.foreign_grammar) << 3
-            | u8::from(self.lenient) << 4
-            | self.beyond_ascii.bits() << 5
+            | u8::from(self.oracle_grammar) << 3
+            | u8::from(self.non_strict) << 4
+            | self.non_ascii.bits() << 5
             | u8::from(self.ignore_space) << 7
     }
 }
 
-/// The servers that run the statements, as far as version comments and functions care.
+/// The flavor and version of the servers, which determine version comments and available functions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flavor {
     /// MariaDB rather than MySQL.
     pub mariadb: bool,
-    /// Version as in comments: 10.11.6 is 101106, 8.0.36 is 80036. Of several servers the oldest.
+    /// The oldest server version, in version comment format: 10.11.6 is 101106, 8.0.36 is 80036.
     pub version: u32,
-    /// Of several servers the newest.
+    /// The newest server version, in the same format.
     pub newest: u32,
-    /// They have lower_case_table_names=1. No version shows that: it comes from the catalog.
+    /// The servers use lower_case_table_names=1. This comes from the catalog, not from the version.
     pub lower_case_names: bool,
 }
 
-/// The version of `/*!999990 SHARD BY ... */`: no server has it, and the proxies read what stands in there.
-/// The one above it is what mariadb-dump begins with.
+/// The version number in `/*!999990 SHARD BY ... */`. No server has this version, so only proxies parse the
+/// contents. The higher 999999 is taken by the first line of mariadb-dump output.
 pub const CLAUSE_VERSION: u32 = 999_990;
 
 impl Flavor {
-    /// Reads a version text such as "10.11.6-MariaDB-1" or "5.5.5-10.4.2-MariaDB" or "8.0.36".
+    /// Parses a version string such as "10.11.6-MariaDB-1", "5.5.5-10.4.2-MariaDB" or "8.0.36".
     pub fn from_version(text: &str) -> Self {
         let mariadb = text.to_ascii_lowercase().contains("mariadb");
         let text = if mariadb {
@@ -143,7 +143,7 @@ impl Flavor {
         }
     }
 
-    /// The same for servers that keep names in lower case, or as they are written.
+    /// Returns this flavor with the given `lower_case_names` setting.
     #[must_use]
     pub fn with_lower_case_names(self, lower_case_names: bool) -> Self {
         Self {
@@ -152,7 +152,7 @@ impl Flavor {
         }
     }
 
-    /// What holds for this and for another server of its kind.
+    /// Widens the version range to include another server of the same flavor.
     pub fn and(self, other: Flavor) -> Self {
         Self {
             version: self.version.min(other.version),
@@ -167,7 +167,7 @@ impl Flavor {
         !self.mariadb && self.version >= 80_030
     }
 
-    /// The variable that holds the isolation level.
+    /// The name of the isolation level system variable.
     pub fn isolation_variable(&self) -> &'static str {
         match self.mariadb {
             true => "tx_isolation",
@@ -175,22 +175,22 @@ impl Flavor {
         }
     }
 
-    /// True if `SELECT /*+ ... */` holds hints: MySQL since 5.7.7, MariaDB since 12.0.
+    /// True if `SELECT /*+ ... */` is an optimizer hint: MySQL since 5.7.7, MariaDB since 12.0.
     pub(crate) fn has_hints(&self) -> bool {
         let since = if self.mariadb { 120_000 } else { 50_707 };
         self.newest >= since
     }
 
-    /// True if the collation that utf8mb4 stands for is utf8mb4_general_ci: before MySQL 8.0.1
-    /// (then utf8mb4_0900_ai_ci) and MariaDB 11.5 (then utf8mb4_uca1400_ai_ci).
+    /// True if the default collation of utf8mb4 is utf8mb4_general_ci: before MySQL 8.0.1 (then
+    /// utf8mb4_0900_ai_ci) and MariaDB 11.5 (then utf8mb4_uca1400_ai_ci).
     pub fn utf8mb4_is_general_ci(&self) -> bool {
         let until = if self.mariadb { 110_500 } else { 80_001 };
         self.version < until
     }
 
-    /// True if the servers run what stands in `/*!version ...`; `mariadb_only` is `/*M!`. `None` if some do
-    /// and others do not.
-    /// MariaDB skips MySQL 5.7 to 9.x (50700..=99999), whose syntax it does not share.
+    /// Whether the servers execute the contents of `/*!version ...`, or of `/*M!` if `mariadb_only`. Returns
+    /// `None` if only some do. MariaDB skips versions 50700..=99999 (MySQL 5.7 to 9.x), whose syntax it does
+    /// not share.
     pub fn runs(self, version: u32, mariadb_only: bool) -> Option<bool> {
         if mariadb_only && !self.mariadb {
             return Some(false);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_of_two_versions_agree_on_what_is_older_or_newer_than_both() {
+    fn mixed_versions_agree_only_outside_their_range() {
         let (old, new) = ("10.11.4-MariaDB", "11.4.2-MariaDB");
         let both = Flavor::from_version(new).and(Flavor::from_version(old));
         let run = [101_104, 101_105, 110_402, 110_403].map(|v| both.runs(v, true));

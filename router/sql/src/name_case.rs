@@ -1,10 +1,11 @@
-//! Names of databases and tables as servers with lower_case_table_names=1 keep them.
+//! Case folding of database and table names, as done by servers with lower_case_table_names=1.
 
 use std::borrow::Cow;
 
-/// True for a letter that all servers make the same small one. Their tables are of different versions of
-/// Unicode, and give `İ` and the Kelvin sign letters of ASCII, with which a name could become a key word.
-fn is_sure(c: char) -> bool {
+/// True for a character that all servers fold to the same lower-case letter. Their case tables come from
+/// different Unicode versions, and map `İ` and the Kelvin sign to ASCII letters, which could turn an
+/// identifier into a keyword.
+fn folds_consistently(c: char) -> bool {
     matches!(
         u32::from(c),
         0..=0x12f
@@ -19,27 +20,28 @@ fn is_sure(c: char) -> bool {
     )
 }
 
-fn small(c: char) -> char {
+fn lower_case(c: char) -> char {
     c.to_lowercase().next().unwrap_or(c)
 }
 
-/// The name in lower case. A capital that is not sure stays, so that the name is none of the catalog.
+/// Folds a name to lower case. Letters that servers may fold differently are left unchanged, so that such a
+/// name matches nothing in the catalog.
 pub fn folded(name: &str) -> String {
-    let fold = |c: char| if is_sure(c) { small(c) } else { c };
+    let fold = |c: char| if folds_consistently(c) { lower_case(c) } else { c };
     name.chars().map(fold).collect()
 }
 
-/// The name as servers keep it that fold names, or do not.
-pub fn as_kept(name: &str, lower_case_names: bool) -> Cow<'_, str> {
+/// Returns the name as the servers store it: folded if `lower_case_names`, otherwise unchanged.
+pub fn stored_name(name: &str, lower_case_names: bool) -> Cow<'_, str> {
     match lower_case_names {
         true => Cow::Owned(folded(name)),
         false => Cow::Borrowed(name),
     }
 }
 
-/// True for a capital of which it is not sure what servers make of it.
-pub(crate) fn is_unsure_capital(c: char) -> bool {
-    !is_sure(c) && small(c) != c
+/// True for an upper-case letter that servers may fold differently.
+pub(crate) fn has_ambiguous_folding(c: char) -> bool {
+    !folds_consistently(c) && lower_case(c) != c
 }
 
 #[cfg(test)]
@@ -47,10 +49,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_letter_is_folded_by_itself() {
+    fn characters_are_folded_individually() {
         assert_eq!(folded("Größe_ÄB ΟΔΟΣ Я日"), "größe_äb οδοσ я日");
         assert_eq!(folded("İd\u{212a}ẞ"), "İd\u{212a}ẞ");
-        let beyond_ascii = ('\u{80}'..=char::MAX).map(|c| folded(&c.to_string()));
-        assert!(beyond_ascii.into_iter().all(|name| !name.is_ascii()));
+        let non_ascii = ('\u{80}'..=char::MAX).map(|c| folded(&c.to_string()));
+        assert!(non_ascii.into_iter().all(|name| !name.is_ascii()));
     }
 }

@@ -1,9 +1,9 @@
-//! Where the clauses of a query stand, as ranges of tokens.
+//! Locates the clauses of a query as token ranges.
 //!
-//! The parser's tree says what a statement means, its spans do not say where a part begins and ends
-//! (they leave out keywords and parentheses). Outside of parentheses the reserved words of a query can
-//! be nothing else than its clauses, so tokens and parentheses are enough to find them. Whoever puts
-//! both together checks that they agree, and takes no text from a statement where they do not.
+//! The AST gives a statement's meaning, but its spans omit keywords and parentheses, so they do not delimit
+//! clauses. Outside parentheses, a query's reserved words can only introduce clauses, so tokens and matched
+//! parentheses are enough to find them. Code that combines the outline with the AST must check that they
+//! agree, and must not extract text from a statement where they do not.
 
 mod condition;
 mod from;
@@ -15,37 +15,37 @@ pub use select::{Clause, SELECT_MODIFIERS, SelectClauses, TailClauses};
 
 use crate::lexer::{Op, Token, TokenKind};
 
-/// Tokens from one index to before another.
+/// A half-open range of token indexes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TokenRange {
-    /// Index of the first.
+    /// Index of the first token.
     pub start: u32,
-    /// Index behind the last.
+    /// Index just past the last token.
     pub end: u32,
 }
 
 impl TokenRange {
-    /// From `start` to before `end`.
+    /// Creates the range `start..end`.
     pub fn new(start: u32, end: u32) -> Self {
         Self { start, end }
     }
 
-    /// True if it holds none.
+    /// True if the range has no tokens.
     pub fn is_empty(self) -> bool {
         self.start >= self.end
     }
 
-    /// True if all tokens of another range are in it.
+    /// True if `inner` lies entirely within this range.
     pub fn holds(self, inner: Self) -> bool {
         self.start <= inner.start && inner.end <= self.end
     }
 
-    /// The bytes of the statement's text from its first token to its last; an empty range if it has none.
+    /// Returns the byte range from the first token to the last; empty if there are no tokens.
     pub fn bytes(self, tokens: &[Token]) -> std::ops::Range<usize> {
-        let behind_all = tokens.last().map_or(0, |t| t.end);
+        let text_end = tokens.last().map_or(0, |t| t.end);
         let first = tokens
             .get(self.start as usize)
-            .map_or(behind_all, |t| t.start);
+            .map_or(text_end, |t| t.start);
         let last = (self.end as usize)
             .checked_sub(1)
             .and_then(|i| tokens.get(i));
@@ -59,12 +59,12 @@ impl TokenRange {
 pub struct Outline<'a> {
     text: &'a [u8],
     tokens: &'a [Token],
-    /// For each parenthesis the index of its partner; 0 for all other tokens.
+    /// For each parenthesis, the index of its match; 0 for all other tokens.
     partner: Vec<u32>,
 }
 
 impl<'a> Outline<'a> {
-    /// Matches the parentheses; `None` if one has no partner.
+    /// Matches the parentheses; returns `None` if they are unbalanced.
     pub fn new(text: &'a [u8], tokens: &'a [Token]) -> Option<Self> {
         let mut partner = vec![0; tokens.len()];
         let mut open = Vec::new();
@@ -86,14 +86,14 @@ impl<'a> Outline<'a> {
         })
     }
 
-    /// All tokens without semicolons at the end.
+    /// The range of all tokens except trailing semicolons.
     pub fn whole(&self) -> TokenRange {
         let is_end = |t: &Token| t.kind != TokenKind::Op(Op::Semicolon);
         let end = self.tokens.iter().rposition(is_end).map_or(0, |i| i + 1);
         TokenRange::new(0, end as u32)
     }
 
-    /// What stands in the parentheses that open at `open`; `None` if none do.
+    /// The contents of the parentheses that open at `open`; `None` if that token is not `(`.
     pub fn inside(&self, open: u32) -> Option<TokenRange> {
         match self.partner.get(open as usize) {
             Some(&close) if close > open => Some(TokenRange::new(open + 1, close)),
@@ -101,7 +101,7 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// What stands in the parentheses that close at `close`; `None` if none do.
+    /// The contents of the parentheses that close at `close`; `None` if that token is not `)`.
     pub fn closed_by(&self, close: u32) -> Option<TokenRange> {
         match self.is_op(close, Op::RParen) {
             true => self.inside(*self.partner.get(close as usize)?),
@@ -109,8 +109,8 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// What stands in parentheses if the range is nothing else than these.
-    pub fn unwrapped(&self, range: TokenRange) -> Option<TokenRange> {
+    /// The contents of `range` without its parentheses, if it is exactly one parenthesized group.
+    pub fn strip_parentheses(&self, range: TokenRange) -> Option<TokenRange> {
         self.inside(range.start).filter(|r| r.end + 1 == range.end)
     }
 
@@ -119,25 +119,25 @@ impl<'a> Outline<'a> {
         self.tokens.get(at as usize).copied()
     }
 
-    /// True if the token is this operator.
+    /// True if the token at `at` is `op`.
     pub fn is_op(&self, at: u32, op: Op) -> bool {
         self.token(at).is_some_and(|t| t.kind == TokenKind::Op(op))
     }
 
-    /// True if the token is one of these words, without quotes and not behind a dot (where it is a name).
+    /// True if the token at `at` is one of `words`, unquoted and not after a dot (where it is an identifier).
     pub fn is_word(&self, at: u32, words: &[&str]) -> bool {
-        let behind_dot = at > 0 && self.is_op(at - 1, Op::Dot);
+        let after_dot = at > 0 && self.is_op(at - 1, Op::Dot);
         self.token(at).is_some_and(|t| {
             let raw = &self.text[t.range()];
             t.kind == TokenKind::Word
-                && !behind_dot
+                && !after_dot
                 && words.iter().any(|w| raw.eq_ignore_ascii_case(w.as_bytes()))
         })
     }
 
-    /// The parts of a range between the commas that stand outside of parentheses.
+    /// Splits `range` at its top-level commas.
     pub fn list(&self, range: TokenRange) -> Vec<TokenRange> {
-        let commas = self.top(range).filter(|i| self.is_op(*i, Op::Comma));
+        let commas = self.top_level(range).filter(|i| self.is_op(*i, Op::Comma));
         let mut start = range.start;
         let mut out = Vec::new();
         for comma in commas {
@@ -148,8 +148,8 @@ impl<'a> Outline<'a> {
         out
     }
 
-    /// Indices of the tokens of a range outside of parentheses; of these only the opening one.
-    fn top(&self, range: TokenRange) -> impl Iterator<Item = u32> {
+    /// Indexes of the top-level tokens in `range`. A parenthesized group yields only its opening parenthesis.
+    fn top_level(&self, range: TokenRange) -> impl Iterator<Item = u32> {
         let mut next = range.start;
         std::iter::from_fn(move || {
             let at = next;

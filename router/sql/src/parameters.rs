@@ -1,4 +1,4 @@
-//! The values behind USING of EXECUTE, and a prepared text with them in the places of its `?`.
+//! Parses the USING clause of EXECUTE and substitutes its values for the `?` markers of a prepared statement.
 
 use crate::cursor::Cursor;
 use crate::lexer::{Op, Token, TokenKind};
@@ -6,30 +6,31 @@ use crate::literal::{quoted, unescape};
 use crate::splice::Splices;
 use crate::{Flavor, LexMode};
 
-/// What stands behind USING.
+/// An argument in the USING clause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Given<'t> {
-    /// A user variable as it is written, with its `@`.
+pub enum UsingArgument<'t> {
+    /// A user variable as written, including its `@`.
     Variable(&'t [u8]),
-    /// A literal, read under the modes of now.
+    /// A literal, interpreted under the current sql_mode.
     Value(ParameterValue),
 }
 
 /// The value of a parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParameterValue {
-    /// A number, NULL, a variable or a typed date or time, as a statement has it under every sql_mode.
+    /// SQL text of a number, NULL, variable or typed date or time, valid under every sql_mode.
     Literal(Vec<u8>),
     /// The digits of a BIGINT UNSIGNED.
     Unsigned(String),
-    /// A text in the client's character set.
+    /// A string in the client's character set.
     Text(Vec<u8>),
-    /// A string without a character set.
+    /// A binary string.
     Bytes(Vec<u8>),
 }
 
-/// Reads from where USING may stand to the end; `None` if there is more than variables and literals.
-pub fn given(mut c: Cursor<'_>) -> Option<Vec<Given<'_>>> {
+/// Parses an optional USING clause up to the end of the statement; returns `None` if it contains anything but
+/// variables and literals.
+pub fn parse_using(mut c: Cursor<'_>) -> Option<Vec<UsingArgument<'_>>> {
     let mut list = Vec::new();
     let mut has_more = c.eat("USING");
     while has_more {
@@ -38,12 +39,12 @@ pub fn given(mut c: Cursor<'_>) -> Option<Vec<Given<'_>>> {
         let is_signed = c.eat_op(Op::Minus);
         let kind = c.next()?.kind;
         let written = c.text.get(start..c.end_of_last())?;
-        let as_written = || Given::Value(ParameterValue::Literal(written.to_vec()));
+        let as_written = || UsingArgument::Value(ParameterValue::Literal(written.to_vec()));
         list.push(match kind {
             TokenKind::Int | TokenKind::Decimal | TokenKind::Float => as_written(),
             _ if is_signed => return None,
-            TokenKind::UserVar => Given::Variable(written),
-            TokenKind::Str => Given::Value(ParameterValue::Text(unescape(written, c.mode)?.into())),
+            TokenKind::UserVar => UsingArgument::Variable(written),
+            TokenKind::Str => UsingArgument::Value(ParameterValue::Text(unescape(written, c.mode)?.into())),
             _ if is_null => as_written(),
             _ => return None,
         });
@@ -52,20 +53,20 @@ pub fn given(mut c: Cursor<'_>) -> Option<Vec<Given<'_>>> {
     c.at_end().then_some(list)
 }
 
-/// The text with a value for each `?`, in their order; its columns keep their names. The error says where a
-/// parameter stands at which a literal would mean something else.
-pub fn with_values(
+/// Substitutes `values` for the `?` markers in order, preserving result column names. The error describes a
+/// parameter position where a literal would have a different meaning.
+pub fn substitute(
     (text, tokens): (&[u8], &[Token]),
     (mode, flavor): (LexMode, Flavor),
     values: &[ParameterValue],
 ) -> Result<Vec<u8>, &'static str> {
     let start = Cursor::new(text, tokens, mode);
     if !flavor.mariadb {
-        check_kinds(start, values)?;
+        check_mixed_types(start, values)?;
     }
     let mut splices = Splices::default();
     let mut values = values.iter();
-    // For each open parenthesis, whether it holds a list of plain values.
+    // For each open parenthesis, whether it encloses a list of plain values.
     let mut lists = Vec::new();
     let mut closed_a_list = false;
     for (at, token) in tokens.iter().enumerate() {
@@ -86,16 +87,16 @@ pub fn with_values(
             }
             TokenKind::Param => {
                 let is_plain = is_plain_value(start.at(at), lists.last() == Some(&true));
-                // MariaDB reads a parameter as a literal. MySQL gives it the type of what is around it.
+                // MariaDB treats a parameter like a literal. MySQL infers its type from the context.
                 if !is_plain && !flavor.mariadb && !start.is_word("CALL") {
                     return Err("in an expression, on MySQL servers");
                 }
                 if tokens.get(at + 1).is_some_and(|t| t.kind == TokenKind::Str) {
-                    return Err("in front of a string");
+                    return Err("directly before a string literal");
                 }
                 let value = values.next().ok_or("without a value")?;
-                let value = match counts_rows(start.at(at)) {
-                    true => row_count(value, flavor).ok_or("of LIMIT that is no whole number")?,
+                let value = match is_row_count(start.at(at)) {
+                    true => row_count(value, flavor).ok_or("of LIMIT that is not an integer")?,
                     false => literal(value, is_plain, mode),
                 };
                 splices.replace(token.range(), [b" ", &value[..], b" "].concat());
@@ -107,7 +108,7 @@ pub fn with_values(
     Ok(splices.apply(text))
 }
 
-/// True if the `?` at the cursor is compared, stored or counts rows, and nothing is computed with it.
+/// True if the `?` at the cursor is only compared, stored or used as a row count, not computed with.
 fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
     let back = |n: usize| c.at(c.index.saturating_sub(n));
     let (before, after) = (back(1), c.peek_at(1).map(|t| t.kind));
@@ -134,8 +135,8 @@ fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
     begins && ends
 }
 
-/// True if the `?` at the cursor is a number of LIMIT, OFFSET or FETCH.
-fn counts_rows(c: Cursor<'_>) -> bool {
+/// True if the `?` at the cursor is an argument of LIMIT, OFFSET or FETCH.
+fn is_row_count(c: Cursor<'_>) -> bool {
     let back = |n: usize| c.at(c.index.saturating_sub(n));
     back(1).is_word("LIMIT")
         || back(1).is_word("OFFSET")
@@ -143,7 +144,7 @@ fn counts_rows(c: Cursor<'_>) -> bool {
         || back(1).is_op(Op::Comma) && back(3).is_word("LIMIT")
 }
 
-/// The digits of a whole number. MariaDB takes `'2'` and `2.0` for one too.
+/// Returns the digits of an integer row count. MariaDB also accepts `'2'` and `2.0`.
 fn row_count(value: &ParameterValue, flavor: Flavor) -> Option<Vec<u8>> {
     let written = match value {
         ParameterValue::Unsigned(digits) => digits.as_str(),
@@ -158,23 +159,23 @@ fn row_count(value: &ParameterValue, flavor: Flavor) -> Option<Vec<u8>> {
             digits = fraction.bytes().all(|b| b == b'0').then_some(whole)?;
         }
     }
-    let is_whole = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-    is_whole.then(|| digits.into())
+    let is_integer = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
+    is_integer.then(|| digits.into())
 }
 
-/// Refuses an IN list or a BETWEEN with a parameter that has texts and numbers. Such literals are all
-/// compared as DOUBLE, where MySQL gives each parameter the type of the column.
-pub fn check_kinds(start: Cursor<'_>, values: &[ParameterValue]) -> Result<(), &'static str> {
-    match mixes_kinds(start, start.rest(), values) {
-        true => Err("in an IN list or a BETWEEN that has both texts and numbers, on MySQL servers"),
+/// Refuses an IN list or BETWEEN that has a parameter and mixes strings and numbers. As literals they would
+/// all be compared as DOUBLE, whereas MySQL gives each parameter the type of the column.
+pub fn check_mixed_types(start: Cursor<'_>, values: &[ParameterValue]) -> Result<(), &'static str> {
+    match mixes_types(start, start.rest(), values) {
+        true => Err("in an IN list or a BETWEEN that mixes strings and numbers, on MySQL servers"),
         false => Ok(()),
     }
 }
 
-fn mixes_kinds(start: Cursor<'_>, tokens: &[Token], values: &[ParameterValue]) -> bool {
+fn mixes_types(start: Cursor<'_>, tokens: &[Token], values: &[ParameterValue]) -> bool {
     let mut values = values.iter();
-    // For each token that is a value, whether it is a text.
-    let is_text = Vec::from_iter(tokens.iter().map(|token| match token.kind {
+    // For each value token, whether it is a string.
+    let is_string = Vec::from_iter(tokens.iter().map(|token| match token.kind {
         TokenKind::Str => Some(true),
         TokenKind::Int | TokenKind::Decimal | TokenKind::Float => Some(false),
         TokenKind::Param => match values.next()? {
@@ -186,13 +187,13 @@ fn mixes_kinds(start: Cursor<'_>, tokens: &[Token], values: &[ParameterValue]) -
     }));
     (0..tokens.len()).any(|at| {
         let items = compared_together(start.at(at));
-        let has = |kind| items.iter().any(|n| is_text.get(*n) == Some(&Some(kind)));
+        let has = |kind| items.iter().any(|n| is_string.get(*n) == Some(&Some(kind)));
         let is_parameter = |n: &usize| tokens.get(*n).is_some_and(|t| t.kind == TokenKind::Param);
         has(true) && has(false) && items.iter().any(is_parameter)
     })
 }
 
-/// The places of the tokens in the list of the IN at the cursor, or of the bounds of the BETWEEN.
+/// Returns the token indexes of the IN list items, or of the BETWEEN bounds, at the cursor.
 fn compared_together(c: Cursor<'_>) -> Vec<usize> {
     let at = c.index;
     if c.is_word("BETWEEN") && c.is_word_at(2, "AND") {
@@ -219,7 +220,7 @@ fn compared_together(c: Cursor<'_>) -> Vec<usize> {
 fn literal(value: &ParameterValue, is_plain: bool, mode: LexMode) -> Vec<u8> {
     match value {
         ParameterValue::Literal(written) => written.clone(),
-        // The planner can place digits.
+        // The planner can route on a plain integer.
         ParameterValue::Unsigned(digits) if is_plain => digits.clone().into(),
         ParameterValue::Unsigned(digits) => format!("CAST({digits} AS UNSIGNED)").into(),
         ParameterValue::Bytes(bytes) => [b"_binary", &quoted(bytes, mode)[..]].concat(),
@@ -240,7 +241,7 @@ mod tests {
         };
         let lexed = Lexed::new(text.as_bytes(), mode, flavor).unwrap();
         let values = vec![value; text.matches('?').count()];
-        let text = with_values((text.as_bytes(), &lexed.tokens), (mode, flavor), &values)?;
+        let text = substitute((text.as_bytes(), &lexed.tokens), (mode, flavor), &values)?;
         let words: Vec<_> = str::from_utf8(&text).unwrap().split_whitespace().collect();
         Ok(words.join(" "))
     }
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn on_mysql_nothing_is_computed_with_a_value() {
+    fn on_mysql_parameters_in_expressions_are_refused() {
         let on_mysql = |text| filled(text, false, ParameterValue::Literal("1".into()));
         for plain in [
             "SELECT a FROM t WHERE a IN (?, ?) AND b BETWEEN ? AND ? OR c LIKE ? LIMIT ?, ?",
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn on_mysql_texts_and_numbers_are_not_compared_together() {
+    fn on_mysql_mixed_strings_and_numbers_are_refused() {
         let text = || ParameterValue::Text("7".into());
         for mixed in [
             "DO b IN (?, 6)",
@@ -301,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_a_whole_number() {
+    fn limit_must_be_an_integer() {
         let limit = |mariadb, value| filled("SELECT 1 LIMIT ?, ?", mariadb, value);
         let number = |n: &str| ParameterValue::Literal(n.into());
         for two in [
@@ -318,12 +319,12 @@ mod tests {
     }
 
     #[test]
-    fn variables_and_literals_are_given() {
+    fn using_accepts_variables_and_literals() {
         let read = |text: &'static str| {
             let mode = LexMode::default();
             let lexed = Lexed::new(text.as_bytes(), mode, Flavor::default()).unwrap();
             let c = Cursor::new(text.as_bytes(), &lexed.tokens, mode);
-            given(c).map(|list| list.len())
+            parse_using(c).map(|list| list.len())
         };
         assert_eq!(read(";"), Some(0));
         assert_eq!(read("USING @a, -1.5, 'x', null;"), Some(4));

@@ -1,9 +1,9 @@
-//! sqlparser, fed with our tokens.
+//! Builds an AST by feeding this crate's tokens to sqlparser.
 //!
-//! The parser never sees text: it gets the tokens of our lexer, so version comments, sql_mode and
-//! positions are ours. A position is a byte: line 1, column byte + 1. What the parser is known to
-//! read differently from MySQL is listed in [`Doubt`]; a statement with a doubt may be sent whole to
-//! a place that holds all its tables, but nothing is concluded from its conditions.
+//! sqlparser never sees the text, so the lexer decides version comments, sql_mode and positions. A byte
+//! offset is encoded as line 1, column offset + 1. [`ParseHazard`] lists the constructs that sqlparser is
+//! known to parse differently from MySQL. A statement with a hazard may be sent unchanged to a shard that has
+//! all its tables, but nothing is inferred from its conditions.
 
 mod change;
 mod doubt;
@@ -12,52 +12,52 @@ mod prefix;
 mod share;
 
 pub use change::verb_at;
-pub use doubt::Doubt;
+pub use doubt::ParseHazard;
 pub use plain::is_plain_select;
 
-use self::doubt::doubt;
+use self::doubt::hazard;
 use self::prefix::{Prefix, operand_end};
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
-use crate::name_case::as_kept;
+use crate::name_case::stored_name;
 use change::{joining_commas, parser_order, target_stars};
 use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
 
-/// Limits that keep the recursive parser within its stack.
+/// Maximum number of chained operators. These limits keep the recursive parser within its stack.
 const OPERATORS_MAX: usize = 5_000;
-/// UNION, EXCEPT and INTERSECT in one statement.
+/// Maximum number of UNION, EXCEPT and INTERSECT operators in one statement.
 const SET_OPERATIONS_MAX: usize = 200;
-/// Nested parentheses.
+/// Maximum nesting depth of parentheses.
 const DEPTH_MAX: usize = 100;
 
-/// Why there is no tree.
+/// The reason a statement could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
-    /// The parser does not know this SQL.
+    /// sqlparser does not recognize the syntax.
     #[error("{0}")]
     Syntax(String),
     /// Too many operators, unions or parentheses to parse safely.
     #[error("the statement has more than {max} {what}")]
     TooLarge {
-        /// What there is too much of.
+        /// The construct that exceeds its limit.
         what: &'static str,
-        /// How much is allowed.
+        /// The limit.
         max: usize,
     },
 }
 
-/// A parsed statement and what to doubt about it.
+/// A parsed statement.
 #[derive(Debug, Clone)]
 pub struct Parsed {
-    /// The tree.
+    /// The abstract syntax tree.
     pub ast: Box<Ast>,
-    /// Why its conditions must not be used, if so.
-    pub doubt: Option<Doubt>,
+    /// If set, the reason why the statement's conditions must not be relied on.
+    pub hazard: Option<ParseHazard>,
 }
 
 /// Parses one statement.
@@ -74,18 +74,18 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     }
     Ok(Parsed {
         ast: Box::new(ast),
-        doubt: doubt(text, tokens, mode),
+        hazard: hazard(text, tokens, mode),
     })
 }
 
-/// The tokens as the parser reads them right, each with the place of the one that it stands for.
+/// Converts the tokens to a sequence that sqlparser parses correctly, each with its source token's span.
 fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithSpan> {
     let mut out = Vec::with_capacity(tokens.len() + 1);
     let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
-    // Operators whose operands have not ended, with the last tokens of these.
+    // Prefix operators whose operand is still open, each with the index of the operand's last token.
     let mut open: Vec<(Prefix, usize)> = Vec::new();
     for i in parser_order(text, tokens) {
-        if is_modifier(text, tokens, i) || stars.contains(&i) || share::fills(text, tokens, i) {
+        if is_modifier(text, tokens, i) || stars.contains(&i) || share::is_dropped(text, tokens, i) {
             continue;
         }
         let span = span(tokens[i]);
@@ -97,10 +97,10 @@ fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithS
         {
             out.extend(prefix.opening().map(placed));
             open.push((prefix, end));
-        } else if is_remainder(text, tokens, i) {
+        } else if is_mod_operator(text, tokens, i) {
             out.push(placed(Pt::Mod));
         } else {
-            let token = by_place(text, tokens, i).or_else(|| convert(text, tokens[i], mode));
+            let token = convert_reserved_word(text, tokens, i).or_else(|| convert(text, tokens[i], mode));
             out.extend(token.map(placed));
         }
         if let Some((prefix, _)) = open.pop_if(|(_, end)| *end == i) {
@@ -110,7 +110,7 @@ fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithS
     out
 }
 
-/// Words behind SELECT that say how a server is to work, not what the rows are.
+/// SELECT modifiers that affect only execution, not the result rows.
 const SELECT_MODIFIERS: [&str; 8] = [
     "HIGH_PRIORITY",
     "STRAIGHT_JOIN",
@@ -121,25 +121,25 @@ const SELECT_MODIFIERS: [&str; 8] = [
     "SQL_NO_CACHE",
     "SQL_CALC_FOUND_ROWS",
 ];
-/// The same behind UPDATE and DELETE, and IGNORE, which concerns each row by itself.
+/// UPDATE and DELETE modifiers that affect only execution, plus IGNORE, which applies to each row separately.
 const WRITE_MODIFIERS: [&str; 3] = ["LOW_PRIORITY", "QUICK", "IGNORE"];
 
-/// True for a modifier behind its verb: the parser would take it for a column or a table, and STRAIGHT_JOIN
-/// may be taken for a join.
+/// True for a modifier after its verb. sqlparser would mistake it for a column or table name, or
+/// STRAIGHT_JOIN for a join.
 pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let word = |i: usize, list: &[&str]| {
         let t = tokens[i];
         let w = &text[t.range()];
         t.kind == TokenKind::Word && list.iter().any(|m| w.eq_ignore_ascii_case(m.as_bytes()))
     };
-    let behind = |list: &[&str], also: &[&str]| match word(at, list) {
+    let preceding = |list: &[&str], also: &[&str]| match word(at, list) {
         true => (0..at).rev().find(|i| !word(*i, list) && !word(*i, also)),
         false => None,
     };
-    if let Some(verb) = behind(&WRITE_MODIFIERS, &[]) {
+    if let Some(verb) = preceding(&WRITE_MODIFIERS, &[]) {
         return word(verb, &["UPDATE", "DELETE"]) && verb == verb_at(text, tokens);
     }
-    behind(
+    preceding(
         &SELECT_MODIFIERS,
         &["ALL", "DISTINCT", "DISTINCTROW", "UNIQUE"],
     )
@@ -149,8 +149,8 @@ pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
     })
 }
 
-/// True for the operator MOD, which the parser knows as `%` only. The function has two arguments.
-fn is_remainder(text: &[u8], tokens: &[Token], at: usize) -> bool {
+/// True for the MOD operator, which sqlparser supports only as `%`. The MOD function has two arguments.
+fn is_mod_operator(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     if !is_word(text, tokens, at, b"MOD") || at == 0 || op(at - 1, Op::Dot) || op(at + 1, Op::Dot) {
         return false;
@@ -171,7 +171,7 @@ fn is_remainder(text: &[u8], tokens: &[Token], at: usize) -> bool {
     true
 }
 
-/// Tokens outside of parentheses.
+/// Returns the indexes of the tokens outside parentheses.
 pub fn top_level(tokens: &[Token]) -> impl Iterator<Item = usize> {
     let mut depth = 0usize;
     tokens.iter().enumerate().filter_map(move |(i, t)| {
@@ -189,7 +189,7 @@ fn is_word(text: &[u8], tokens: &[Token], at: usize, upper: &[u8]) -> bool {
     tokens.get(at).is_some_and(word)
 }
 
-/// The token that begins at the position the parser reports, by binary search.
+/// Returns the index of the token at which a sqlparser span starts, by binary search.
 pub fn token_at(tokens: &[Token], span: Span) -> Option<u32> {
     let byte = u32::try_from(span.start.column.checked_sub(1)?).ok()?;
     tokens
@@ -209,18 +209,19 @@ fn span(t: Token) -> Span {
     }
 }
 
-/// Words that the parser takes for an operator behind an operand, whether MySQL does or not.
+/// Words that sqlparser treats as an operator after an operand, whether or not MySQL does.
 const OPERATOR_WORDS: [&str; 18] = [
     "AT", "BETWEEN", "COLLATE", "DIV", "GLOB", "ILIKE", "IN", "IS", "LIKE", "MATCH", "MEMBER",
     "MOD", "NOTNULL", "OVERLAPS", "REGEXP", "RLIKE", "SIMILAR", "XOR",
 ];
 
-/// Each operator of a chain makes the tree one deeper, and whoever walks or drops it recurses as deep. The
-/// first comparison of each item in a list, or of each part of AND, OR and CASE, makes no chain longer.
+/// Enforces the size limits. Each operator in a chain deepens the AST by one level, and walking or dropping
+/// the AST recurses that deep. The first comparison in a list item or in an operand of AND, OR or CASE does
+/// not lengthen a chain.
 fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
     let (mut operators, mut unions, mut deepest) = (0, 0, 0);
-    // Whether this item has had its first, and the same of those around its parentheses.
-    let (mut is_chain, mut around) = (false, Vec::new());
+    // Whether the current item has had its first comparison, and a stack of this flag for enclosing items.
+    let (mut is_chain, mut enclosing) = (false, Vec::new());
     let mut follows_value = false;
     for t in tokens {
         let is = |list: &[&str]| {
@@ -229,10 +230,10 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
         };
         match t.kind {
             TokenKind::Op(Op::LParen) => {
-                around.push(std::mem::take(&mut is_chain));
-                deepest = deepest.max(around.len());
+                enclosing.push(std::mem::take(&mut is_chain));
+                deepest = deepest.max(enclosing.len());
             }
-            TokenKind::Op(Op::RParen) => is_chain = around.pop().unwrap_or(is_chain),
+            TokenKind::Op(Op::RParen) => is_chain = enclosing.pop().unwrap_or(is_chain),
             TokenKind::Op(Op::Comma) => is_chain = false,
             TokenKind::Op(Op::Dot | Op::Semicolon) => {}
             TokenKind::Op(Op::OrOr | Op::AndAnd) => (operators, is_chain) = (operators + 1, false),
@@ -240,7 +241,7 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
             TokenKind::Op(_) => operators += usize::from(std::mem::replace(&mut is_chain, true)),
             TokenKind::Word if is(&["OR", "AND"]) => (operators, is_chain) = (operators + 1, false),
             TokenKind::Word if is(&["NOT", "CASE", "OPERATOR"]) => operators += 1,
-            // Elsewhere the parser may take them for names, in the middle of a chain.
+            // In other positions sqlparser may treat these as identifiers in the middle of a chain.
             TokenKind::Word if follows_value && is(&["WHEN", "THEN"]) => is_chain = false,
             TokenKind::Word if is(&OPERATOR_WORDS) => {
                 operators += usize::from(std::mem::replace(&mut is_chain, true));
@@ -269,28 +270,28 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
     Ok(())
 }
 
-/// Reserved words that the parser would take for columns, which they are beside a dot alone.
-fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
+/// Converts reserved words that sqlparser would mistake for columns. They are columns only next to a dot.
+fn convert_reserved_word(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     const VALUES: [&[u8]; 4] = [b"UTC_DATE", b"UTC_TIME", b"UTC_TIMESTAMP", b"CURRENT_USER"];
     let is = |word: &[u8]| is_word(text, tokens, at, word);
     let is_op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
         return None;
     }
-    if share::begins(text, tokens, at) {
+    if share::starts_share_mode(text, tokens, at) {
         return Some(Pt::make_keyword("FOR"));
     }
     let is_query = || (0..at).any(|i| is_word(text, tokens, i, b"SELECT"));
     if (is(b"UNIQUE") || is(b"DISTINCTROW")) && is_query() {
         return Some(Pt::make_keyword("DISTINCT"));
     }
-    // MySQL has columns of this name, and may assign one.
+    // MySQL allows a column with this name, so it may be an assignment target.
     let role =
         (!is_op(at + 1, Op::Eq) && !is_op(at + 1, Op::Assign)).then_some(&b"CURRENT_ROLE"[..]);
     let mut values = VALUES.into_iter().chain(role);
     let value = values.find(|w| is(w) && !is_op(at + 1, Op::LParen))?;
     Some(Pt::Word(Word {
-        // No column has a name that ends in a space.
+        // No column name ends in a space.
         value: format!("{} ", String::from_utf8_lossy(value)),
         quote_style: None,
         keyword: sqlparser::keywords::Keyword::NoKeyword,
@@ -301,7 +302,7 @@ fn convert(text: &[u8], t: Token, mode: LexMode) -> Option<Pt> {
     let raw = String::from_utf8_lossy(text.get(t.range())?);
     Some(match t.kind {
         TokenKind::Word if raw == "\\N" => Pt::make_keyword("NULL"),
-        TokenKind::Word => Pt::make_word(&as_kept(&raw, t.folds), None),
+        TokenKind::Word => Pt::make_word(&stored_name(&raw, t.fold_case), None),
         TokenKind::QuotedName => Pt::make_word(&name_of(text, t)?, Some('`')),
         TokenKind::Str => {
             let bytes = unescape(&text[t.range()], mode)?;
@@ -383,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn modifiers_are_no_names() {
+    fn modifiers_are_not_identifiers() {
         for (sql, read) in [
             (
                 "update low_priority ignore t set a = 1",
@@ -412,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_of_changes_may_be_listed() {
+    fn multi_table_update_and_delete_are_parsed() {
         for (sql, read) in [
             (
                 "update t, u set t.a = 1, u.b = 2",
@@ -433,25 +434,25 @@ mod tests {
     }
 
     #[test]
-    fn doubts() {
-        let d = |s: &str| p(s).unwrap().doubt;
+    fn hazards_are_detected() {
+        let d = |s: &str| p(s).unwrap().hazard;
         assert_eq!(
             d("select 1 from t where a xor b and id=1"),
-            Some(Doubt::Xor)
+            Some(ParseHazard::Xor)
         );
         assert_eq!(
             d("select 1 from t where a = 'x' 'y'"),
-            Some(Doubt::AdjacentStrings)
+            Some(ParseHazard::AdjacentStrings)
         );
         assert_eq!(
             d("select 1 from t where binary -a = 'x'"),
-            Some(Doubt::Prefix)
+            Some(ParseHazard::Prefix)
         );
         assert_eq!(d("select 1 from t where a = 1"), None);
     }
 
     #[test]
-    fn monsters_are_refused_not_crashed() {
+    fn huge_statements_are_refused_without_a_crash() {
         let unions = vec!["select 1"; 20_000].join(" union ");
         assert!(matches!(p(&unions), Err(ParseError::TooLarge { .. })));
         let ors = format!(

@@ -1,25 +1,25 @@
-//! RESOLVE TRANSACTION: what a person decides where no server can.
+//! Parser for RESOLVE TRANSACTION, by which an operator decides an outcome that no server can determine.
 
 use crate::cursor::Cursor;
-use crate::shard_by::{ClauseError, need, want};
+use crate::shard_by::{ClauseError, require, expect_some};
 
 /// `RESOLVE TRANSACTION 'name' UNDO | KEEP`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolve {
-    /// The transaction, as SHOW GLOBAL TRANSACTIONS names it.
+    /// The transaction name, as listed by SHOW GLOBAL TRANSACTIONS.
     pub transaction: String,
-    /// KEEP: what shards have of it stays. UNDO: nothing does.
+    /// True for KEEP, which retains the changes present on the shards; false for UNDO, which reverts them.
     pub keep: bool,
 }
 
-/// Reads it; `None` if it is something else.
+/// Parses RESOLVE TRANSACTION; returns `None` for other statements.
 pub fn parse(mut c: Cursor<'_>) -> Option<Result<Resolve, ClauseError>> {
     c.eat_all(&["RESOLVE", "TRANSACTION"]).then(|| {
         let transaction = c.string();
-        let transaction = want(&c, transaction, "the name of the transaction, in quotes")?;
+        let transaction = expect_some(&c, transaction, "the name of the transaction, in quotes")?;
         let word = c.eat_one(&["UNDO", "KEEP"]);
-        let word = want(&c, word, "UNDO or KEEP")?;
-        need(&c, c.at_end(), "nothing may follow UNDO or KEEP")?;
+        let word = expect_some(&c, word, "UNDO or KEEP")?;
+        require(&c, c.at_end(), "nothing may follow UNDO or KEEP")?;
         let keep = word == "KEEP";
         Ok(Resolve { transaction, keep })
     })

@@ -1,4 +1,4 @@
-//! SET: what is assigned, and the text of each value.
+//! Parser for SET: the target and value text of each assignment.
 
 mod global;
 
@@ -7,7 +7,7 @@ use crate::lexer::{Op, TokenKind};
 use crate::user_variable::user_variable_name;
 use std::ops::Range;
 
-/// What an assignment changes.
+/// The target of an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SetTarget {
     /// @name
@@ -25,7 +25,7 @@ pub enum SetTarget {
     CharacterSet(Option<String>),
     /// TRANSACTION characteristics of the next transaction (false) or of the session (true).
     Transaction {
-        /// SESSION was said.
+        /// SESSION was specified.
         session: bool,
         /// Isolation level with spaces, upper case.
         isolation: Option<String>,
@@ -34,42 +34,43 @@ pub enum SetTarget {
     },
 }
 
-/// What kind of text the value is.
+/// The syntactic kind of an assigned value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetValueKind {
-    /// A single literal, a signed number or a bare word such as ON: means the same anywhere.
+    /// A literal, a signed number or a bare word such as ON, which has the same value on any server.
     Constant,
     /// DEFAULT.
     Default,
-    /// Anything else: its value is known only after the server computed it.
+    /// Any other expression, which a server must evaluate.
     Expression,
 }
 
-/// One assignment.
+/// An assignment in a SET statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
-    /// What is set.
+    /// The variable or setting being assigned.
     pub target: SetTarget,
-    /// The bytes of the value (empty for NAMES, CHARACTER SET and TRANSACTION).
+    /// Byte range of the value (empty for NAMES, CHARACTER SET and TRANSACTION).
     pub value: Range<usize>,
-    /// What they are.
+    /// The kind of value.
     pub kind: SetValueKind,
-    /// It is written `@@name`: of a transaction's characteristics, that means those of the next one.
+    /// Written as `@@name` with no scope. A transaction characteristic then applies to the next transaction.
     pub is_unscoped: bool,
 }
 
 /// A SET statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Set {
-    /// Assignments to this session.
+    /// Session-level assignments.
     Session(Vec<Assignment>),
-    /// GLOBAL or PERSIST anywhere: the assignments if all are global and independent of the session.
+    /// A SET that contains GLOBAL or PERSIST. Lists the assignments only if all are global and independent of
+    /// the session.
     Global(Vec<Assignment>),
-    /// SET STATEMENT ... FOR statement; the token index of the statement.
+    /// SET STATEMENT ... FOR, with the token index of the inner statement.
     Statement(usize),
 }
 
-/// Reads a SET statement; `None` if it is none or not understood.
+/// Parses a SET statement; returns `None` for other statements and for unrecognized syntax.
 pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
     if !c.eat("SET") {
         return None;
@@ -108,7 +109,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
     }
 }
 
-/// Moves behind the FOR that ends the head of SET STATEMENT. Values have that word too.
+/// Skips past the FOR that ends the prefix of SET STATEMENT. Values can contain FOR too.
 pub(crate) fn skip_head(c: &mut Cursor<'_>) -> Option<()> {
     while !c.eat("FOR") {
         if c.is_op(Op::LParen) {
@@ -163,7 +164,7 @@ fn transaction(c: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
     }
 }
 
-/// One assignment; `Some(None)` if it is global.
+/// Parses one assignment; returns `Some(None)` if it is global.
 fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
     if c.is_word("NAMES")
         && !c
@@ -205,7 +206,7 @@ fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
     }))
 }
 
-/// `= value`, up to the next assignment.
+/// Parses `= value`, up to the next assignment.
 fn value(c: &mut Cursor<'_>) -> Option<(Range<usize>, SetValueKind)> {
     if !c.eat_op(Op::Eq) && !c.eat_op(Op::Assign) {
         return None;
@@ -229,7 +230,7 @@ fn value(c: &mut Cursor<'_>) -> Option<(Range<usize>, SetValueKind)> {
     Some((value, value_kind(c, first)))
 }
 
-/// The assigned variable; `Some(None)` if it is global.
+/// Parses the assigned variable; returns `Some(None)` if it is global.
 fn target(c: &mut Cursor<'_>) -> Option<Option<SetTarget>> {
     let t = c.peek()?;
     match t.kind {
@@ -253,7 +254,7 @@ fn target(c: &mut Cursor<'_>) -> Option<Option<SetTarget>> {
     }
 }
 
-/// Functions that need no parentheses.
+/// Functions that can be called without parentheses.
 const BARE_FUNCTIONS: [&str; 12] = [
     "CURRENT_DATE",
     "CURRENT_ROLE",
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_drivers_send() {
+    fn statements_sent_by_drivers() {
         let s = |n: &str| SetTarget::Session(n.into());
         assert_eq!(
             items("SET autocommit=1, sql_mode=concat(@@sql_mode,',STRICT_TRANS_TABLES')"),
@@ -362,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_the_sessions() {
+    fn non_session_forms() {
         for (sql, names) in [
             ("SET GLOBAL max_connections=1", &["max_connections"][..]),
             (

@@ -1,18 +1,18 @@
-//! The SHARD BY clause and CREATE SHARDING RULE.
+//! Parser for the SHARD BY clause and for statements that manage sharding rules.
 
 mod written;
 
 use crate::cursor::Cursor;
-use crate::ddl::whole;
+use crate::ddl::expect_end;
 use crate::ident::ObjectName;
 use crate::lexer::{Op, TokenKind};
 
-/// A bound or list value as the rule's text has it.
+/// A range bound or list value as written in a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RuleValue {
     /// A number with its sign.
     Number(String),
-    /// A string without quotes.
+    /// An unquoted string value.
     Text(String),
     /// NULL.
     Null,
@@ -20,48 +20,48 @@ pub enum RuleValue {
     MaxValue,
 }
 
-/// One partition of a range rule: values below `upper`.
+/// A partition of a RANGE rule, holding the values below `upper`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RangePart {
     /// Name of the partition.
     pub name: String,
-    /// Exclusive upper bound, one value a column.
+    /// Exclusive upper bound, one value per key column.
     pub upper: Vec<RuleValue>,
-    /// Shard that holds it.
+    /// The shard that stores the partition.
     pub shard: String,
 }
 
-/// One partition of a list rule.
+/// A partition of a LIST rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListPart {
     /// Name of the partition.
     pub name: String,
-    /// Its values; `None` is DEFAULT.
+    /// The key tuples of the partition; `None` for DEFAULT.
     pub values: Option<Vec<Vec<RuleValue>>>,
-    /// Shard that holds it.
+    /// The shard that stores the partition.
     pub shard: String,
 }
 
-/// How a table is to be placed.
+/// The sharding method of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShardBy {
     /// HASH (columns) [ON (shards)]
     Hash {
-        /// The key.
+        /// The sharding key columns.
         columns: Vec<String>,
-        /// Shards to spread over; empty means all.
+        /// The shards to distribute over; empty means all.
         shards: Vec<String>,
     },
     /// RANGE (columns) (PARTITION ...)
     Range {
-        /// The key.
+        /// The sharding key columns.
         columns: Vec<String>,
         /// Partitions in ascending order.
         parts: Vec<RangePart>,
     },
     /// LIST (columns) (PARTITION ...)
     List {
-        /// The key.
+        /// The sharding key columns.
         columns: Vec<String>,
         /// The partitions.
         parts: Vec<ListPart>,
@@ -70,28 +70,28 @@ pub enum ShardBy {
     Reference,
     /// SINGLE [ON shard]
     Single {
-        /// The shard; `None` is the database's.
+        /// The shard; `None` for the database's default shard.
         shard: Option<String>,
     },
 }
 
-/// A whole rule: function, and the table whose group it joins.
+/// A sharding rule: the method, and optionally a table whose table group to join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// The placement.
+    /// The sharding method and placement.
     pub by: ShardBy,
-    /// WITH table: must have the same function and placement, and its group is joined.
+    /// WITH table: joins that table's group. Both tables must have the same method and placement.
     pub with: Option<ObjectName>,
 }
 
-/// A statement about rules.
+/// A statement that manages sharding rules or DDL jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RuleStatement {
     /// CREATE SHARDING RULE FOR table ...
     Create {
         /// The table, which does not exist yet.
         table: ObjectName,
-        /// Its rule.
+        /// The sharding rule.
         rule: Rule,
     },
     /// DROP SHARDING RULE FOR table
@@ -99,31 +99,31 @@ pub enum RuleStatement {
         /// The table.
         table: ObjectName,
     },
-    /// ALTER TABLE table RESHARD BY rule: its rows move.
+    /// ALTER TABLE table RESHARD BY rule, which moves the table's rows.
     Reshard {
         /// The table.
         table: ObjectName,
-        /// Its rule from now on.
+        /// The new sharding rule.
         rule: Rule,
     },
     /// CANCEL DDL JOB id
     CancelJob {
-        /// The job.
+        /// The job id.
         id: u64,
     },
 }
 
-/// A clause that cannot be read: byte position and what was expected there.
+/// A syntax error in a clause: its byte offset and what was expected there.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("at byte {at} of the statement: {expected}")]
 pub struct ClauseError {
-    /// Byte position in the statement.
+    /// Byte offset in the statement.
     pub at: usize,
-    /// What has to stand there.
+    /// A description of the expected syntax.
     pub expected: &'static str,
 }
 
-pub(crate) fn want<T>(
+pub(crate) fn expect_some<T>(
     c: &Cursor<'_>,
     v: Option<T>,
     expected: &'static str,
@@ -134,18 +134,18 @@ pub(crate) fn want<T>(
     })
 }
 
-pub(crate) fn need(c: &Cursor<'_>, yes: bool, expected: &'static str) -> Result<(), ClauseError> {
-    want(c, yes.then_some(()), expected)
+pub(crate) fn require(c: &Cursor<'_>, matched: bool, expected: &'static str) -> Result<(), ClauseError> {
+    expect_some(c, matched.then_some(()), expected)
 }
 
-/// Reads what follows SHARD BY up to the end of the statement.
+/// Parses the rule after SHARD BY, up to the end of the statement.
 pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
     let by = if c.eat("HASH") {
         let columns = columns(c)?;
         let mut shards = Vec::new();
         if c.eat("ON") {
             let list = c.name_list();
-            shards = want(c, list, "a list of shards: ON (s1, s2)")?;
+            shards = expect_some(c, list, "a list of shards: ON (s1, s2)")?;
         }
         ShardBy::Hash { columns, shards }
     } else if c.eat("RANGE") {
@@ -178,15 +178,15 @@ pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
     let has_key = !matches!(by, ShardBy::Reference | ShardBy::Single { .. });
     if has_key && c.eat("WITH") {
         let name = c.object_name();
-        with = Some(want(c, name, "WITH names the table whose group is joined")?);
+        with = Some(expect_some(c, name, "WITH must be followed by the table whose table group to join")?);
     }
-    need(c, c.at_end(), "nothing may follow the SHARD BY clause")?;
+    require(c, c.at_end(), "nothing may follow the SHARD BY clause")?;
     Ok(Rule { by, with })
 }
 
 fn columns(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
     let list = c.name_list();
-    want(
+    expect_some(
         c,
         list,
         "the sharding key: column names in parentheses, for example (user_id); expressions are not supported",
@@ -195,7 +195,7 @@ fn columns(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
 
 fn shard_name(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
     let name = c.name_or_string();
-    want(c, name, "the name of a shard")
+    expect_some(c, name, "the name of a shard")
 }
 
 fn parts<T>(
@@ -204,35 +204,35 @@ fn parts<T>(
 ) -> Result<Vec<T>, ClauseError> {
     let expected = "partitions in parentheses: (PARTITION name VALUES ... ON shard, ...)";
     let open = c.eat_op(Op::LParen);
-    need(c, open, expected)?;
+    require(c, open, expected)?;
     let mut out = Vec::new();
     loop {
-        let yes = c.eat("PARTITION");
-        need(c, yes, "PARTITION")?;
+        let matched = c.eat("PARTITION");
+        require(c, matched, "PARTITION")?;
         let name = c.spelling();
-        let name = want(c, name, "the partition's name")?;
+        let name = expect_some(c, name, "the partition's name")?;
         out.push(one(c, name)?);
         if c.eat_op(Op::RParen) {
             return Ok(out);
         }
-        let yes = c.eat_op(Op::Comma);
-        need(
+        let matched = c.eat_op(Op::Comma);
+        require(
             c,
-            yes,
+            matched,
             "a comma or the closing parenthesis of the partitions",
         )?;
     }
 }
 
 fn on_shard(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
-    let yes = c.eat("ON");
-    need(c, yes, "ON and the shard that holds the partition")?;
+    let matched = c.eat("ON");
+    require(c, matched, "ON and the shard that holds the partition")?;
     shard_name(c)
 }
 
 fn range_part(c: &mut Cursor<'_>, name: String) -> Result<RangePart, ClauseError> {
-    let yes = c.eat_all(&["VALUES", "LESS", "THAN"]);
-    need(c, yes, "VALUES LESS THAN (bound)")?;
+    let matched = c.eat_all(&["VALUES", "LESS", "THAN"]);
+    require(c, matched, "VALUES LESS THAN (bound)")?;
     let upper = if c.eat("MAXVALUE") {
         vec![RuleValue::MaxValue]
     } else {
@@ -253,10 +253,10 @@ fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> 
             shard: on_shard(c)?,
         });
     }
-    let yes = c.eat_all(&["VALUES", "IN"]);
-    need(c, yes, "VALUES IN (values), or DEFAULT")?;
+    let matched = c.eat_all(&["VALUES", "IN"]);
+    require(c, matched, "VALUES IN (values), or DEFAULT")?;
     let mut values = Vec::new();
-    need(c, c.is_op(Op::LParen), "values in parentheses")?;
+    require(c, c.is_op(Op::LParen), "values in parentheses")?;
     let tuples = c
         .peek_at(1)
         .is_some_and(|t| t.kind == TokenKind::Op(Op::LParen));
@@ -267,8 +267,8 @@ fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> 
             if c.eat_op(Op::RParen) {
                 break;
             }
-            let yes = c.eat_op(Op::Comma);
-            need(c, yes, "a comma between tuples")?;
+            let matched = c.eat_op(Op::Comma);
+            require(c, matched, "a comma between tuples")?;
         }
     } else {
         values = tuple(c)?.into_iter().map(|v| vec![v]).collect();
@@ -281,17 +281,17 @@ fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> 
 }
 
 fn tuple(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
-    let yes = c.eat_op(Op::LParen);
-    need(c, yes, "values in parentheses")?;
+    let matched = c.eat_op(Op::LParen);
+    require(c, matched, "values in parentheses")?;
     let mut out = Vec::new();
     loop {
         let v = value(c);
-        out.push(want(c, v, "a number, a string, NULL or MAXVALUE")?);
+        out.push(expect_some(c, v, "a number, a string, NULL or MAXVALUE")?);
         if c.eat_op(Op::RParen) {
             return Ok(out);
         }
-        let yes = c.eat_op(Op::Comma);
-        need(c, yes, "a comma or the closing parenthesis of the values")?;
+        let matched = c.eat_op(Op::Comma);
+        require(c, matched, "a comma or the closing parenthesis of the values")?;
     }
 }
 
@@ -317,18 +317,18 @@ fn value(c: &mut Cursor<'_>) -> Option<RuleValue> {
     )))
 }
 
-/// Reads ALTER TABLE table RESHARD BY rule.
+/// Parses ALTER TABLE table RESHARD BY rule.
 fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
     let table = c.eat_all(&["ALTER", "TABLE"]).then(|| c.object_name())??;
     if !c.eat("RESHARD") {
         return None;
     }
     Some((|| {
-        let yes = c.eat("BY");
-        need(
+        let matched = c.eat("BY");
+        require(
             &c,
-            yes,
-            "RESHARD is followed by BY and a rule, as in RESHARD BY HASH (id)",
+            matched,
+            "RESHARD must be followed by BY and a sharding rule, as in RESHARD BY HASH (id)",
         )?;
         Ok(RuleStatement::Reshard {
             table,
@@ -337,15 +337,15 @@ fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
     })())
 }
 
-/// Reads CREATE or DROP SHARDING RULE, ALTER TABLE ... RESHARD and CANCEL DDL JOB; `None` if it is none of
-/// them.
+/// Parses CREATE or DROP SHARDING RULE, ALTER TABLE ... RESHARD and CANCEL DDL JOB; returns `None` for other
+/// statements.
 pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
     if c.eat_all(&["CANCEL", "DDL", "JOB"]) {
         let token = c.peek().filter(|t| t.kind == TokenKind::Int);
         let id = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
-        let id = want(&c, id, "the number of a DDL job (SHOW DDL JOBS lists them)");
+        let id = expect_some(&c, id, "the id of a DDL job (SHOW DDL JOBS lists them)");
         c.next();
-        return Some(id.and_then(|id| whole(c, RuleStatement::CancelJob { id })));
+        return Some(id.and_then(|id| expect_end(c, RuleStatement::CancelJob { id })));
     }
     if c.is_word("ALTER") {
         return reshard(c);
@@ -355,12 +355,12 @@ pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement,
         return None;
     }
     Some((|| {
-        let yes = c.eat("FOR");
-        need(&c, yes, "FOR and the table")?;
+        let matched = c.eat("FOR");
+        require(&c, matched, "FOR and the table")?;
         let table = c.object_name();
-        let table = want(&c, table, "the table")?;
+        let table = expect_some(&c, table, "the table")?;
         if !create {
-            need(&c, c.at_end(), "nothing may follow the table")?;
+            require(&c, c.at_end(), "nothing may follow the table")?;
             return Ok(RuleStatement::Drop { table });
         }
         Ok(RuleStatement::Create {
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_rule_reads_the_same() {
+    fn formatted_rules_round_trip() {
         for text in [
             "HASH (user_id) WITH shop.users",
             "HASH (`a b`, `c``d`) ON (s1, `s-2`) WITH `my.db`.t",
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_their_place() {
+    fn errors_report_their_position() {
         let e = rule("RANGE (a) (PARTITION x VALUES LESS (1) ON s1)").unwrap_err();
         assert_eq!((e.at, e.expected), (23, "VALUES LESS THAN (bound)"));
         assert!(rule("HASH a").is_err() && rule("MAGIC (a)").is_err());

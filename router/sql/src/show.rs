@@ -1,11 +1,11 @@
-//! SHOW, DESCRIBE and the statements about Shardwright itself.
+//! Parser for SHOW and DESCRIBE, including Shardwright's own SHOW statements.
 
 use crate::cursor::Cursor;
-use crate::ddl::whole;
-use crate::shard_by::{ClauseError, need, want};
+use crate::ddl::expect_end;
+use crate::shard_by::{ClauseError, require, expect_some};
 use crate::{Op, TokenKind};
 
-/// Where the answer comes from.
+/// A SHOW statement, classified by where its result comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Show {
     /// SHOW SHARDS
@@ -28,48 +28,48 @@ pub enum Show {
     GlobalTransactions,
     /// `SHOW [FULL] PROCESSLIST`
     ProcessList {
-        /// FULL: statements are not cut at 100 characters.
+        /// FULL: statement text is not truncated to 100 characters.
         full: bool,
     },
-    /// SHOW WARNINGS, SHOW ERRORS, SHOW COUNT(*) WARNINGS: about the last statement.
+    /// SHOW WARNINGS, SHOW ERRORS or their COUNT(*) forms, which report on the last statement.
     Diagnostics(Diagnostics),
-    /// About one table: columns, indexes, its CREATE statement.
+    /// Metadata of one table: columns, indexes or its CREATE statement.
     Table {
-        /// The table (with a FROM db clause folded in).
+        /// The table, qualified with the database of a FROM db clause if there is one.
         table: crate::ObjectName,
     },
     /// SHOW DATABASES, SHOW SCHEMAS.
     Databases,
     /// `SHOW GRANTS [FOR user]`.
     Grants {
-        /// Of another user than the session's.
+        /// The user named after FOR; `None` for the session's user.
         of: Option<String>,
     },
     /// SHOW STATUS.
     Status {
-        /// GLOBAL: of the servers, not of the session.
+        /// GLOBAL: the status of the servers rather than of the session.
         global: bool,
         /// Token index of LIKE or WHERE.
         condition: usize,
     },
-    /// About one database: its tables and the like.
+    /// Metadata of one database, such as its tables (`None` for the current database).
     Database(Option<String>),
-    /// SHOW CREATE PROCEDURE, FUNCTION or PACKAGE of a database (`None`: of the current one).
+    /// SHOW CREATE PROCEDURE, FUNCTION or PACKAGE, with the routine's database (`None` for the current one).
     Routine(Option<String>),
-    /// Answered the same by any shard (variables, collations, engines, ...).
-    Anywhere,
-    /// About one server's own state; refused, because one shard's answer would mislead.
-    OneServer(&'static str),
-    /// The same with `FROM SHARD name` behind it.
-    OfShard {
-        /// What follows SHOW.
+    /// A statement for which every shard returns the same result (variables, collations, engines, ...).
+    AnyShard,
+    /// The state of a single server. Refused, because one shard's result would be misleading.
+    ServerState(&'static str),
+    /// The state of the server named by a trailing `FROM SHARD name`.
+    FromShard {
+        /// The keywords after SHOW.
         what: &'static str,
         /// The shard.
         shard: String,
     },
 }
 
-/// Which diagnostics are asked for.
+/// The requested diagnostics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Diagnostics {
     /// SHOW WARNINGS
@@ -82,27 +82,27 @@ pub enum Diagnostics {
     ErrorCount,
 }
 
-/// Reads SHOW, DESC or DESCRIBE of a table; `None` for anything else.
+/// Parses SHOW, or DESC or DESCRIBE of a table; returns `None` for other statements.
 pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
     let mut at = c;
     if at.eat("SHOW")
         && let Some(show) = local(&mut at)
     {
-        return Some(show.and_then(|show| whole(at, show)));
+        return Some(show.and_then(|show| expect_end(at, show)));
     }
     let mut at = c;
-    let show = of_servers(&mut at)?;
-    // Listings of the database `shardwright` reach no server.
+    let show = forwarded(&mut at)?;
+    // Listings of the `shardwright` database reach no server, so trailing tokens are rejected here.
     let is_listing = c.is_word("SHOW") && matches!(show, Show::Table { .. } | Show::Database(_));
     Some(
         match is_listing && !at.is_word("LIKE") && !at.is_word("WHERE") {
-            true => whole(at, show),
+            true => expect_end(at, show),
             false => Ok(show),
         },
     )
 }
 
-/// Parses the SHOW statements that the proxy answers itself, and that take no condition.
+/// Parses the SHOW statements that the proxy serves itself and that take no condition.
 fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
     let full = c.eat_all(&["FULL", "PROCESSLIST"]);
     if full || c.eat("PROCESSLIST") {
@@ -113,21 +113,21 @@ fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
     }
     match diagnostics(c) {
         Some(kind) => Some(kind.map(Show::Diagnostics)),
-        None => own(c).map(Ok),
+        None => shardwright_show(c).map(Ok),
     }
 }
 
-fn of_servers(c: &mut Cursor<'_>) -> Option<Show> {
+fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
     if c.eat_one(&["DESC", "DESCRIBE", "EXPLAIN"]).is_some() {
         let table = c.object_name()?;
-        // DESC table [column]; anything longer explains a statement.
+        // DESC table [column]; anything longer is an EXPLAIN of a statement.
         return (c.at_end() || c.rest().len() == 1).then_some(Show::Table { table });
     }
     if !c.eat("SHOW") {
         return None;
     }
-    if let Some(of_shard) = of_shard(*c) {
-        return Some(of_shard);
+    if let Some(from_shard) = from_shard(*c) {
+        return Some(from_shard);
     }
     if let Some(status) = status(*c) {
         return Some(status);
@@ -157,24 +157,24 @@ fn of_servers(c: &mut Cursor<'_>) -> Option<Show> {
         || c.eat("TRIGGERS")
         || c.eat_all(&["OPEN", "TABLES"])
     {
-        let named = c.eat_one(&["FROM", "IN"]).is_some();
-        return Some(Show::Database(if named { Some(c.name()?) } else { None }));
+        let has_database = c.eat_one(&["FROM", "IN"]).is_some();
+        return Some(Show::Database(if has_database { Some(c.name()?) } else { None }));
     }
-    const ONE_SERVER: [&str; 10] = [
+    const SERVER_STATE: [&str; 10] = [
         "MASTER", "SLAVE", "REPLICA", "BINARY", "BINLOG", "RELAYLOG", "EXPLAIN", "ANALYZE",
         "PROFILE", "PROFILES",
     ];
-    if let Some(what) = c.eat_one(&ONE_SERVER) {
-        return Some(Show::OneServer(what));
+    if let Some(what) = c.eat_one(&SERVER_STATE) {
+        return Some(Show::ServerState(what));
     }
     if c.is_word("ENGINE") {
-        return Some(Show::OneServer("ENGINE"));
+        return Some(Show::ServerState("ENGINE"));
     }
-    Some(Show::Anywhere)
+    Some(Show::AnyShard)
 }
 
-/// What can be asked of a shard by its name.
-const OF_SHARD: [&str; 9] = [
+/// The SHOW statements that accept `FROM SHARD name`.
+const FROM_SHARD: [&str; 9] = [
     "ENGINE INNODB STATUS",
     "ENGINE INNODB MUTEX",
     "MASTER STATUS",
@@ -186,13 +186,13 @@ const OF_SHARD: [&str; 9] = [
     "GLOBAL VARIABLES",
 ];
 
-fn of_shard(c: Cursor<'_>) -> Option<Show> {
-    OF_SHARD.into_iter().find_map(|what| {
+fn from_shard(c: Cursor<'_>) -> Option<Show> {
+    FROM_SHARD.into_iter().find_map(|what| {
         let mut at = c;
         let words: Vec<&str> = what.split(' ').collect();
-        let named = at.eat_all(&words) && at.eat_all(&["FROM", "SHARD"]);
-        let shard = named.then(|| at.name_or_string())??;
-        at.at_end().then_some(Show::OfShard { what, shard })
+        let has_shard = at.eat_all(&words) && at.eat_all(&["FROM", "SHARD"]);
+        let shard = has_shard.then(|| at.name_or_string())??;
+        at.at_end().then_some(Show::FromShard { what, shard })
     })
 }
 
@@ -211,7 +211,7 @@ fn diagnostics(c: &mut Cursor<'_>) -> Option<Result<Diagnostics, ClauseError>> {
             Some("ERRORS") => Some(Diagnostics::ErrorCount),
             word => word.map(|_| Diagnostics::WarningCount),
         };
-        return Some(want(c, kind, "COUNT(*) WARNINGS or COUNT(*) ERRORS"));
+        return Some(expect_some(c, kind, "COUNT(*) WARNINGS or COUNT(*) ERRORS"));
     }
     let kind = match c.eat_one(&["WARNINGS", "ERRORS"])? {
         "ERRORS" => Diagnostics::Errors,
@@ -220,12 +220,12 @@ fn diagnostics(c: &mut Cursor<'_>) -> Option<Result<Diagnostics, ClauseError>> {
     Some(limit(c).map(|()| kind))
 }
 
-/// Takes an optional LIMIT clause.
+/// Consumes an optional LIMIT clause.
 fn limit(c: &mut Cursor<'_>) -> Result<(), ClauseError> {
     let integer = |c: &mut Cursor<'_>| {
         let at = *c;
         let is_integer = c.next().is_some_and(|t| t.kind == TokenKind::Int);
-        need(&at, is_integer, "an integer")
+        require(&at, is_integer, "an integer")
     };
     if c.eat("LIMIT") {
         integer(c)?;
@@ -236,7 +236,7 @@ fn limit(c: &mut Cursor<'_>) -> Result<(), ClauseError> {
     Ok(())
 }
 
-fn own(c: &mut Cursor<'_>) -> Option<Show> {
+fn shardwright_show(c: &mut Cursor<'_>) -> Option<Show> {
     if c.eat_all(&["TRANSACTION", "STATUS"]) {
         return Some(Show::TransactionStatus(c.name_or_string()?));
     }
@@ -255,7 +255,7 @@ fn own(c: &mut Cursor<'_>) -> Option<Show> {
         .map(|(_, show)| show)
 }
 
-/// The user behind FOR; `None` for the session's own.
+/// Parses the optional FOR clause of SHOW GRANTS; `None` means the session's user.
 fn grants_of(c: &mut Cursor<'_>) -> Result<Option<String>, ClauseError> {
     if !c.eat("FOR") {
         return Ok(None);
@@ -264,8 +264,8 @@ fn grants_of(c: &mut Cursor<'_>) -> Result<Option<String>, ClauseError> {
         c.eat_empty_parentheses();
         return Ok(None);
     }
-    let user = crate::account::named(c).ok();
-    want(c, user.map(|user| user.name), "a user name")
+    let user = crate::account::named_user(c).ok();
+    expect_some(c, user.map(|user| user.name), "a user name")
 }
 
 fn create(c: &mut Cursor<'_>) -> Option<Show> {
@@ -285,7 +285,7 @@ fn create(c: &mut Cursor<'_>) -> Option<Show> {
     if c.eat_one(&["TRIGGER", "EVENT", "SEQUENCE"]).is_some() {
         return Some(Show::Database(c.object_name()?.database));
     }
-    Some(Show::Anywhere)
+    Some(Show::AnyShard)
 }
 
 #[cfg(test)]
@@ -311,7 +311,7 @@ mod tests {
         assert_eq!(table.to_string(), "d.t");
         assert!(matches!(p("desc d.t"), Some(Show::Table { .. })));
         assert_eq!(p("desc select 1 from t"), None);
-        assert_eq!(p("SHOW SESSION VARIABLES LIKE 'a'"), Some(Show::Anywhere));
+        assert_eq!(p("SHOW SESSION VARIABLES LIKE 'a'"), Some(Show::AnyShard));
         assert_eq!(
             p("SHOW COUNT(*) ERRORS"),
             Some(Show::Diagnostics(Diagnostics::ErrorCount))
@@ -333,10 +333,10 @@ mod tests {
         let global = |global, condition| Some(Show::Status { global, condition });
         assert_eq!(p("SHOW GLOBAL STATUS LIKE 'a'"), global(true, 3));
         assert_eq!(p("SHOW STATUS"), global(false, 2));
-        assert_eq!(p("SHOW MASTER STATUS"), Some(Show::OneServer("MASTER")));
+        assert_eq!(p("SHOW MASTER STATUS"), Some(Show::ServerState("MASTER")));
         assert_eq!(
             p("show engine innodb status from shard s1"),
-            Some(Show::OfShard {
+            Some(Show::FromShard {
                 what: "ENGINE INNODB STATUS",
                 shard: "s1".into()
             })

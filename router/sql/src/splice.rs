@@ -1,4 +1,4 @@
-//! Changes to a statement's text at byte positions.
+//! Rewrites a statement by replacing byte ranges of its text.
 
 use crate::ident::quote_name;
 use crate::lexer::Token;
@@ -6,11 +6,11 @@ use crate::outline::{Outline, TokenRange};
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// Longest name that a server gives a column of an answer, and one of a derived table.
+/// Maximum length of the name that a server generates for a result column, and for a derived table's column.
 const ALIAS_BYTES_MAX: usize = 255;
 const COLUMN_NAME_BYTES_MAX: usize = 64;
 
-/// Replacements, gathered in any order and applied in one pass.
+/// A set of replacements, collected in any order and applied in one pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Splices(Vec<(Range<usize>, Vec<u8>)>);
 
@@ -20,17 +20,17 @@ impl Splices {
         self.0.push((range, with.into()));
     }
 
-    /// True if nothing changes.
+    /// True if there are no replacements.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Columns that a server names by their text keep that name, although the changes so far are in it.
+    /// Adds aliases that preserve the names of unaliased result columns whose text has been changed so far.
     pub fn keep_column_names(&mut self, text: &[u8], tokens: &[Token]) {
         let mut changed: Vec<usize> = self.0.iter().map(|(range, _)| range.start).collect();
         changed.sort_unstable();
         let outline = Outline::new(text, tokens).filter(|_| !changed.is_empty());
-        for (item, is_outermost) in outline.iter().flat_map(Outline::unnamed_items) {
+        for (item, is_outermost) in outline.iter().flat_map(Outline::unaliased_items) {
             let place = item.bytes(tokens);
             let first = changed.get(changed.partition_point(|at| *at < place.start));
             let max = if is_outermost {
@@ -42,7 +42,7 @@ impl Splices {
                 continue;
             }
             let name = excerpt(text, tokens, item);
-            // A name has no NUL, and no character of four bytes.
+            // An identifier cannot contain NUL or four-byte characters.
             let is_name = |n: &&str| n.chars().all(|c| c != '\0' && c.len_utf8() < 4);
             if let Some(name) = std::str::from_utf8(&name).ok().filter(is_name) {
                 self.replace(place.end..place.end, format!(" AS {} ", quote_name(name)));
@@ -50,10 +50,10 @@ impl Splices {
         }
     }
 
-    /// The same as [`Self::apply`] where half of a comment for certain versions may be replaced. Only then
-    /// all such marks go: that changes the names of columns that have one in their text.
-    pub fn apply_beside_comments(self, text: &[u8], tokens: &[Token]) -> Vec<u8> {
-        let without = without_version_marks(text, tokens);
+    /// Like [`Self::apply`], but a replaced range may contain one delimiter of a version comment. Only then
+    /// are all such delimiters removed, since that renames the columns that have one in their text.
+    pub fn apply_with_version_comments(self, text: &[u8], tokens: &[Token]) -> Vec<u8> {
+        let without = without_version_delimiters(text, tokens);
         let has_mark = |(r, _): &(Range<usize>, _)| without.get(r.clone()) != text.get(r.clone());
         match self.0.iter().any(has_mark) {
             true => self.apply(&without),
@@ -61,7 +61,7 @@ impl Splices {
         }
     }
 
-    /// The changed text. Ranges must not overlap; one that does is left out by debug assertion.
+    /// Returns the rewritten text. Ranges must not overlap, which a debug assertion checks.
     pub fn apply(mut self, text: &[u8]) -> Vec<u8> {
         self.0.sort_by_key(|(r, _)| (r.start, r.end));
         let mut out = Vec::with_capacity(text.len() + 64);
@@ -80,8 +80,8 @@ impl Splices {
     }
 }
 
-/// The text of some tokens, to be put into another statement. It is a piece of the client's text, but where a
-/// comment for certain versions begins or ends in it: there one space stands between tokens.
+/// Returns the text of a token range, for use in another statement. This is a slice of the original text
+/// unless a version comment starts or ends in it; then each gap between tokens becomes one space.
 pub fn excerpt<'t>(text: &'t [u8], tokens: &[Token], range: TokenRange) -> Cow<'t, [u8]> {
     let list = tokens
         .get(range.start as usize..range.end as usize)
@@ -90,7 +90,7 @@ pub fn excerpt<'t>(text: &'t [u8], tokens: &[Token], range: TokenRange) -> Cow<'
         text.get(pair[0].end as usize..pair[1].start as usize)
             .unwrap_or_default()
     };
-    if !list.windows(2).any(|p| has_version_mark(gap(p))) {
+    if !list.windows(2).any(|p| has_version_delimiter(gap(p))) {
         return Cow::Borrowed(text.get(range.bytes(tokens)).unwrap_or_default());
     }
     let mut out = Vec::new();
@@ -103,22 +103,22 @@ pub fn excerpt<'t>(text: &'t [u8], tokens: &[Token], range: TokenRange) -> Cow<'
     Cow::Owned(out)
 }
 
-/// The text with spaces where comments for certain versions begin and end, so that it can be cut between any
-/// two tokens. All of these keep their places.
-pub fn without_version_marks<'t>(text: &'t [u8], tokens: &[Token]) -> Cow<'t, [u8]> {
+/// Replaces the delimiters of version comments with spaces, so that the text can be cut between any two
+/// tokens. Token offsets do not change.
+pub fn without_version_delimiters<'t>(text: &'t [u8], tokens: &[Token]) -> Cow<'t, [u8]> {
     let ends = tokens.iter().map(|t| t.end as usize);
     let starts = tokens.iter().map(|t| t.start as usize);
     let mut out = Cow::Borrowed(text);
     for (from, to) in [0].into_iter().chain(ends).zip(starts.chain([text.len()])) {
-        if text.get(from..to).is_some_and(has_version_mark) {
+        if text.get(from..to).is_some_and(has_version_delimiter) {
             out.to_mut()[from..to].fill(b' ');
         }
     }
     out
 }
 
-/// True if `/*!50100` or its end stands between two tokens.
-fn has_version_mark(gap: &[u8]) -> bool {
+/// True if the gap between two tokens contains the start (`/*!50100`) or end of a version comment.
+fn has_version_delimiter(gap: &[u8]) -> bool {
     let mut i = 0;
     while i + 1 < gap.len() {
         match (gap[i], gap[i + 1]) {
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_apply_in_order_of_place() {
+    fn replacements_apply_in_text_order() {
         let mut s = Splices::default();
         s.replace(4..5, "B");
         s.replace(0..1, "xx");

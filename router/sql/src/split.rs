@@ -1,13 +1,13 @@
-//! Cuts a text of several statements at its semicolons.
+//! Splits a multi-statement query at its semicolons.
 
 use crate::cursor::Cursor;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::mode::LexMode;
 use std::ops::Range;
 
-/// Byte ranges of the statements, with the comments around them: a dump has statements that begin and end
-/// inside of comments for some versions. A routine's body keeps its semicolons, so a text that reaches
-/// CREATE PROCEDURE / FUNCTION / TRIGGER / EVENT or a compound BEGIN NOT ATOMIC is one from there on.
+/// Returns the byte range of each statement, including surrounding comments, because statements in dumps
+/// start and end inside version comments. Routine bodies contain semicolons, so everything from CREATE
+/// PROCEDURE / FUNCTION / TRIGGER / EVENT or BEGIN NOT ATOMIC onward is treated as one statement.
 pub fn statements(text: &[u8], tokens: &[Token]) -> Vec<Range<usize>> {
     let mut out = Vec::new();
     let (mut first, mut start) = (0, 0);
@@ -32,15 +32,15 @@ pub fn statements(text: &[u8], tokens: &[Token]) -> Vec<Range<usize>> {
     out
 }
 
-/// The range without white space at its ends.
+/// Trims whitespace from both ends of `range`.
 fn trimmed(text: &[u8], range: Range<usize>) -> Range<usize> {
     let part = text.get(range.clone()).unwrap_or_default();
-    let ahead = part.len() - part.trim_ascii_start().len();
-    let kept = part.trim_ascii().len();
-    range.start + ahead..range.start + ahead + kept
+    let leading = part.len() - part.trim_ascii_start().len();
+    let length = part.trim_ascii().len();
+    range.start + leading..range.start + leading + length
 }
 
-/// True if the statement has a body in which semicolons do not end it.
+/// True if the statement has a body that can contain semicolons.
 fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
     let mut c = Cursor::new(text, tokens, LexMode::default());
     if c.eat_all(&["SET", "STATEMENT"]) && crate::set::skip_head(&mut c).is_none() {

@@ -1,27 +1,27 @@
-//! The kind of a statement, from its first words.
+//! Classifies a statement by its leading keywords.
 
 use crate::account::AccountStatement;
 use crate::cursor::Cursor;
-use crate::ddl::{Ddl, object_list, whole};
+use crate::ddl::{Ddl, object_list, expect_end};
 use crate::diagnostics::GetDiagnostics;
 use crate::insert::Insert;
 use crate::kill::KillTarget;
 use crate::load::Load;
 use crate::resolve::Resolve;
 use crate::set::Set;
-use crate::shard_by::{ClauseError, RuleStatement, need};
+use crate::shard_by::{ClauseError, RuleStatement, require};
 use crate::show::Show;
 use crate::transaction::Transaction;
 use crate::{LexMode, Lexed, Op, Token, TokenKind};
 
-/// A statement, as far as one can tell without a full parse.
+/// A statement's kind, with the details that are available without a full parse.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Statement {
-    /// Nothing but comments.
+    /// An empty statement, or only comments.
     Empty,
     /// SELECT, WITH, VALUES, TABLE or a query in parentheses.
     Query,
-    /// INSERT or REPLACE; `None` if its rows could not be read.
+    /// INSERT or REPLACE; `None` if its rows could not be parsed.
     Insert(Option<Box<Insert>>),
     /// UPDATE.
     Update,
@@ -35,17 +35,17 @@ pub enum Statement {
     Use(String),
     /// SHOW and DESCRIBE.
     Show(Show),
-    /// Users and their rights.
+    /// Account management: users and privileges.
     Account(Box<AccountStatement>),
-    /// Structure.
+    /// A DDL statement.
     Ddl(Box<Ddl>),
     /// CREATE / DROP SHARDING RULE.
     Rule(Box<RuleStatement>),
-    /// A clause of ours that is wrong.
+    /// A syntax error in a clause that the proxy parses itself.
     BadClause(ClauseError),
     /// KILL [CONNECTION | QUERY] id.
     Kill {
-        /// Only the running statement.
+        /// KILL QUERY: kill only the running statement.
         query: bool,
         /// The connection; `None` for an unsupported form.
         target: Option<KillTarget>,
@@ -64,7 +64,7 @@ pub enum Statement {
     SqlExecute,
     /// EXECUTE IMMEDIATE 'text' (the text if it is a literal and nothing follows).
     ExecuteImmediate(Option<String>),
-    /// GET DIAGNOSTICS; `None` if it asks for what sessions do not know.
+    /// GET DIAGNOSTICS; `None` if it requests items that sessions do not track.
     GetDiagnostics(Option<Box<GetDiagnostics>>),
     /// LOCK TABLES.
     LockTables,
@@ -76,9 +76,9 @@ pub enum Statement {
     Do,
     /// HANDLER.
     Handler,
-    /// FLUSH of what the shards keep up to date by themselves: tables, privileges, counters.
+    /// FLUSH of state that the shards keep current by themselves: tables, privileges, counters.
     Flush,
-    /// FLUSH, RESET, PURGE, CHANGE MASTER, INSTALL, SHUTDOWN, ...: one server's administration.
+    /// Administration of a single server: FLUSH, RESET, PURGE, CHANGE MASTER, INSTALL, SHUTDOWN, ...
     ServerAdmin(&'static str),
     /// Anything else.
     Other,
@@ -101,7 +101,7 @@ const ADMIN: [&str; 14] = [
     "START",
 ];
 
-/// Tells what kind of statement the tokens are.
+/// Classifies a tokenized statement.
 pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
     let c = Cursor::new(text, &lexed.tokens, mode);
     if c.at_end() {
@@ -128,7 +128,7 @@ pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
         }
     }
     if c.is_word("WITH") {
-        return behind_with(c);
+        return classify_with(c);
     }
     if c.is_op(Op::LParen) {
         return Statement::Query;
@@ -167,14 +167,14 @@ pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
         .map_or(Statement::Other, Statement::ServerAdmin)
 }
 
-/// True for an UPDATE or DELETE of every row: without WHERE and LIMIT of its own.
+/// True for an UPDATE or DELETE that affects every row, having no top-level WHERE or LIMIT.
 pub fn has_no_condition(text: &[u8], tokens: &[Token]) -> bool {
-    let (mut depth, mut behind_dot) = (0, false);
+    let (mut depth, mut after_dot) = (0, false);
     for t in tokens {
         match t.kind {
             TokenKind::Op(Op::LParen) => depth += 1,
             TokenKind::Op(Op::RParen) => depth -= 1,
-            TokenKind::Word if depth == 0 && !behind_dot => {
+            TokenKind::Word if depth == 0 && !after_dot => {
                 let word = &text[t.range()];
                 if word.eq_ignore_ascii_case(b"WHERE") || word.eq_ignore_ascii_case(b"LIMIT") {
                     return false;
@@ -182,12 +182,12 @@ pub fn has_no_condition(text: &[u8], tokens: &[Token]) -> bool {
             }
             _ => {}
         }
-        behind_dot = t.kind == TokenKind::Op(Op::Dot);
+        after_dot = t.kind == TokenKind::Op(Op::Dot);
     }
     true
 }
 
-/// FLUSH without locks, logs and the like.
+/// True for a FLUSH that involves no locks, logs or the like.
 fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
     if !c.eat("FLUSH") {
         return false;
@@ -205,8 +205,8 @@ fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
     false
 }
 
-/// WITH ctes, then the verb outside of parentheses.
-fn behind_with(mut c: Cursor<'_>) -> Statement {
+/// Classifies a statement that starts with WITH by the top-level verb after its CTEs.
+fn classify_with(mut c: Cursor<'_>) -> Statement {
     while let Some(t) = c.peek() {
         if t.kind == TokenKind::Op(Op::LParen) {
             if c.skip_group().is_none() {
@@ -234,7 +234,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         let Some(name) = at.name() else {
             return Some(Statement::Other);
         };
-        return Some(whole(at, Statement::Use(name)).unwrap_or_else(Statement::BadClause));
+        return Some(expect_end(at, Statement::Use(name)).unwrap_or_else(Statement::BadClause));
     }
     if at.eat("KILL") {
         return Some(crate::kill::parse(at));
@@ -248,7 +248,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         }
         let statement = explained(at);
         if at.at(statement).is_word("FOR") {
-            // Of a server connection, which sessions share here.
+            // FOR CONNECTION names a server connection, and sessions share those.
             return Some(Statement::ServerAdmin("EXPLAIN FOR CONNECTION"));
         }
         return Some(Statement::Explain(statement));
@@ -272,8 +272,8 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         return Some(Statement::BadClause(ClauseError { at, expected }));
     }
     if at.is_word("GET") {
-        let asked = crate::diagnostics::parse(at).map(Box::new);
-        return Some(Statement::GetDiagnostics(asked));
+        let parsed = crate::diagnostics::parse(at).map(Box::new);
+        return Some(Statement::GetDiagnostics(parsed));
     }
     if at.eat("LOCK") {
         return at
@@ -282,7 +282,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
     }
     if at.eat("UNLOCK") {
         let has_tables = at.eat_one(&["TABLES", "TABLE"]).is_some();
-        let unlock = need(&at, has_tables, "TABLES").and(whole(at, Statement::UnlockTables));
+        let unlock = require(&at, has_tables, "TABLES").and(expect_end(at, Statement::UnlockTables));
         return Some(unlock.unwrap_or_else(Statement::BadClause));
     }
     None
@@ -292,7 +292,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
 fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
     if c.eat("PREPARE") {
         let has_head = c.name().is_some() && c.eat("FROM");
-        let head = need(&c, has_head, "PREPARE name FROM text");
+        let head = require(&c, has_head, "PREPARE name FROM text");
         let text = c.string().filter(|_| c.at_end());
         return Some(head.map(|()| Statement::SqlPrepare(text)));
     }
@@ -302,13 +302,13 @@ fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
     }
     if c.eat("DEALLOCATE") || c.is_word_at(1, "PREPARE") && c.eat("DROP") {
         let has_name = c.eat("PREPARE") && c.name().is_some();
-        let head = need(&c, has_name, "DEALLOCATE PREPARE name");
-        return Some(head.and(whole(c, Statement::SqlExecute)));
+        let head = require(&c, has_name, "DEALLOCATE PREPARE name");
+        return Some(head.and(expect_end(c, Statement::SqlExecute)));
     }
     c.is_word("EXECUTE").then_some(Ok(Statement::SqlExecute))
 }
 
-/// Index of the statement behind EXPLAIN's options.
+/// Returns the token index of the statement after EXPLAIN's options.
 fn explained(mut c: Cursor<'_>) -> usize {
     loop {
         if c.eat_one(&["EXTENDED", "PARTITIONS", "ANALYZE"]).is_some() {
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_of_another_query_is_none_of_the_statement() {
+    fn subquery_conditions_do_not_count() {
         let every = |sql: &str| {
             let l = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
             has_no_condition(sql.as_bytes(), &l.tokens)
@@ -393,7 +393,7 @@ mod tests {
             k("prepare s from 'select 1'"),
             Statement::SqlPrepare(Some("select 1".into()))
         );
-        // Strings side by side are one text.
+        // Adjacent string literals form one string.
         assert_eq!(
             k("prepare s from 'select' ' 1'"),
             Statement::SqlPrepare(None)

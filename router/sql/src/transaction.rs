@@ -1,8 +1,8 @@
-//! BEGIN, COMMIT, SAVEPOINT and their variants.
+//! Parser for transaction control statements: BEGIN, COMMIT, SAVEPOINT and their variants.
 
 use crate::cursor::Cursor;
 
-/// What stands behind COMMIT or ROLLBACK.
+/// The completion options of COMMIT or ROLLBACK.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Completion {
     /// AND CHAIN: a new transaction begins with the same characteristics.
@@ -11,14 +11,14 @@ pub struct Completion {
     pub release: bool,
 }
 
-/// A statement of transaction control.
+/// A transaction control statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Transaction {
     /// BEGIN or START TRANSACTION.
     Begin {
         /// WITH CONSISTENT SNAPSHOT.
         snapshot: bool,
-        /// READ ONLY (true) or READ WRITE (false), if said.
+        /// READ ONLY (true) or READ WRITE (false), if specified.
         read_only: Option<bool>,
     },
     /// COMMIT.
@@ -35,10 +35,10 @@ pub enum Transaction {
     Xa,
 }
 
-/// Reads a transaction statement; `None` if it is not one (or not well-formed).
+/// Parses a transaction control statement; returns `None` for other statements and for invalid syntax.
 pub fn parse(mut c: Cursor<'_>) -> Option<Transaction> {
     let out = if c.eat("BEGIN") {
-        // BEGIN NOT ATOMIC opens a compound statement, BEGIN ... inside routines never gets here.
+        // BEGIN NOT ATOMIC opens a compound statement. A BEGIN inside a routine never reaches this parser.
         if c.is_word("NOT") {
             return None;
         }
@@ -55,7 +55,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Transaction> {
     } else if c.eat("ROLLBACK") {
         c.eat("WORK");
         if c.eat("TO") {
-            // Alone, it is the name.
+            // If nothing follows, SAVEPOINT is the savepoint's name.
             if !c.at(c.index + 1).at_end() {
                 c.eat("SAVEPOINT");
             }
@@ -87,7 +87,7 @@ fn start(c: &mut Cursor<'_>) -> Option<Transaction> {
         } else {
             return None;
         }
-        // A comma stands between two characteristics, and nowhere else.
+        // A comma is required between characteristics and allowed nowhere else.
         if c.eat_op(crate::Op::Comma) == c.at_end() {
             return None;
         }

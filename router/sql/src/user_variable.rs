@@ -1,13 +1,13 @@
-//! Names of user variables, which ignore case and, on MariaDB, some accents.
+//! Normalizes user variable names, which are case-insensitive and, on MariaDB, partly accent-insensitive.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// A line for all letters beyond ASCII that MariaDB's utf8mb3_general_ci takes for one and that have as many
-/// bytes: its table of variables compares names of equal length alone, so that `@é` is `@È` but not `@e`.
+/// Each line lists non-ASCII letters that have the same byte length and are equal in utf8mb3_general_ci.
+/// MariaDB only compares variable names of equal length, so `@é` equals `@È` but not `@e`.
 const SAME_LETTERS: &str = include_str!("same_letters.txt");
 
-static FIRST_OF: LazyLock<HashMap<char, char>> = LazyLock::new(|| {
+static CANONICAL_LETTER: LazyLock<HashMap<char, char>> = LazyLock::new(|| {
     let lines = SAME_LETTERS.lines();
     let pairs = lines.filter_map(|line| line.chars().next().map(|first| (line, first)));
     pairs
@@ -15,8 +15,7 @@ static FIRST_OF: LazyLock<HashMap<char, char>> = LazyLock::new(|| {
         .collect()
 });
 
-/// The name in `@name`, in the spelling that stands for all those that mean the same variable; `None` if
-/// it has escapes, or is not UTF-8.
+/// Returns the canonical form of the name in `@name`, or `None` if it contains escapes or is not UTF-8.
 pub fn user_variable_name(raw: &[u8]) -> Option<String> {
     let s = std::str::from_utf8(raw.get(1..)?).ok()?;
     let s = match s.chars().next()? {
@@ -25,14 +24,14 @@ pub fn user_variable_name(raw: &[u8]) -> Option<String> {
             .filter(|s| !s.is_empty() && !s.contains([quote, '\\']))?,
         _ => s,
     };
-    Some(one_spelling(s))
+    Some(canonical_name(s))
 }
 
-/// The spelling of a name that stands for all those that mean the same variable.
-pub fn one_spelling(name: &str) -> String {
+/// Returns the canonical spelling shared by all names that refer to the same variable.
+pub fn canonical_name(name: &str) -> String {
     let one = |c: char| match c.is_ascii() {
         true => c.to_ascii_lowercase(),
-        false => FIRST_OF.get(&c).copied().unwrap_or(c),
+        false => CANONICAL_LETTER.get(&c).copied().unwrap_or(c),
     };
     name.chars().map(one).collect()
 }

@@ -1,7 +1,7 @@
-//! Query blocks: a statement as a tree of queries and blocks, each with its parts.
+//! Query blocks: a statement as a tree of queries and blocks with their clauses.
 //!
-//! Everything refers to everything else by number. Parts keep the parser's expressions and the tokens where
-//! they stand, because a statement is never printed from its tree: what must change is spliced into its text.
+//! Nodes refer to each other by index. They retain the parser's expressions and their token ranges, because a
+//! statement is never printed from its tree: rewrites are spliced into the original text.
 
 use crate::analyze::calls::CallId;
 use crate::analyze::instance::TableInstanceId;
@@ -9,126 +9,126 @@ use sql::TokenRange;
 use sql::outline::{Clause, SelectClauses, TailClauses};
 use sqlparser::ast::{self, Expr, Ident};
 
-/// Number of a query in its statement; inner ones have larger numbers.
+/// The index of a query in its statement. Inner queries have larger indexes.
 pub type QueryId = usize;
-/// Number of a block in its statement.
+/// The index of a block in its statement.
 pub type BlockId = usize;
 
-/// What a query stands in.
+/// The position of a query in its statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
-    /// It is the statement, or what an INSERT inserts.
+pub enum QueryPosition {
+    /// The statement itself, or the source of an INSERT.
     Statement,
-    /// WITH of this query.
+    /// A CTE of the given query.
     With(QueryId),
-    /// FROM: it is this instance.
+    /// A derived table: the given instance.
     From(TableInstanceId),
-    /// It is an operand in parentheses of this query.
+    /// A parenthesized operand of the given query.
     Operand(QueryId),
-    /// An expression of this block; `None` for one of a whole UNION.
+    /// A subquery in an expression of the given block; `None` if the expression belongs to a whole UNION.
     Expression(Option<BlockId>),
 }
 
-/// One SELECT, or several put together, with its WITH, ORDER BY and LIMIT.
+/// A SELECT or a set operation, with its WITH, ORDER BY and LIMIT.
 #[derive(Debug)]
 pub struct Query<'a> {
-    /// The parser's node.
+    /// The AST node.
     pub ast: &'a ast::Query,
-    /// What it stands in.
-    pub place: Place,
-    /// Its WITH, in order.
+    /// The position of the query in the statement.
+    pub position: QueryPosition,
+    /// The CTEs of its WITH clause, in order.
     pub ctes: Vec<Cte<'a>>,
-    /// What it selects.
+    /// The query body.
     pub body: Body<'a>,
-    /// ORDER BY.
+    /// The ORDER BY items.
     pub order_by: Vec<OrderItem<'a>>,
-    /// Rows of LIMIT or FETCH.
-    pub limit: Option<Piece<'a>>,
-    /// Rows to leave out before these.
-    pub offset: Option<Piece<'a>>,
-    /// Where it stands, without parentheses around it; `None` if that is not certain.
+    /// The row count of LIMIT or FETCH.
+    pub limit: Option<AnalyzedExpr<'a>>,
+    /// The number of rows to skip.
+    pub offset: Option<AnalyzedExpr<'a>>,
+    /// The token range without enclosing parentheses; `None` if uncertain.
     pub tokens: Option<TokenRange>,
-    /// Where its own ORDER BY and LIMIT stand.
+    /// The token ranges of the query's own ORDER BY and LIMIT.
     pub clauses: TailClauses,
-    /// The instances of blocks around it that it uses: none if it can be computed by itself.
+    /// The instances of outer blocks that the query references; empty if it is uncorrelated.
     pub outer: Vec<TableInstanceId>,
-    /// Names in it may mean something else than what was found.
+    /// Some name in the query could not be resolved with certainty.
     pub has_unresolved: bool,
 }
 
-/// A query of WITH.
+/// A common table expression.
 #[derive(Debug)]
 pub struct Cte<'a> {
-    /// Its name and the names of its columns, if given.
+    /// The name and the optional column list.
     pub alias: &'a ast::TableAlias,
-    /// The query, once it has been read.
+    /// The query, once it has been analyzed.
     pub query: Option<QueryId>,
-    /// Queries read from now on see its name.
+    /// The name is visible to the queries that are analyzed from now on.
     pub(super) is_visible: bool,
 }
 
-/// What a query selects.
+/// The body of a query.
 #[derive(Debug)]
 pub enum Body<'a> {
-    /// One SELECT.
+    /// A single SELECT.
     Block(BlockId),
-    /// A query in parentheses.
+    /// A parenthesized query.
     Query(QueryId),
-    /// Two put together.
+    /// A set operation.
     Set {
         /// UNION, EXCEPT or INTERSECT.
         operator: ast::SetOperator,
-        /// Rows may repeat.
+        /// Duplicates are retained (ALL).
         all: bool,
-        /// What stands before it.
+        /// The left operand.
         left: Box<Body<'a>>,
-        /// What stands behind it.
+        /// The right operand.
         right: Box<Body<'a>>,
     },
-    /// VALUES.
-    Rows(Vec<Piece<'a>>),
-    /// Something that is not understood; the analysis has a refusal then.
+    /// The expressions of a VALUES list.
+    Rows(Vec<AnalyzedExpr<'a>>),
+    /// An unsupported construct; the analysis then has a refusal.
     Unknown,
 }
 
-/// A statement, or a part of one, with tables of its own.
+/// A query block: a SELECT, UPDATE or DELETE with its own tables.
 #[derive(Debug)]
 pub struct Block<'a> {
-    /// The parser's node.
+    /// The AST node.
     pub kind: BlockKind<'a>,
-    /// The query that it is or is part of; `None` for UPDATE and DELETE.
+    /// The query that contains the block; `None` for UPDATE and DELETE.
     pub query: Option<QueryId>,
-    /// The block whose columns it may use besides its own.
-    pub around: Option<BlockId>,
-    /// Its tables, in order.
+    /// The outer block whose columns this block may reference.
+    pub outer_block: Option<BlockId>,
+    /// The block's tables, in order.
     pub instances: Vec<TableInstanceId>,
-    /// FROM: items that commas separate.
+    /// The comma-separated items of FROM.
     pub from: Vec<FromItem<'a>>,
-    /// The select list; RETURNING of UPDATE and DELETE.
+    /// The select list, or the RETURNING list of an UPDATE or DELETE.
     pub items: Vec<SelectedItem<'a>>,
-    /// SET of an UPDATE.
+    /// The SET list of an UPDATE.
     pub assignments: Vec<ColumnAssignment<'a>>,
-    /// WHERE, cut at its ANDs.
-    pub conditions: Vec<Piece<'a>>,
-    /// GROUP BY.
-    pub group_by: Vec<Piece<'a>>,
-    /// GROUP BY has WITH ROLLUP or the like.
+    /// The conjuncts of WHERE.
+    pub conditions: Vec<AnalyzedExpr<'a>>,
+    /// The GROUP BY expressions.
+    pub group_by: Vec<AnalyzedExpr<'a>>,
+    /// GROUP BY has WITH ROLLUP or a similar modifier.
     pub has_rollup: bool,
-    /// HAVING, cut at its ANDs.
-    pub having: Vec<Piece<'a>>,
-    /// Expressions of the windows that WINDOW names.
-    pub windows: Vec<Piece<'a>>,
+    /// The conjuncts of HAVING.
+    pub having: Vec<AnalyzedExpr<'a>>,
+    /// The expressions of the named windows in the WINDOW clause.
+    pub windows: Vec<AnalyzedExpr<'a>>,
     /// ORDER BY of an UPDATE or DELETE; that of a SELECT belongs to its query.
     pub order_by: Vec<OrderItem<'a>>,
     /// LIMIT of an UPDATE or DELETE.
-    pub limit: Option<Piece<'a>>,
-    /// Where its clauses stand; `None` if that is not certain.
+    pub limit: Option<AnalyzedExpr<'a>>,
+    /// The token ranges of the clauses; `None` if uncertain.
     pub clauses: Option<SelectClauses>,
-    /// An aggregate function in it may be one of a block around it, because all its columns are.
-    pub aggregates_around: bool,
+    /// An aggregate function in this block may belong to an outer block, because all its columns do.
+    pub has_outer_aggregate: bool,
 }
 
-/// The parser's node of a block.
+/// The AST node of a block.
 #[derive(Debug, Clone, Copy)]
 pub enum BlockKind<'a> {
     /// SELECT.
@@ -139,154 +139,154 @@ pub enum BlockKind<'a> {
     Delete(&'a ast::Delete),
 }
 
-/// A table of FROM, or several joined.
+/// An item of FROM: a table or a join.
 #[derive(Debug)]
 pub enum FromItem<'a> {
-    /// One.
+    /// A single table instance.
     Instance(TableInstanceId),
-    /// Two of these.
+    /// A join of two items.
     Join(Box<Join<'a>>),
-    /// Something that is not understood; the analysis has a refusal then.
+    /// An unsupported construct; the analysis then has a refusal.
     Unknown,
 }
 
-/// A join of FROM. Items that commas separate are joined by WHERE alone and are none.
+/// An explicit join in FROM. Comma-separated items are joined only by WHERE and have no `Join` node.
 #[derive(Debug)]
 pub struct Join<'a> {
-    /// Which rows stay.
+    /// The join type.
     pub kind: JoinKind,
-    /// All columns of the same name are compared.
+    /// The join is NATURAL: all columns with the same name are compared.
     pub is_natural: bool,
-    /// What stands before it.
+    /// The left side.
     pub left: FromItem<'a>,
-    /// What stands behind it.
+    /// The right side.
     pub right: FromItem<'a>,
-    /// ON, cut at its ANDs.
-    pub on: Vec<Piece<'a>>,
-    /// The tables of the block that it can name.
+    /// The conjuncts of ON.
+    pub on: Vec<AnalyzedExpr<'a>>,
+    /// The tables of the block that ON can reference.
     pub visible: Vec<TableInstanceId>,
-    /// The parser's node of ON.
+    /// The AST node of ON.
     pub(super) condition: Option<&'a Expr>,
-    /// Where that stands.
+    /// The token range of ON.
     pub(super) condition_tokens: Option<TokenRange>,
-    /// Columns of USING.
+    /// The columns of USING.
     pub using: Vec<&'a Ident>,
 }
 
-/// Which rows a join keeps.
+/// The type of a join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinKind {
-    /// Those with a partner.
+    /// An inner or cross join.
     Inner,
-    /// The same, and the left table is read first.
+    /// STRAIGHT_JOIN: an inner join that reads the left table first.
     Straight,
-    /// Those of the left side without a partner too.
+    /// A left outer join.
     Left,
-    /// Those of the right side without a partner too.
+    /// A right outer join.
     Right,
 }
 
-/// One item of a select list.
+/// An item of a select list.
 #[derive(Debug)]
 pub struct SelectedItem<'a> {
-    /// What it selects.
+    /// The selected expression or wildcard.
     pub kind: ItemKind<'a>,
-    /// The name given to it.
+    /// The alias, if any.
     pub alias: Option<&'a Ident>,
-    /// All of it, name included.
+    /// The token range, including the alias.
     pub tokens: Option<TokenRange>,
 }
 
-/// What an item selects.
+/// The content of a select list item.
 #[derive(Debug)]
 pub enum ItemKind<'a> {
-    /// A value.
-    Value(Piece<'a>),
+    /// An expression.
+    Value(AnalyzedExpr<'a>),
     /// `*`
     All,
-    /// `t.*`: the parts of the name in front of the star.
+    /// `t.*`, with the parts of the qualifier.
     AllOf(Vec<&'a Ident>),
 }
 
-/// One item of ORDER BY.
+/// An item of ORDER BY.
 #[derive(Debug)]
 pub struct OrderItem<'a> {
-    /// What is compared.
-    pub value: Piece<'a>,
-    /// Largest first.
+    /// The sort expression.
+    pub value: AnalyzedExpr<'a>,
+    /// The order is DESC.
     pub is_descending: bool,
-    /// All of it, ASC or DESC included.
+    /// The token range, including ASC or DESC.
     pub tokens: Option<TokenRange>,
 }
 
-/// `column = value` of an UPDATE.
+/// An assignment `column = value` of an UPDATE.
 #[derive(Debug)]
 pub struct ColumnAssignment<'a> {
-    /// The parts of the column's name.
+    /// The parts of the column name.
     pub column: Vec<&'a Ident>,
-    /// Its new value.
-    pub value: Piece<'a>,
-    /// All of it.
+    /// The assigned expression.
+    pub value: AnalyzedExpr<'a>,
+    /// The token range of the whole assignment.
     pub tokens: Option<TokenRange>,
 }
 
-/// An expression with what it uses. Its tokens are without parentheses around all of it: where it is
-/// put beside something else, it needs them.
+/// An expression with the columns, calls and subqueries that it references. Its token range excludes
+/// enclosing parentheses, so add them when splicing it into another expression.
 #[derive(Debug)]
-pub struct Piece<'a> {
-    /// The parser's node.
+pub struct AnalyzedExpr<'a> {
+    /// The AST node.
     pub expr: &'a Expr,
-    /// Where it stands; `None` if that is not certain.
+    /// The token range; `None` if uncertain.
     pub tokens: Option<TokenRange>,
-    /// Columns that it names itself, not in a subquery, in order.
-    pub columns: Vec<NamedColumn<'a>>,
-    /// Functions that it calls itself.
+    /// The column references outside subqueries, in order.
+    pub columns: Vec<ColumnRef<'a>>,
+    /// The function calls outside subqueries.
     pub calls: Vec<CallId>,
-    /// Its subqueries.
+    /// The subqueries.
     pub queries: Vec<QueryId>,
-    /// It reads variables.
+    /// The expression reads user or system variables.
     pub reads_variables: bool,
-    /// It has syntax of which nothing is known.
-    pub is_odd: bool,
-    /// Instances that it uses, of its own block and of those around, itself or in subqueries.
+    /// The expression contains unrecognized syntax.
+    pub is_unrecognized: bool,
+    /// The instances of its own and of outer blocks that it references, directly or in subqueries.
     pub instances: Vec<TableInstanceId>,
-    /// A name in it, or in a subquery, may mean something else than what was found.
+    /// Some name in the expression or its subqueries could not be resolved with certainty.
     pub has_unresolved: bool,
 }
 
-/// A column that an expression names.
+/// A column reference in an expression.
 #[derive(Debug)]
-pub struct NamedColumn<'a> {
-    /// The parts of its name.
+pub struct ColumnRef<'a> {
+    /// The parts of the name.
     pub name: Vec<&'a Ident>,
-    /// Where it stands; `None` if that is not certain.
+    /// The token range; `None` if uncertain.
     pub tokens: Option<TokenRange>,
-    /// What it means.
-    pub meaning: Meaning,
+    /// The target that the name resolves to.
+    pub binding: Binding,
 }
 
-/// What a name of a column means.
+/// The target that a column name resolves to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Meaning {
-    /// A column of this instance.
+pub enum Binding {
+    /// A column of the given instance.
     Instance(TableInstanceId),
-    /// The item of the select list that has this name.
+    /// The select list item with this index, referenced by its alias.
     Item(usize),
-    /// That is not certain.
+    /// The name could not be resolved with certainty.
     Unknown,
 }
 
 impl<'a> Query<'a> {
-    /// The expressions behind its body.
-    pub fn pieces(&self) -> Vec<&Piece<'a>> {
+    /// The expressions of ORDER BY, LIMIT and OFFSET.
+    pub fn expressions(&self) -> Vec<&AnalyzedExpr<'a>> {
         let order_by = self.order_by.iter().map(|o| &o.value);
         order_by.chain(&self.limit).chain(&self.offset).collect()
     }
 }
 
-impl<'a> Piece<'a> {
-    /// The column, if it is nothing else than one.
-    pub(crate) fn plain_column(&self) -> Option<&NamedColumn<'a>> {
+impl<'a> AnalyzedExpr<'a> {
+    /// The column reference, if the expression consists of nothing else.
+    pub(crate) fn plain_column(&self) -> Option<&ColumnRef<'a>> {
         let mut expr = self.expr;
         while let Expr::Nested(inner) = expr {
             expr = inner;
@@ -297,16 +297,16 @@ impl<'a> Piece<'a> {
 }
 
 impl<'a> FromItem<'a> {
-    /// Adds the conditions of its joins.
-    fn pieces<'s>(&'s self, out: &mut Vec<&'s Piece<'a>>) {
+    /// Appends the ON conditions of the item's joins to `out`.
+    fn expressions<'s>(&'s self, out: &mut Vec<&'s AnalyzedExpr<'a>>) {
         if let FromItem::Join(join) = self {
-            join.left.pieces(out);
-            join.right.pieces(out);
+            join.left.expressions(out);
+            join.right.expressions(out);
             out.extend(&join.on);
         }
     }
 
-    /// True if NULLs may stand in the place of a row of one of its tables.
+    /// True if the item contains an outer join, or may contain one.
     pub(super) fn has_outer_join(&self) -> bool {
         match self {
             FromItem::Instance(_) => false,
@@ -319,7 +319,7 @@ impl<'a> FromItem<'a> {
         }
     }
 
-    /// Its instances, in order.
+    /// The item's table instances, in order.
     pub fn instances(&self) -> Vec<TableInstanceId> {
         match self {
             FromItem::Instance(i) => vec![*i],
@@ -334,16 +334,16 @@ impl<'a> FromItem<'a> {
 }
 
 impl<'a> Block<'a> {
-    /// A block without parts.
+    /// Creates an empty block.
     pub(super) fn new(
         kind: BlockKind<'a>,
         query: Option<QueryId>,
-        around: Option<BlockId>,
+        outer_block: Option<BlockId>,
     ) -> Self {
         Self {
             kind,
             query,
-            around,
+            outer_block,
             instances: Vec::new(),
             from: Vec::new(),
             items: Vec::new(),
@@ -356,7 +356,7 @@ impl<'a> Block<'a> {
             order_by: Vec::new(),
             limit: None,
             clauses: None,
-            aggregates_around: false,
+            has_outer_aggregate: false,
         }
     }
 
@@ -371,23 +371,23 @@ impl<'a> Block<'a> {
         }
     }
 
-    /// An item of the select list that is a value.
-    pub fn value(&self, item: usize) -> Option<&Piece<'a>> {
+    /// The expression of a select list item; `None` for a wildcard.
+    pub fn value(&self, item: usize) -> Option<&AnalyzedExpr<'a>> {
         match &self.items.get(item)?.kind {
-            ItemKind::Value(piece) => Some(piece),
+            ItemKind::Value(expression) => Some(expression),
             _ => None,
         }
     }
 
-    /// All its expressions.
-    pub fn pieces(&self) -> Vec<&Piece<'a>> {
+    /// All expressions of the block.
+    pub fn expressions(&self) -> Vec<&AnalyzedExpr<'a>> {
         let mut out = Vec::new();
         for item in &self.items {
-            if let ItemKind::Value(piece) = &item.kind {
-                out.push(piece);
+            if let ItemKind::Value(expression) = &item.kind {
+                out.push(expression);
             }
         }
-        self.from.iter().for_each(|f| f.pieces(&mut out));
+        self.from.iter().for_each(|f| f.expressions(&mut out));
         out.extend(self.assignments.iter().map(|a| &a.value));
         for list in [
             &self.conditions,
@@ -402,13 +402,14 @@ impl<'a> Block<'a> {
         out
     }
 
-    /// Where it stands, from its verb to its last clause; ORDER BY and LIMIT of a SELECT belong to its query.
+    /// The token range from the block's first keyword to its last clause. ORDER BY and LIMIT of a SELECT
+    /// belong to its query.
     pub fn tokens(&self) -> Option<TokenRange> {
         let clauses = self.clauses.as_ref()?;
         Some(TokenRange::new(clauses.items?.whole.start, clauses.end))
     }
 
-    /// A clause, if its place is certain.
+    /// The location of the clause selected by `which`, if certain.
     pub fn clause(&self, which: impl Fn(&SelectClauses) -> Option<Clause>) -> Option<Clause> {
         self.clauses.as_ref().and_then(which)
     }

@@ -1,11 +1,11 @@
-//! From the parser's tree to queries and blocks.
+//! Builds queries and query blocks from the parser's AST.
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
-use crate::analyze::condition::{Reader, Side};
+use crate::analyze::condition::{ConstraintExtractor, Side};
 use crate::analyze::expression::{Part, window_parts};
-use crate::analyze::from::FromPlaces;
+use crate::analyze::from::FromRanges;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::Scope;
 use crate::plan::PlanContext;
@@ -16,7 +16,7 @@ use sql::parse::token_at;
 use sql::{Flavor, LexMode, Token, TokenRange};
 use sqlparser::ast::{self, Expr, GroupByExpr, LimitClause, OrderByKind, SetExpr, TableFactor};
 
-/// Reads one statement.
+/// Builds the analysis of one statement.
 pub(super) struct Builder<'a> {
     pub out: Analysis<'a>,
     pub catalog: &'a Catalog,
@@ -25,29 +25,29 @@ pub(super) struct Builder<'a> {
     pub mode: LexMode,
     pub text: &'a [u8],
     pub tokens: &'a [Token],
-    /// `None` if the parentheses do not match; then no place is known.
+    /// `None` if parentheses are unbalanced; no token ranges are known then.
     pub outline: Option<Outline<'a>>,
-    /// Where the verb of an UPDATE or DELETE stands.
+    /// The token index of the UPDATE or DELETE keyword.
     pub verb: u32,
-    /// The block that is read, whose names count.
+    /// The current block, in which names are resolved.
     pub block: Option<BlockId>,
-    /// Queries around what is read, outermost first.
+    /// The enclosing queries, outermost first.
     pub queries: Vec<QueryId>,
-    /// Blocks around what is read.
+    /// The number of enclosing blocks.
     pub depth: usize,
-    /// Places of the tables and conditions of the FROM that is read, in order.
-    pub places: FromPlaces,
-    /// The first table of the item of FROM that is read, or of its innermost parentheses.
+    /// The token ranges of the tables and conditions of the current FROM clause, in order.
+    pub ranges: FromRanges,
+    /// The first table of the current FROM item, or of its innermost parentheses.
     pub first_of_item: TableInstanceId,
-    /// Derived tables of the FROM that is read.
+    /// The derived tables of the current FROM clause.
     pub derived: Vec<(TableInstanceId, &'a TableFactor)>,
-    /// Tables that were understood, and calls that were found.
+    /// The number of table references and function calls analyzed so far.
     pub relations_seen: usize,
     pub functions_seen: usize,
 }
 
 impl<'a> Builder<'a> {
-    /// A builder that has read nothing.
+    /// Creates a builder that has analyzed nothing yet.
     pub(super) fn new(
         ctx: PlanContext<'a>,
         (text, tokens): (&'a [u8], &'a [Token]),
@@ -67,7 +67,7 @@ impl<'a> Builder<'a> {
             block: None,
             queries: Vec::new(),
             depth: 0,
-            places: FromPlaces::default(),
+            ranges: FromRanges::default(),
             first_of_item: 0,
             derived: Vec::new(),
             relations_seen: 0,
@@ -88,25 +88,25 @@ impl<'a> Builder<'a> {
         self.out.refusal.get_or_insert(r);
     }
 
-    /// Something that is not understood.
-    pub(super) fn odd(&mut self, what: &'static str) {
+    /// Refuses the statement because of an unsupported construct.
+    pub(super) fn unsupported(&mut self, what: &'static str) {
         self.out.is_understood = false;
         self.refuse(ReadError::UnsupportedConstruct { what }.into());
     }
 
-    /// Facts of the WHERE of the block that is read, whose FROM is known.
-    pub(super) fn gather_where(&mut self, e: Option<&Expr>) {
+    /// Collects key constraints from the current block's WHERE. Its FROM must already be analyzed.
+    pub(super) fn collect_where(&mut self, e: Option<&Expr>) {
         let block = self.block.and_then(|b| self.out.blocks.get(b));
         let joins = block.is_some_and(|b| b.from.iter().any(FromItem::has_outer_join));
-        self.gather_facts(e, Side::Both, None, !joins);
+        self.collect_constraints(e, Side::Both, None, !joins);
     }
 
-    /// Facts of a condition of a join of these tables of the block that is read.
-    pub(super) fn gather(&mut self, e: Option<&Expr>, side: Side<'_>, joined: &[TableInstanceId]) {
-        self.gather_facts(e, side, Some(joined), false);
+    /// Collects key constraints from the ON condition of a join of the tables `joined`.
+    pub(super) fn collect_on(&mut self, e: Option<&Expr>, side: Side<'_>, joined: &[TableInstanceId]) {
+        self.collect_constraints(e, side, Some(joined), false);
     }
 
-    fn gather_facts(
+    fn collect_constraints(
         &mut self,
         e: Option<&Expr>,
         side: Side<'_>,
@@ -114,7 +114,7 @@ impl<'a> Builder<'a> {
         null_is_stored: bool,
     ) {
         if let Some(e) = e {
-            let reader = Reader {
+            let reader = ConstraintExtractor {
                 tokens: self.tokens,
                 scope: Scope {
                     joined,
@@ -122,31 +122,31 @@ impl<'a> Builder<'a> {
                 },
                 null_is_stored,
             };
-            let facts = reader.facts(e, side);
-            self.out.facts.and_all(facts);
+            let constraints = reader.constraints(e, side);
+            self.out.constraints.and_all(constraints);
         }
     }
 
-    /// A query that stands in `place`, inside of `around`.
+    /// Analyzes a query at the given position, nested in the given outer block.
     pub(super) fn query(
         &mut self,
         q: &'a ast::Query,
-        place: Place,
-        around: Option<BlockId>,
+        position: QueryPosition,
+        outer_block: Option<BlockId>,
         tokens: Option<TokenRange>,
     ) -> QueryId {
-        let id = self.enter(q, place, tokens);
-        let outside = std::mem::replace(&mut self.block, around);
+        let id = self.enter(q, position, tokens);
+        let outside = std::mem::replace(&mut self.block, outer_block);
         if let Some(with) = &q.with {
-            self.with(id, with, around);
+            self.with(id, with, outer_block);
         }
         let mut at = self.body_start(q, tokens);
         let end = tokens.map_or(0, |t| t.end);
         let body = self.body(&q.body, id, &mut at, end);
-        // ORDER BY and LIMIT of one SELECT see its tables.
+        // ORDER BY and LIMIT of a single SELECT can reference its tables.
         self.block = match body {
             Body::Block(b) => Some(b),
-            _ => around,
+            _ => outer_block,
         };
         self.out.queries[id].body = body;
         let rest = at.map(|at| TokenRange::new(at, end));
@@ -159,17 +159,17 @@ impl<'a> Builder<'a> {
         id
     }
 
-    /// Adds a query without parts; it is around what is read next.
+    /// Adds an empty query and makes it the innermost enclosing query.
     pub(super) fn enter(
         &mut self,
         q: &'a ast::Query,
-        place: Place,
+        position: QueryPosition,
         tokens: Option<TokenRange>,
     ) -> QueryId {
         let id = self.out.queries.len();
         self.out.queries.push(Query {
             ast: q,
-            place,
+            position,
             ctes: Vec::new(),
             body: Body::Unknown,
             order_by: Vec::new(),
@@ -184,7 +184,7 @@ impl<'a> Builder<'a> {
         id
     }
 
-    /// Where a query's body begins, behind its WITH.
+    /// The token index at which a query's body starts, after its WITH clause.
     pub(super) fn body_start(&self, q: &ast::Query, tokens: Option<TokenRange>) -> Option<u32> {
         let start = tokens?.start;
         match q.with.as_ref().map(|w| w.cte_tables.last()) {
@@ -193,7 +193,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    pub(super) fn with(&mut self, id: QueryId, with: &'a ast::With, around: Option<BlockId>) {
+    pub(super) fn with(&mut self, id: QueryId, with: &'a ast::With, outer_block: Option<BlockId>) {
         if with.recursive {
             self.check_recursive(with);
         }
@@ -203,7 +203,7 @@ impl<'a> Builder<'a> {
             .map(|c| Cte {
                 alias: &c.alias,
                 query: None,
-                // Without RECURSIVE, what is called like a later one is a table.
+                // Without RECURSIVE, the name of a later CTE refers to a table.
                 is_visible: with.recursive,
             })
             .collect();
@@ -212,13 +212,13 @@ impl<'a> Builder<'a> {
                 let close = token_at(self.tokens, cte.closing_paren_token.0.span)?;
                 o.closed_by(close)
             });
-            let query = self.query(&cte.query, Place::With(id), around, tokens);
+            let query = self.query(&cte.query, QueryPosition::With(id), outer_block, tokens);
             let cte = &mut self.out.queries[id].ctes[i];
             (cte.query, cte.is_visible) = (Some(query), true);
         }
     }
 
-    /// In WITH RECURSIVE servers differ in which names the first queries see.
+    /// Refuses a recursive CTE named like a table: servers differ in which names the first queries see.
     fn check_recursive(&mut self, with: &ast::With) {
         let names = with.cte_tables.iter().map(|c| &c.alias.name.value);
         let is_table = |name: &&String| {
@@ -232,8 +232,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// What a query selects. `at` is the index of its first token, and then the one behind it;
-    /// `None` once the place is lost.
+    /// Analyzes a query body. `at` is the index of its first token and is advanced past its last; it becomes
+    /// `None` once the position is lost.
     fn body(
         &mut self,
         body: &'a SetExpr,
@@ -256,30 +256,30 @@ impl<'a> Builder<'a> {
                 let outline = self.outline.as_ref();
                 let inside = outline.zip(*at).and_then(|(o, at)| o.inside(at));
                 *at = inside.map(|r| r.end + 1);
-                let around = self.block;
-                Body::Query(self.query(q, Place::Operand(query), around, inside))
+                let outer_block = self.block;
+                Body::Query(self.query(q, QueryPosition::Operand(query), outer_block, inside))
             }
             SetExpr::SetOperation { .. } => self.set_operation(body, query, at, end),
             SetExpr::Values(v) => {
                 let outline = self.outline.as_ref();
                 *at = outline.zip(*at).and_then(|(o, at)| o.values(at, end));
                 let rows = v.rows.iter().flat_map(|r| r.iter());
-                Body::Rows(rows.map(|e| self.piece(e, None)).collect())
+                Body::Rows(rows.map(|e| self.expression(e, None)).collect())
             }
             SetExpr::Table(_) => {
                 *at = None;
-                self.odd("TABLE without SELECT");
+                self.unsupported("TABLE without SELECT");
                 Body::Unknown
             }
             _ => {
                 *at = None;
-                self.odd("this kind of query");
+                self.unsupported("this kind of query");
                 Body::Unknown
             }
         }
     }
 
-    /// UNION, INTERSECT or EXCEPT, places as for [`Self::body`].
+    /// Analyzes UNION, INTERSECT or EXCEPT. `at` is used as in [`Self::body`].
     fn set_operation(
         &mut self,
         body: &'a SetExpr,
@@ -296,15 +296,15 @@ impl<'a> Builder<'a> {
         else {
             return Body::Unknown;
         };
-        let around = self.block;
+        let outer_block = self.block;
         let left = Box::new(self.body(left, query, at, end));
-        self.block = around;
+        self.block = outer_block;
         let outline = self.outline.as_ref();
         let found = outline.zip(*at).and_then(|(o, at)| o.set_operator(at));
         let all = *set_quantifier == ast::SetQuantifier::All;
         *at = found.filter(|f| f.0 == all).map(|f| f.1);
         let right = Box::new(self.body(right, query, at, end));
-        self.block = around;
+        self.block = outer_block;
         Body::Set {
             operator: *op,
             all,
@@ -313,7 +313,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// What follows the body of a query.
+    /// Analyzes the clauses after a query's body: ORDER BY, LIMIT and FETCH.
     fn tail(&mut self, id: QueryId, q: &'a ast::Query) {
         let clauses = self.out.queries[id].clauses;
         if let Some(order) = &q.order_by {
@@ -322,7 +322,7 @@ impl<'a> Builder<'a> {
                     let content = clauses.order_by.map(|c| c.content);
                     self.out.queries[id].order_by = self.order(list, content);
                 }
-                _ => self.odd("this kind of ORDER BY"),
+                _ => self.unsupported("this kind of ORDER BY"),
             }
         }
         let (mut limit, mut offset) = (None, None);
@@ -341,13 +341,13 @@ impl<'a> Builder<'a> {
             }) => {
                 (limit, offset) = (l.as_ref(), o.as_ref().map(|o| &o.value));
                 if !limit_by.is_empty() {
-                    self.odd("LIMIT BY");
+                    self.unsupported("LIMIT BY");
                 }
             }
         }
         if let Some(fetch) = &q.fetch {
             if fetch.with_ties || fetch.percent || limit.is_some() {
-                self.odd("this kind of FETCH");
+                self.unsupported("this kind of FETCH");
             }
             limit = fetch.quantity.as_ref();
         }
@@ -358,20 +358,20 @@ impl<'a> Builder<'a> {
             || q.format_clause.is_some()
             || !q.pipe_operators.is_empty();
         if more {
-            self.odd("a clause behind the query");
+            self.unsupported("this clause at the end of a query");
         }
     }
 
-    /// A piece of one token, such as the number of LIMIT.
-    pub(super) fn literal(&mut self, e: &'a Expr) -> Piece<'a> {
+    /// Analyzes a single-token expression, such as the row count of LIMIT.
+    pub(super) fn literal(&mut self, e: &'a Expr) -> AnalyzedExpr<'a> {
         let at = match e {
             Expr::Value(v) => token_at(self.tokens, v.span),
             _ => None,
         };
-        self.piece(e, at.map(|at| TokenRange::new(at, at + 1)))
+        self.expression(e, at.map(|at| TokenRange::new(at, at + 1)))
     }
 
-    /// A new block, which is read from now on.
+    /// Adds a block and makes it the current one.
     pub(super) fn open(&mut self, kind: BlockKind<'a>, query: Option<QueryId>) -> BlockId {
         let id = self.out.blocks.len();
         self.out.blocks.push(Block::new(kind, query, self.block));
@@ -390,9 +390,9 @@ impl<'a> Builder<'a> {
         let content = |c: Option<Clause>| c.map(|c| c.content);
         let c = clauses.unwrap_or_default();
         let derived = self.from(id, &s.from, content(c.from));
-        self.gather_where(s.selection.as_ref());
+        self.collect_where(s.selection.as_ref());
         self.items(id, &s.projection, content(c.items));
-        self.read_from_queries(id, &derived);
+        self.analyze_from_queries(id, &derived);
         let conditions = self.condition(s.selection.as_ref(), content(c.conditions));
         let (group_by, has_rollup) = self.group_by(&s.group_by, content(c.group_by));
         let having = self.condition(s.having.as_ref(), content(c.having));
@@ -412,7 +412,7 @@ impl<'a> Builder<'a> {
         &mut self,
         g: &'a GroupByExpr,
         content: Option<TokenRange>,
-    ) -> (Vec<Piece<'a>>, bool) {
+    ) -> (Vec<AnalyzedExpr<'a>>, bool) {
         match g {
             GroupByExpr::Expressions(list, modifiers) => {
                 let sets =
@@ -421,13 +421,13 @@ impl<'a> Builder<'a> {
                 (self.list(list, content), has_rollup)
             }
             GroupByExpr::All(_) => {
-                self.odd("GROUP BY ALL");
+                self.unsupported("GROUP BY ALL");
                 (Vec::new(), false)
             }
         }
     }
 
-    fn windows(&mut self, s: &'a ast::Select) -> Vec<Piece<'a>> {
+    fn windows(&mut self, s: &'a ast::Select) -> Vec<AnalyzedExpr<'a>> {
         let mut parts = Vec::new();
         for definition in &s.named_window {
             if let ast::NamedWindowExpr::WindowSpec(w) = &definition.1 {
@@ -437,13 +437,13 @@ impl<'a> Builder<'a> {
         let mut out = Vec::new();
         for part in parts {
             if let Part::Expr(e) = part {
-                out.push(self.piece(e, None));
+                out.push(self.expression(e, None));
             }
         }
         out
     }
 
-    /// Clauses of other kinds of SQL.
+    /// Refuses clauses of other SQL dialects.
     fn check_select(&mut self, s: &ast::Select) {
         let foreign = s.qualify.is_some()
             || s.prewhere.is_some()
@@ -457,7 +457,7 @@ impl<'a> Builder<'a> {
             || !s.sort_by.is_empty()
             || s.flavor != ast::SelectFlavor::Standard;
         if foreign {
-            self.odd("a clause of this SELECT");
+            self.unsupported("a clause of this SELECT");
         }
     }
 }

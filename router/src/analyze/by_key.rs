@@ -1,6 +1,6 @@
-//! Statements that are about one value of the sharding key at a time: their subqueries, derived tables,
-//! groups and windows look at rows of the same key as the row that they belong to. A shard has all rows of
-//! its keys, so each of them answers for itself.
+//! Detects shard-local statements: those whose subqueries, derived tables, groups and windows only combine
+//! rows with the same sharding key value. A shard has all rows of its keys, so each shard can execute such a
+//! statement independently.
 
 mod edges;
 mod joined;
@@ -8,62 +8,62 @@ mod rows;
 mod windows;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, BlockId, Body, Place, Query};
+use crate::analyze::block::{Block, BlockId, Body, QueryPosition, Query};
 use crate::analyze::calls::Call;
 use errors::Obstacle;
-use joined::Joined;
-use rows::{Known, Rows};
+use joined::ShardedSources;
+use rows::{DistributionCache, Distribution};
 use sqlparser::ast::SetOperator;
 
-/// A statement whose rows each shard can compute for itself.
+/// Marks a statement whose rows each shard can compute independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ByKey {
-    /// So are its groups: no other shard has rows of them.
+pub struct ShardLocal {
+    /// Groups are shard-local too: no group has rows on two shards.
     pub has_whole_groups: bool,
 }
 
-/// Looks at an analysis that is complete.
-struct Reader<'s, 'a> {
+/// Checks a finished analysis for shard locality.
+struct LocalityChecker<'s, 'a> {
     a: &'s Analysis<'a>,
-    /// What its queries give, each looked at once.
-    known: Known<'s>,
+    /// The memoized row distribution of each query.
+    known: DistributionCache<'s>,
 }
 
 impl Analysis<'_> {
-    /// Finds out whether what keeps shards from answering is only that rows of one key are looked at
-    /// together. Then nothing but the order, the limit and the groups of the whole is left to merge.
-    pub(crate) fn check_by_key(&mut self) {
-        let is_certain = self.doubt.is_none() && self.is_understood && !self.has_odd_syntax;
-        let of_rows = self.calls.iter().all(Call::is_same_beside_other_shards);
-        if self.obstacle.is_none() || !is_certain || !of_rows || self.sharded().is_empty() {
+    /// Clears the obstacle if the statement only combines rows of the same key. Only the top-level order,
+    /// limit and groups then remain to be merged.
+    pub(crate) fn check_shard_local(&mut self) {
+        let is_certain = self.doubt.is_none() && self.is_understood && !self.has_unknown_syntax;
+        let calls_are_local = self.calls.iter().all(Call::is_shard_independent);
+        if self.obstacle.is_none() || !is_certain || !calls_are_local || self.sharded().is_empty() {
             return;
         }
-        if let Some((by_key, obstacle)) = Reader::new(self).statement() {
-            self.by_key = Some(by_key);
+        if let Some((shard_local, obstacle)) = LocalityChecker::new(self).statement() {
+            self.shard_local = Some(shard_local);
             self.obstacle = obstacle;
-            self.needs_rows_together = false;
+            self.needs_gather = false;
         }
     }
 }
 
-impl<'s, 'a> Reader<'s, 'a> {
+impl<'s, 'a> LocalityChecker<'s, 'a> {
     fn new(a: &'s Analysis<'a>) -> Self {
-        let known = Known::new(a.queries.len());
+        let known = DistributionCache::new(a.queries.len());
         let out = Self { a, known };
-        // Queries of WITH use those before them: in order, no chain of them is followed far.
+        // A CTE references earlier ones; visiting them in order keeps the recursion shallow.
         for (id, query) in a.queries.iter().enumerate() {
-            if matches!(query.place, Place::With(_)) {
+            if matches!(query.position, QueryPosition::With(_)) {
                 out.query(id);
             }
         }
         out
     }
 
-    /// What of the statement is left to merge; `None` if shards cannot answer for themselves.
-    fn statement(&self) -> Option<(ByKey, Option<Obstacle>)> {
+    /// Returns the locality and what remains to be merged; `None` if the statement is not shard-local.
+    fn statement(&self) -> Option<(ShardLocal, Option<Obstacle>)> {
         let first = self.a.blocks.first()?;
         if first.query.is_none() {
-            return self.change(first);
+            return self.dml(first);
         }
         let query = self.a.queries.first()?;
         match &query.body {
@@ -74,37 +74,37 @@ impl<'s, 'a> Reader<'s, 'a> {
                 ..
             } => {
                 let clause = match () {
-                    () if query.pieces().iter().any(|p| !p.queries.is_empty()) => return None,
+                    () if query.expressions().iter().any(|p| !p.queries.is_empty()) => return None,
                     () if !query.order_by.is_empty() => Some("ORDER BY"),
                     () => has_limit(query).then_some("LIMIT"),
                 };
                 let obstacle = clause.map(|clause| Obstacle::Clause { clause });
                 let rows = self.body(&query.body)?;
-                let by_key = ByKey {
+                let shard_local = ShardLocal {
                     has_whole_groups: true,
                 };
-                matches!(rows, Rows::Apart(_)).then_some((by_key, obstacle))
+                matches!(rows, Distribution::Sharded(_)).then_some((shard_local, obstacle))
             }
             _ => None,
         }
     }
 
-    /// UPDATE and DELETE: every shard changes its own rows.
-    fn change(&self, block: &Block<'a>) -> Option<(ByKey, Option<Obstacle>)> {
+    /// Checks an UPDATE or DELETE, in which each shard must change only its own rows.
+    fn dml(&self, block: &Block<'a>) -> Option<(ShardLocal, Option<Obstacle>)> {
         let is_plain = block.order_by.is_empty() && block.limit.is_none() && block.items.is_empty();
-        let joined = self.joined(0).filter(|_| is_plain)?;
-        let by_key = ByKey {
+        let sources = self.sharded_sources(0).filter(|_| is_plain)?;
+        let shard_local = ShardLocal {
             has_whole_groups: false,
         };
-        (!joined.is_same()).then_some((by_key, None))
+        (!sources.is_replicated()).then_some((shard_local, None))
     }
 
-    fn select(&self, query: &Query<'a>, id: BlockId) -> Option<(ByKey, Option<Obstacle>)> {
+    fn select(&self, query: &Query<'a>, id: BlockId) -> Option<(ShardLocal, Option<Obstacle>)> {
         let block = &self.a.blocks[id];
-        let joined = self.joined(id).filter(|j| !j.is_same())?;
+        let sources = self.sharded_sources(id).filter(|j| !j.is_replicated())?;
         let aggregates = self.has_aggregates(id);
-        let by_key = ByKey {
-            has_whole_groups: self.is_whole(id, &joined),
+        let shard_local = ShardLocal {
+            has_whole_groups: self.has_local_groups(id, &sources),
         };
         let clause = match () {
             () if !query.order_by.is_empty() => Some("ORDER BY"),
@@ -118,38 +118,38 @@ impl<'s, 'a> Reader<'s, 'a> {
             Some(clause) => Some(Obstacle::Clause { clause }),
             None => aggregates.then_some(Obstacle::Aggregate),
         };
-        Some((by_key, obstacle))
+        Some((shard_local, obstacle))
     }
 
-    /// True if all rows that become one have the same key.
-    fn is_whole(&self, id: BlockId, joined: &Joined<'s>) -> bool {
+    /// True if all rows that grouping or DISTINCT combines have the same key.
+    fn has_local_groups(&self, id: BlockId, sources: &ShardedSources<'s>) -> bool {
         let block = &self.a.blocks[id];
-        let groups = !self.has_groups(id) || self.is_grouped_by_key(block, joined);
-        groups && (!block.is_distinct() || self.selects_key(block, joined))
+        let groups = !self.has_groups(id) || self.is_grouped_by_key(block, sources);
+        groups && (!block.is_distinct() || self.selects_key(block, sources))
     }
 
-    /// True if a block makes one row of several.
+    /// True if a block aggregates rows.
     fn has_groups(&self, id: BlockId) -> bool {
         let block = &self.a.blocks[id];
         !block.group_by.is_empty() || !block.having.is_empty() || self.has_aggregates(id)
     }
 
     fn has_aggregates(&self, id: BlockId) -> bool {
-        let pieces = self.pieces(id);
-        let mut calls = pieces.iter().flat_map(|p| &p.calls);
+        let expressions = self.expressions(id);
+        let mut calls = expressions.iter().flat_map(|p| &p.calls);
         calls.any(|c| self.a.calls[*c].is_aggregate())
     }
 
     /// True if all rows of a group have the same key.
-    fn is_grouped_by_key(&self, block: &Block<'a>, joined: &Joined<'s>) -> bool {
-        let groups = block.group_by.iter().filter_map(|p| self.meant(block, p));
-        !block.has_rollup && self.has_key(groups, joined)
+    fn is_grouped_by_key(&self, block: &Block<'a>, sources: &ShardedSources<'s>) -> bool {
+        let groups = block.group_by.iter().filter_map(|p| self.group_column(block, p));
+        !block.has_rollup && self.has_key(groups, sources)
     }
 
     /// True if equal rows of a select list have the same key.
-    fn selects_key(&self, block: &Block<'a>, joined: &Joined<'s>) -> bool {
+    fn selects_key(&self, block: &Block<'a>, sources: &ShardedSources<'s>) -> bool {
         let items = (0..block.items.len()).filter_map(|n| block.value(n)?.plain_column());
-        self.has_key(items, joined)
+        self.has_key(items, sources)
     }
 }
 

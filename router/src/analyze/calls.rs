@@ -1,4 +1,4 @@
-//! The functions that a statement calls, and whether several shards may run them for one answer.
+//! The function calls of a statement, and whether shards can evaluate them independently.
 
 use crate::analyze::unknown_call::needs_no_space;
 use crate::functions::{self, RowScope};
@@ -8,32 +8,32 @@ use sql::parse::token_at;
 use sql::{Flavor, LexMode, Op, Token, TokenRange};
 use sqlparser::ast::{DuplicateTreatment, Function, FunctionArguments, Ident, ObjectNamePart};
 
-/// Number of a call in its statement.
+/// The index of a call in its statement.
 pub type CallId = usize;
 
-/// A call of a function.
+/// A function call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// Its name as the statement writes it.
+    /// The function name as written in the statement.
     pub name: String,
-    /// The built-in function; `None` if it is not known to be one.
+    /// The built-in function; `None` if the name is not known to be one.
     pub function: Option<functions::BuiltIn>,
-    /// It is a stored function, taken for one of a row.
+    /// The call is to a stored function that is treated as a scalar function of its arguments.
     pub is_stored: bool,
-    /// It has arguments.
+    /// The call has arguments.
     pub has_arguments: bool,
-    /// It has DISTINCT.
+    /// The call has DISTINCT.
     pub is_distinct: bool,
-    /// It has OVER.
+    /// The call has an OVER clause.
     pub is_windowed: bool,
-    /// Where it stands, from its name to its last parenthesis; `None` if that is not certain.
+    /// The token range from the name to the last parenthesis; `None` if uncertain.
     pub tokens: Option<TokenRange>,
-    /// What stands in its parentheses.
+    /// The token range inside the parentheses.
     pub arguments: Option<TokenRange>,
 }
 
 impl Call {
-    /// A call as the parser has it.
+    /// Builds a call from its AST node.
     pub(super) fn of(
         f: &Function,
         (flavor, mode): (Flavor, LexMode),
@@ -42,17 +42,17 @@ impl Call {
     ) -> Self {
         let parts = crate::analyze::scope::parts(&f.name);
         let function = match parts.as_deref() {
-            // So is one that a space makes another's.
+            // With a space before the parenthesis, such a name refers to a stored function.
             Some([name])
                 if !mode.ignore_space
                     && name.quote_style.is_none()
                     && needs_no_space(&name.value)
-                    && has_space_behind(tokens, name) =>
+                    && has_space_after(tokens, name) =>
             {
                 None
             }
             Some([name]) => functions::find(&name.value, name.quote_style.is_some(), flavor),
-            // With a database in front it is a stored function, whatever its name.
+            // A name qualified by a database always refers to a stored function.
             _ => None,
         };
         let (has_arguments, distinct) = match &f.args {
@@ -60,7 +60,7 @@ impl Call {
             FunctionArguments::Subquery(_) => (true, None),
             FunctionArguments::List(l) => (!l.args.is_empty(), l.duplicate_treatment),
         };
-        let place = outline.and_then(|o| place(f, tokens, o));
+        let ranges = outline.and_then(|o| locate_call(f, tokens, o));
         Self {
             name: f.name.to_string(),
             function,
@@ -68,12 +68,12 @@ impl Call {
             has_arguments,
             is_distinct: distinct == Some(DuplicateTreatment::Distinct),
             is_windowed: f.over.is_some(),
-            tokens: place.map(|p| p.0),
-            arguments: place.and_then(|p| p.1),
+            tokens: ranges.map(|p| p.0),
+            arguments: ranges.and_then(|p| p.1),
         }
     }
 
-    /// MATCH ... AGAINST, whose relevance depends on the other rows of its server.
+    /// The pseudo-call for MATCH ... AGAINST, whose relevance depends on the other rows on the server.
     pub(super) fn full_text() -> Self {
         Self {
             name: "MATCH".to_string(),
@@ -87,48 +87,49 @@ impl Call {
         }
     }
 
-    /// For a statement whose stored functions are known to look at their arguments alone.
-    pub(crate) fn take_for_function_of_row(&mut self) {
+    /// Treats an unknown function as a scalar one. Use only if the statement's stored functions are known to
+    /// depend on their arguments alone.
+    pub(crate) fn assume_scalar_function(&mut self) {
         if self.function.is_none() && !self.is_full_text() {
-            (self.function, self.is_stored) = (Some(functions::BuiltIn::of_row()), true);
+            (self.function, self.is_stored) = (Some(functions::BuiltIn::scalar()), true);
         }
     }
 
-    /// True for `full_text`.
+    /// True for the pseudo-call of MATCH ... AGAINST.
     pub(crate) fn is_full_text(&self) -> bool {
         self.function.is_none() && self.name == "MATCH"
     }
 
-    /// True if it makes one value of the rows of a group.
+    /// True for an aggregate function without OVER.
     pub(crate) fn is_aggregate(&self) -> bool {
         !self.is_windowed && self.function.is_some_and(|f| f.kind == RowScope::Aggregate)
     }
 
-    /// True if its value is that of several rows.
+    /// True for aggregate and window functions.
     pub(crate) fn combines_rows(&self) -> bool {
         self.is_windowed || self.function.is_some_and(|f| f.kind != RowScope::Row)
     }
 
-    /// True if shards may call it each for itself, as far as its rows are on one of them.
-    pub(super) fn is_same_beside_other_shards(&self) -> bool {
+    /// True if each shard can evaluate the call independently, provided that its input rows are on one shard.
+    pub(super) fn is_shard_independent(&self) -> bool {
         let differs = |f: functions::BuiltIn| f.effects.counter || f.effects.random;
         !self.is_seeded() && self.function.is_some_and(|f| !differs(f))
     }
 
-    /// True for RAND with a seed: a sequence that goes on from row to row.
+    /// True for RAND with a seed, which yields a sequence that continues from row to row.
     fn is_seeded(&self) -> bool {
         self.has_arguments && self.name.trim_matches('`').eq_ignore_ascii_case("RAND")
     }
 }
 
-fn has_space_behind(tokens: &[Token], name: &Ident) -> bool {
+fn has_space_after(tokens: &[Token], name: &Ident) -> bool {
     let at = token_at(tokens, name.span);
     let pair = at.and_then(|at| Some((tokens.get(at as usize)?, tokens.get(at as usize + 1)?)));
     pair.is_some_and(|(name, next)| name.end != next.start)
 }
 
-/// Where a call stands, and its arguments.
-fn place(
+/// The token ranges of a call and of its arguments.
+fn locate_call(
     f: &Function,
     tokens: &[Token],
     outline: &Outline<'_>,
@@ -161,7 +162,7 @@ fn place(
     Some((TokenRange::new(first, end), arguments))
 }
 
-/// Why shards that run these calls each for itself do not give one answer; `None` if they do.
+/// The reason why shards cannot evaluate these calls independently; `None` if they can.
 pub fn obstacle(calls: &[Call]) -> Option<Obstacle> {
     if calls.iter().any(Call::combines_rows) {
         return Some(Obstacle::Aggregate);

@@ -1,13 +1,13 @@
-//! UPDATE and DELETE with WITH in front. The parser makes a query of them; here the change is the first
-//! block, as without WITH, and a query without rows holds the names.
+//! UPDATE and DELETE with a leading WITH clause. The parser represents them as a query. Here the DML is the
+//! first block, as without WITH, and an empty query holds the CTEs.
 
-use super::block::{Body, Cte, Place};
+use super::block::{Body, Cte, QueryPosition};
 use super::build::Builder;
 use sqlparser::ast::{Query, SetExpr, Statement};
 
 impl<'a> Builder<'a> {
-    /// Reads such a statement; false for any other query.
-    pub(super) fn change_with(&mut self, q: &'a Query) -> bool {
+    /// Analyzes `WITH ... UPDATE` or `WITH ... DELETE`; returns false for any other query.
+    pub(super) fn dml_with_cte(&mut self, q: &'a Query) -> bool {
         let (Some(with), SetExpr::Update(change) | SetExpr::Delete(change)) = (&q.with, &*q.body)
         else {
             return false;
@@ -18,7 +18,7 @@ impl<'a> Builder<'a> {
             return false;
         };
         self.verb = verb;
-        let holder = self.enter(q, Place::Expression(None), None);
+        let holder = self.enter(q, QueryPosition::Expression(None), None);
         let names = with.cte_tables.iter().map(|c| Cte {
             alias: &c.alias,
             query: None,
@@ -29,9 +29,9 @@ impl<'a> Builder<'a> {
         match change {
             Statement::Update(u) => self.update(u),
             Statement::Delete(d) => self.delete(d),
-            _ => self.odd("this kind of statement"),
+            _ => self.unsupported("this kind of statement"),
         }
-        // They do not see the tables of the change.
+        // The CTEs cannot reference the tables of the UPDATE or DELETE.
         self.block = None;
         self.with(holder, with, None);
         self.queries.pop();

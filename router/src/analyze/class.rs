@@ -1,73 +1,73 @@
-//! What may be done with an expression: whether a shard can compute it row by row.
+//! Properties of an expression that decide whether a shard can evaluate it row by row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Piece};
+use crate::analyze::block::{Block, AnalyzedExpr};
 use crate::functions::Effects;
 
-/// What an expression has in it.
+/// The kinds of constructs that an expression contains.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Class {
-    /// An aggregate function: it has one value a group.
+pub struct ExprProperties {
+    /// An aggregate function, which has one value per group.
     pub has_aggregate: bool,
-    /// A window: its value depends on other rows of the result.
+    /// A window function, whose value depends on other rows of the result.
     pub has_window: bool,
-    /// A function that is not known: nothing can be said of it.
+    /// An unknown function, about which nothing can be assumed.
     pub has_unknown_call: bool,
-    /// A kind of expression that is not known.
-    pub is_odd: bool,
+    /// An unrecognized kind of expression.
+    pub is_unrecognized: bool,
     /// User or system variables.
     pub reads_variables: bool,
-    /// What its functions depend on or do.
+    /// The combined effects of its functions.
     pub effects: Effects,
 }
 
-impl Class {
-    /// True if its value follows from one row, and is the same wherever it is computed.
-    pub(crate) fn is_of_one_row(self) -> bool {
+impl ExprProperties {
+    /// True if the value depends on a single row and is the same wherever it is evaluated.
+    pub(crate) fn is_row_local(self) -> bool {
         let Self {
             has_aggregate,
             has_window,
             has_unknown_call,
-            is_odd,
+            is_unrecognized,
             reads_variables,
             effects,
         } = self;
         let needs_session = reads_variables || effects.session || effects.insert_id || effects.lock;
-        let of_its_place = needs_session || effects.differs_between_shards();
-        !(has_aggregate || has_window || has_unknown_call || is_odd || of_its_place)
+        let depends_on_server = needs_session || effects.differs_between_shards();
+        !(has_aggregate || has_window || has_unknown_call || is_unrecognized || depends_on_server)
     }
 }
 
 impl<'a> Analysis<'a> {
-    /// Those of all expressions of a block, its query's ORDER BY included.
-    pub(super) fn classes_in(&self, block: &Block<'a>) -> Vec<Class> {
+    /// The properties of all expressions of a block, including its query's ORDER BY.
+    pub(super) fn block_properties(&self, block: &Block<'a>) -> Vec<ExprProperties> {
         let tail = block
             .query
             .into_iter()
-            .flat_map(|q| self.queries[q].pieces());
+            .flat_map(|q| self.queries[q].expressions());
         block
-            .pieces()
+            .expressions()
             .into_iter()
             .chain(tail)
-            .map(|p| self.class(p))
+            .map(|p| self.properties(p))
             .collect()
     }
 
-    /// True if an aggregate or a window may put rows of a block together.
+    /// True if an aggregate or window function may combine rows of the block.
     pub(crate) fn combines_rows(&self, block: &Block<'a>) -> bool {
-        let may = |c: Class| c.has_aggregate || c.has_window || c.has_unknown_call || c.is_odd;
-        self.blocks.iter().any(|b| b.aggregates_around)
-            || self.classes_in(block).into_iter().any(may)
+        let may = |c: ExprProperties| c.has_aggregate || c.has_window || c.has_unknown_call || c.is_unrecognized;
+        self.blocks.iter().any(|b| b.has_outer_aggregate)
+            || self.block_properties(block).into_iter().any(may)
     }
 
-    /// What an expression has in it, its subqueries left aside.
-    pub fn class(&self, piece: &Piece<'_>) -> Class {
-        let mut out = Class {
-            is_odd: piece.is_odd,
-            reads_variables: piece.reads_variables,
-            ..Class::default()
+    /// The properties of an expression, excluding its subqueries.
+    pub fn properties(&self, expression: &AnalyzedExpr<'_>) -> ExprProperties {
+        let mut out = ExprProperties {
+            is_unrecognized: expression.is_unrecognized,
+            reads_variables: expression.reads_variables,
+            ..ExprProperties::default()
         };
-        for call in piece.calls.iter().map(|c| &self.calls[*c]) {
+        for call in expression.calls.iter().map(|c| &self.calls[*c]) {
             out.has_aggregate |= call.is_aggregate();
             out.has_window |= call.combines_rows() && !call.is_aggregate();
             out.has_unknown_call |= call.function.is_none();
@@ -87,14 +87,14 @@ mod tests {
     use catalog::Catalog;
     use sql::{Flavor, LexMode, Lexed};
 
-    /// Runs `f` on the analysis of a statement without tables of a catalog.
+    /// Runs `f` on the analysis of `sql` against an empty catalog.
     fn analyzed<T>(sql: &str, f: impl Fn(&Analysis<'_>) -> T) -> T {
         let (mode, flavor) = (LexMode::default(), Flavor::default());
         let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
         let parsed = sql::parse::parse(sql.as_bytes(), &l.tokens, mode).unwrap();
         let catalog = Catalog::default();
         let ctx = PlanContext {
-            in_own: false,
+            in_virtual_database: false,
             catalog: &catalog,
             database: None,
             mode,
@@ -104,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn classes() {
+    fn row_local_expressions() {
         let of_one_row = |e: &str| {
             analyzed(&format!("select {e}"), |a| {
-                let ItemKind::Value(piece) = &a.blocks[0].items[0].kind else {
+                let ItemKind::Value(expression) = &a.blocks[0].items[0].kind else {
                     panic!("{e} is a value")
                 };
-                a.class(piece).is_of_one_row()
+                a.properties(expression).is_row_local()
             })
         };
         for e in [

@@ -1,32 +1,33 @@
-//! How values of an expression compare, as far as that is certain before any server is asked.
+//! How the values of an expression compare, as far as that is known without querying a server.
 
 use catalog::definition::TableDefinition;
 use sqlparser::ast::*;
 
-/// How values of an expression are compared, by what a server sends of them.
+/// How the proxy compares the values of an expression that servers return.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Comparison {
-    /// As they come: numbers, dates and times.
+    /// Numbers, dates and times: compared as received.
     Value,
-    /// FLOAT, whose text has too few digits.
+    /// FLOAT, whose text form has too few digits.
     Float,
-    /// ENUM, SET and BIT: by their number.
+    /// ENUM, SET and BIT: compared by numeric value.
     Number,
-    /// TIMESTAMP, whose text repeats an hour when clocks are put back.
+    /// TIMESTAMP, whose text form repeats an hour when daylight saving time ends.
     Timestamp,
-    /// Text of this collation.
+    /// A character string with the given collation.
     Text(String),
-    /// Bytes.
+    /// A binary string.
     Bytes,
-    /// A number or a time that is computed for ORDER BY: as it comes, if its type shows all its digits.
+    /// A number or time computed for ORDER BY: compared as received, if its type shows all its digits.
     Computed,
-    /// DATE_FORMAT by the text at this token: as bytes, if that gives digits in fixed places.
+    /// DATE_FORMAT with the format string at this token: compared as bytes, if the format yields digits at
+    /// fixed positions.
     Formatted(u32),
 }
 
 impl Comparison {
-    /// What to select so that the result can be compared, for an expression with the text `of`; `None` if
-    /// that is the expression itself.
+    /// The SQL expression to select as a sort key for the expression text `of`; `None` if the expression
+    /// itself is comparable.
     pub fn selected(&self, of: &str) -> Option<String> {
         match self {
             Self::Value | Self::Bytes | Self::Computed | Self::Formatted(_) => None,
@@ -38,7 +39,7 @@ impl Comparison {
     }
 }
 
-/// Functions whose values are numbers.
+/// Functions that return numbers.
 const NUMERIC: [&str; 34] = [
     "YEAR",
     "MONTH",
@@ -76,7 +77,7 @@ const NUMERIC: [&str; 34] = [
     "BIT_COUNT",
 ];
 
-/// How values of `e` compare; its columns are those of this definition. `None` if that is not certain.
+/// How the values of `e` compare; `None` if uncertain. `definition` returns the table of a column reference.
 pub fn comparison<'d>(
     e: &Expr,
     definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,
@@ -112,7 +113,7 @@ pub fn comparison<'d>(
     }
 }
 
-/// True if computing `e` once more can neither fail nor warn where computing it once did not.
+/// True if evaluating `e` a second time cannot raise an error or warning that the first evaluation did not.
 pub fn is_quiet<'d>(e: &Expr, definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>) -> bool {
     let quiet = |e: &Expr| is_quiet(e, definition);
     let is_number = |e: &Expr| match e {
@@ -206,7 +207,7 @@ pub(crate) fn of_column(definition: &TableDefinition, name: &str) -> Option<Comp
         "float" => Comparison::Float,
         "enum" | "set" | "bit" => Comparison::Number,
         "timestamp" => Comparison::Timestamp,
-        // MariaDB sorts these with the spaces that fill them up, and weighs them without.
+        // MariaDB sorts these with their padding spaces but computes their weights without.
         "char" if column.collation.contains("nopad") => return None,
         "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext"
             if !column.collation.is_empty() =>

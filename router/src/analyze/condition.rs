@@ -1,30 +1,31 @@
-//! Conditions to facts: only what is certain, from =, IN, BETWEEN, comparisons, AND and OR.
+//! Derives sharding key constraints from conditions with =, IN, BETWEEN, comparisons, AND and OR. Only
+//! certain constraints are derived.
 
-use crate::analyze::facts::{Domain, Facts, KeyColumnRef, POINTS_MAX};
+use crate::analyze::facts::{Domain, KeyConstraints, KeyColumnRef, POINTS_MAX};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::Scope;
-use crate::args::Source;
+use crate::args::ValueSource;
 use smallvec::SmallVec;
 use sql::lexer::{Token, TokenKind};
 use sql::parse::token_at;
 use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
-/// Reads conditions of one block.
-pub(super) struct Reader<'s, 'a> {
+/// Extracts key constraints from the conditions of one block.
+pub(super) struct ConstraintExtractor<'s, 'a> {
     /// The statement's tokens.
     pub tokens: &'s [Token],
-    /// What names mean.
+    /// The scope in which column names are resolved.
     pub scope: Scope<'s, 'a>,
-    /// No outer join puts NULLs into the columns that it sees.
+    /// No outer join can produce NULLs in the visible columns.
     pub null_is_stored: bool,
 }
 
-/// Which instances an ON condition restricts.
+/// The instances that a condition constrains.
 #[derive(Clone, Copy)]
 pub(super) enum Side<'a> {
-    /// All: WHERE, and ON of inner joins.
+    /// All instances: WHERE, and ON of an inner join.
     Both,
-    /// Only these, the ones that an outer join may leave empty.
+    /// Only the given instances: the nullable side of an outer join.
     Only(&'a [TableInstanceId]),
 }
 
@@ -37,11 +38,11 @@ impl Side<'_> {
     }
 }
 
-impl Reader<'_, '_> {
-    /// The facts of a condition that every row of interest satisfies.
-    pub(super) fn facts(&self, e: &Expr, side: Side<'_>) -> Facts {
-        let mut out = Facts::default();
-        // AND chains are long and lean to the left: walk them without recursion.
+impl ConstraintExtractor<'_, '_> {
+    /// The constraints implied by a condition that every relevant row satisfies.
+    pub(super) fn constraints(&self, e: &Expr, side: Side<'_>) -> KeyConstraints {
+        let mut out = KeyConstraints::default();
+        // AND chains can be long and are left-deep, so walk them without recursion.
         let mut todo = vec![e];
         while let Some(e) = todo.pop() {
             match e {
@@ -60,7 +61,7 @@ impl Reader<'_, '_> {
         out
     }
 
-    fn term(&self, e: &Expr, side: Side<'_>, out: &mut Facts) {
+    fn term(&self, e: &Expr, side: Side<'_>, out: &mut KeyConstraints) {
         match e {
             Expr::BinaryOp {
                 op: BinaryOperator::Or,
@@ -81,7 +82,7 @@ impl Reader<'_, '_> {
                 if let Some(c) = self.column(expr, side)
                     && self.scope.is_plain_null(c)
                 {
-                    out.and(c, Domain::Points(vec![Source::Null]));
+                    out.and(c, Domain::Points(vec![ValueSource::Null]));
                 }
             }
             Expr::Between {
@@ -100,8 +101,8 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// All arms of an OR chain must name whole keys.
-    fn or(&self, e: &Expr, side: Side<'_>, out: &mut Facts) {
+    /// Derives constraints from an OR chain. Every branch must specify whole keys.
+    fn or(&self, e: &Expr, side: Side<'_>, out: &mut KeyConstraints) {
         let mut arms = Vec::new();
         let mut todo = vec![e];
         while let Some(e) = todo.pop() {
@@ -119,23 +120,23 @@ impl Reader<'_, '_> {
             }
         }
         let mut arms = arms.into_iter().map(|a| {
-            let mut f = self.facts(a, side);
+            let mut f = self.constraints(a, side);
             f.propagate();
             f
         });
         let Some(first) = arms.next() else { return };
-        let all = arms.fold(first, |a, b| a.or(&b, |i| self.scope.fact_width(i)));
-        out.and_all(Facts {
+        let all = arms.fold(first, |a, b| a.or(&b, |i| self.scope.constraint_width(i)));
+        out.and_all(KeyConstraints {
             edges: Vec::new(),
             columns: Default::default(),
             tuples: all.tuples,
         });
     }
 
-    /// A key column that the condition restricts. A condition of a subquery says nothing of the tables
-    /// around it: NOT EXISTS (SELECT 1 FROM u WHERE t.id = 5) keeps every other row of t.
+    /// The key column that `e` names, if the condition constrains it. A subquery's condition does not
+    /// constrain outer tables: `NOT EXISTS (SELECT 1 FROM u WHERE t.id = 5)` retains all other rows of `t`.
     fn column(&self, e: &Expr, side: Side<'_>) -> Option<KeyColumnRef> {
-        let found = self.scope.fact_column(e);
+        let found = self.scope.constraint_column(e);
         found.filter(|c| self.restricts(c.0, side))
     }
 
@@ -149,7 +150,7 @@ impl Reader<'_, '_> {
         op: &BinaryOperator,
         right: &Expr,
         side: Side<'_>,
-        out: &mut Facts,
+        out: &mut KeyConstraints,
     ) {
         if let (BinaryOperator::Eq, Expr::Tuple(cs), Expr::Tuple(vs)) = (op, left, right) {
             if cs.len() == vs.len() {
@@ -162,9 +163,9 @@ impl Reader<'_, '_> {
         let equal = matches!(op, BinaryOperator::Eq | BinaryOperator::Spaceship);
         if equal
             && let (Some(a), Some(b)) =
-                (self.scope.fact_column(left), self.scope.fact_column(right))
+                (self.scope.constraint_column(left), self.scope.constraint_column(right))
         {
-            // From the side that keeps its rows to the side that is looked up; both ways if inner.
+            // Edges lead from the preserved side to the nullable side; in an inner join, both ways.
             let usable = *op == BinaryOperator::Eq && self.scope.is_compatible(a, b);
             if usable && self.restricts(b.0, side) {
                 out.edges.push((a, b));
@@ -177,7 +178,7 @@ impl Reader<'_, '_> {
         let Some(v) = self.source(right) else { return };
         match op {
             BinaryOperator::Eq => out.and(c, Domain::Points(vec![v])),
-            BinaryOperator::Spaceship if v != Source::Null => {
+            BinaryOperator::Spaceship if v != ValueSource::Null => {
                 out.and(c, Domain::Points(vec![v]));
             }
             BinaryOperator::Gt | BinaryOperator::GtEq => {
@@ -190,7 +191,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn in_list(&self, e: &Expr, list: &[Expr], side: Side<'_>, out: &mut Facts) {
+    fn in_list(&self, e: &Expr, list: &[Expr], side: Side<'_>, out: &mut KeyConstraints) {
         if list.len() > POINTS_MAX {
             return;
         }
@@ -207,8 +208,9 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// (a, b) IN ((1, 2), ...): whole keys if the columns are a whole key, else points of each.
-    fn in_tuples(&self, columns: &[Expr], list: &[Expr], side: Side<'_>, out: &mut Facts) {
+    /// Handles `(a, b) IN ((1, 2), ...)`: yields values for each column, and whole keys if the columns cover
+    /// the key.
+    fn in_tuples(&self, columns: &[Expr], list: &[Expr], side: Side<'_>, out: &mut KeyConstraints) {
         let refs: Vec<_> = columns.iter().map(|c| self.column(c, side)).collect();
         let mut rows = Vec::new();
         for item in list {
@@ -228,10 +230,10 @@ impl Reader<'_, '_> {
         let Some(instance) = refs.iter().flatten().next().map(|c| c.0) else {
             return;
         };
-        let width = self.scope.fact_width(instance);
+        let width = self.scope.constraint_width(instance);
         let mut keys = Vec::new();
         for row in &rows {
-            let mut key: SmallVec<[Source; 2]> = SmallVec::new();
+            let mut key: SmallVec<[ValueSource; 2]> = SmallVec::new();
             for k in 0..width {
                 let at = refs.iter().position(|c| *c == Some((instance, k)));
                 let Some(Some(v)) = at.map(|i| row[i]) else {
@@ -244,26 +246,26 @@ impl Reader<'_, '_> {
         out.tuples.entry(instance).or_insert(keys);
     }
 
-    fn source(&self, e: &Expr) -> Option<Source> {
+    fn source(&self, e: &Expr) -> Option<ValueSource> {
         source(self.tokens, e)
     }
 }
 
-/// The place of a literal, a parameter, NULL or DATABASE().
-pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<Source> {
+/// The source of a literal, a parameter, NULL or DATABASE(); `None` for other expressions.
+pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<ValueSource> {
     match e {
         Expr::Nested(inner) => source(tokens, inner),
         Expr::UnaryOp {
             op: UnaryOperator::Minus,
             expr,
         } => match source(tokens, expr)? {
-            Source::Literal {
+            ValueSource::Literal {
                 token,
                 negated: false,
             } => {
                 let kind = tokens.get(token as usize)?.kind;
                 let number = matches!(kind, TokenKind::Int | TokenKind::Decimal);
-                number.then_some(Source::Literal {
+                number.then_some(ValueSource::Literal {
                     token,
                     negated: true,
                 })
@@ -274,19 +276,19 @@ pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<Source> {
             let name = crate::analyze::scope::parts(&f.name)?;
             let [name] = name.as_slice() else { return None };
             let is = |n: &str| name.value.eq_ignore_ascii_case(n) && name.quote_style.is_none();
-            (is("DATABASE") || is("SCHEMA")).then_some(Source::Database)
+            (is("DATABASE") || is("SCHEMA")).then_some(ValueSource::Database)
         }
         Expr::Value(v) => {
             let token = token_at(tokens, v.span)?;
             match &v.value {
-                Value::Null => Some(Source::Null),
+                Value::Null => Some(ValueSource::Null),
                 Value::Placeholder(_) => {
                     let before = &tokens[..token as usize];
                     let n = before.iter().filter(|t| t.kind == TokenKind::Param).count();
-                    Some(Source::Param(u16::try_from(n).ok()?))
+                    Some(ValueSource::Param(u16::try_from(n).ok()?))
                 }
                 Value::Boolean(_) => None,
-                _ if tokens.get(token as usize)?.is_literal() => Some(Source::Literal {
+                _ if tokens.get(token as usize)?.is_literal() => Some(ValueSource::Literal {
                     token,
                     negated: false,
                 }),
@@ -297,7 +299,7 @@ pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<Source> {
     }
 }
 
-/// The operator with its sides exchanged.
+/// The equivalent operator for swapped operands.
 fn flip(op: &BinaryOperator) -> Option<BinaryOperator> {
     Some(match op {
         BinaryOperator::Eq => BinaryOperator::Eq,

@@ -1,11 +1,12 @@
-//! UPDATE and DELETE: what may touch several shards, and what never may.
+//! Checks of UPDATE and DELETE: which tables and columns they change, and whether they can run on several
+//! shards.
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind};
-use crate::analyze::instance::{Has, TableInstance};
+use crate::analyze::instance::{HasColumn, TableInstance};
 use crate::analyze::scope::parts;
-use crate::traits::Traits;
+use crate::traits::StatementFlags;
 use catalog::Placement;
 use catalog::SameName;
 use errors::{Obstacle, WriteError};
@@ -21,7 +22,7 @@ fn assigned(assignment: &Assignment) -> Option<String> {
     Some(parts(name)?.last()?.value.clone())
 }
 
-/// True for `id = id`, which mappers write when they set every column.
+/// True for a no-op assignment such as `id = id`, which ORMs generate when they set every column.
 fn changes_nothing(assignment: &Assignment, update: &Update) -> bool {
     let AssignmentTarget::ColumnName(name) = &assignment.target else {
         return false;
@@ -32,7 +33,7 @@ fn changes_nothing(assignment: &Assignment, update: &Update) -> bool {
         _ => return false,
     };
     let target = parts(name).unwrap_or_default();
-    // With fewer parts it may be another table's, under USING.
+    // With USING, a less qualified name may refer to another table's column.
     let is_alone = update.table.joins.is_empty()
         && update.from.is_none()
         && matches!(update.table.relation, TableFactor::Table { .. });
@@ -41,7 +42,7 @@ fn changes_nothing(assignment: &Assignment, update: &Update) -> bool {
     }
     let mut pairs = target.iter().rev().zip(value.iter().rev());
     let is_named = pairs.next().is_some_and(|(column, name)| {
-        // Without its quotes the name of a column can mean something else: DEFAULT, CURRENT_ROLE, @a.
+        // Unquoted, a column name can mean something else: DEFAULT, CURRENT_ROLE, @a.
         let needs_quotes =
             column.quote_style.is_some() || target.len() > 1 && may_be_word(&name.value);
         let is_word = value.len() == 1 && name.quote_style.is_none() && needs_quotes;
@@ -50,7 +51,7 @@ fn changes_nothing(assignment: &Assignment, update: &Update) -> bool {
     is_named && pairs.all(|(a, b)| a.value == b.value)
 }
 
-/// True for reserved words that are values: behind a dot they need no quotes to be a column.
+/// True for reserved words that denote values. After a dot they name a column even without quotes.
 fn may_be_word(name: &str) -> bool {
     const BEGINS: [&str; 3] = ["CURRENT_", "UTC_", "LOCALTIME"];
     const WORDS: [&str; 7] = [
@@ -60,13 +61,13 @@ fn may_be_word(name: &str) -> bool {
     BEGINS.iter().any(|b| name.starts_with(b)) || WORDS.contains(&&*name)
 }
 
-/// The names of the columns that an UPDATE may give other values.
+/// The names of the columns whose values an UPDATE may change.
 pub(crate) fn changed_columns(u: &Update) -> Vec<String> {
     let changes = u.assignments.iter().filter(|a| !changes_nothing(a, u));
     changes.filter_map(assigned).collect()
 }
 
-/// True for an UPDATE that may change a sharding key, so that rows may have to move.
+/// True for an UPDATE that may change a sharding key, so that rows may have to move between shards.
 pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
     let Some(BlockKind::Update(u)) = a.blocks.first().map(|b| b.kind) else {
         return false;
@@ -78,7 +79,7 @@ pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
     changed_columns(u).iter().any(|c| is_key(c))
 }
 
-/// Checks an UPDATE; notes what keeps it on one shard.
+/// Validates an UPDATE and records obstacles to running it on several shards.
 pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
     for assignment in u.assignments.iter().filter(|a| !changes_nothing(a, u)) {
         let column = assigned(assignment).ok_or(WriteError::TupleAssignment)?;
@@ -93,7 +94,7 @@ pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refus
         }
     }
     let joined = !u.table.joins.is_empty() || u.from.is_some();
-    common(
+    record_dml_obstacles(
         a,
         "UPDATE",
         joined,
@@ -104,9 +105,9 @@ pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refus
     Ok(())
 }
 
-/// Checks a DELETE; notes what keeps it on one shard.
+/// Validates a DELETE and records obstacles to running it on several shards.
 pub(crate) fn check_delete(a: &mut Analysis<'_>, d: &Delete) -> Result<(), Refusal> {
-    common(
+    record_dml_obstacles(
         a,
         "DELETE",
         is_joined(d),
@@ -125,12 +126,12 @@ fn is_joined(d: &Delete) -> bool {
         || from.iter().any(|t| !t.joins.is_empty())
 }
 
-/// True for a DELETE in the form that can have several tables.
-pub(crate) fn deletes_from_join(a: &Analysis<'_>) -> bool {
+/// True for a DELETE in multi-table syntax.
+pub(crate) fn is_multi_table_delete(a: &Analysis<'_>) -> bool {
     matches!(a.blocks.first().map(|b| b.kind), Some(BlockKind::Delete(d)) if is_joined(d))
 }
 
-fn common(
+fn record_dml_obstacles(
     a: &mut Analysis<'_>,
     verb: &'static str,
     joined: bool,
@@ -139,21 +140,21 @@ fn common(
     returning: bool,
 ) {
     for (yes, what) in [
-        (joined, "several tables"),
+        (joined, "multiple tables"),
         (ordered, "ORDER BY"),
         (limited, "LIMIT"),
         (returning, "RETURNING"),
         (a.instances.len() > 1, "a subquery or a join"),
     ] {
         if yes {
-            a.note_obstacle(Obstacle::WriteWith { verb, what });
+            a.record_obstacle(Obstacle::WriteWith { verb, what });
         }
     }
     a.check_calls();
 }
 
-/// A write to a reference table must have the same effect on every shard.
-pub(crate) fn check_reference_write(a: &Analysis<'_>, traits: Traits) -> Result<(), Refusal> {
+/// Checks that a write to a reference table has the same effect on every shard.
+pub(crate) fn check_reference_write(a: &Analysis<'_>, flags: StatementFlags) -> Result<(), Refusal> {
     if a.any_placement(|p| !matches!(p, Placement::Reference)) {
         return Err(WriteError::ReferenceSources.into());
     }
@@ -161,13 +162,13 @@ pub(crate) fn check_reference_write(a: &Analysis<'_>, traits: Traits) -> Result<
         let function = c.name.clone();
         return Err(WriteError::ReferenceFunction { function }.into());
     }
-    if traits.non_deterministic || traits.skips_locked || a.obstacle.is_some() {
-        return Err(WriteError::ReferenceDiffers.into());
+    if flags.non_deterministic || flags.skips_locked || a.obstacle.is_some() {
+        return Err(WriteError::NondeterministicReferenceWrite.into());
     }
     Ok(())
 }
 
-/// False if an UPDATE or DELETE only reads a table of its block.
+/// False if an UPDATE or DELETE only reads the given table of its block.
 pub(crate) fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
     let is_named = |parts: &[&Ident]| {
         let name = parts.last().map(|i| i.value.as_str());
@@ -178,7 +179,7 @@ pub(crate) fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
     };
     match block.kind {
         BlockKind::Update(_) => block.assignments.iter().any(|a| match a.column.as_slice() {
-            [column] => instance.has_column(&column.value) != Has::No,
+            [column] => instance.has_column(&column.value) != HasColumn::No,
             [table @ .., _] => is_named(table),
             [] => true,
         }),
@@ -205,7 +206,7 @@ pub(crate) fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
     }
 }
 
-/// The instances of tables whose rows an UPDATE or DELETE may change; `None` if that is not certain.
+/// The table instances whose rows an UPDATE or DELETE may change; `None` if uncertain.
 pub(crate) fn changed_instances<'s>(a: &'s Analysis<'_>) -> Option<Vec<&'s TableInstance>> {
     let block = a.blocks.first().filter(|_| a.is_understood)?;
     let own = block.instances.iter().map(|i| &a.instances[*i]);
@@ -213,7 +214,7 @@ pub(crate) fn changed_instances<'s>(a: &'s Analysis<'_>) -> Option<Vec<&'s Table
     let is_known = |column: &Ident| {
         changed
             .iter()
-            .any(|i| i.has_column(&column.value) != Has::No)
+            .any(|i| i.has_column(&column.value) != HasColumn::No)
     };
     let mut columns = block.assignments.iter().map(|a| a.column.last());
     let is_certain = !matches!(block.kind, BlockKind::Select(_))

@@ -1,19 +1,19 @@
-//! The parts of an expression, kind by kind.
+//! Enumerates the direct children of each kind of expression.
 //!
-//! Every kind that the parser makes of MySQL's grammar is listed. One that is not makes an expression odd:
-//! nothing is concluded from it, and it is not spread over shards.
+//! Every kind that the parser produces for MySQL's grammar is listed. Any other kind marks the expression as
+//! unrecognized: nothing is derived from it, and it is not distributed over shards.
 
 use sqlparser::ast::*;
 
-/// A direct part of an expression.
+/// A direct child of an expression.
 pub(super) enum Part<'a> {
-    /// Another expression.
+    /// A subexpression.
     Expr(&'a Expr),
     /// A subquery.
     Query(&'a Query),
 }
 
-/// Adds the direct parts of an expression in the order of the text; false if its kind is not known.
+/// Appends the direct children of an expression in text order; returns false if its kind is unrecognized.
 pub(super) fn parts<'a>(e: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
     if let Some(only) = only_part(e) {
         push(only, out);
@@ -197,7 +197,7 @@ fn function<'a>(f: &'a Function, out: &mut Vec<Part<'a>>) -> bool {
     known
 }
 
-/// The expressions of a window.
+/// Appends the expressions of a window specification.
 pub(super) fn window_parts<'a>(window: &'a WindowSpec, out: &mut Vec<Part<'a>>) {
     push_all(&window.partition_by, out);
     push_order(&window.order_by, out);
@@ -213,7 +213,7 @@ pub(super) fn window_parts<'a>(window: &'a WindowSpec, out: &mut Vec<Part<'a>>) 
     }
 }
 
-/// The full-text searches IN BOOLEAN MODE of a condition that only ask whether a row matches.
+/// The full-text searches IN BOOLEAN MODE that a condition uses only as a filter, not for their relevance.
 pub(super) fn boolean_searches(condition: &Expr) -> Vec<&Expr> {
     let (mut out, mut todo) = (Vec::new(), vec![condition]);
     while let Some(e) = todo.pop() {
@@ -243,7 +243,7 @@ pub(super) fn boolean_searches(condition: &Expr) -> Vec<&Expr> {
     out
 }
 
-/// True for a column and nothing else.
+/// True for a bare column reference.
 pub(super) fn is_name(e: &Expr) -> bool {
     match e {
         Expr::Nested(e) => is_name(e),

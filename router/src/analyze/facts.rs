@@ -1,38 +1,38 @@
-//! What the conditions of a statement say about its sharding keys.
+//! The constraints that a statement's conditions place on its sharding keys.
 
 use crate::analyze::instance::TableInstanceId;
-use crate::args::Source;
+use crate::args::ValueSource;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
-/// A column with facts: instance and index in its sharding key (or among the names of objects, for tables of
-/// information_schema).
+/// A column that can be constrained: its instance and its index in the sharding key. For information_schema
+/// tables, the index is among the columns that hold object names.
 pub type KeyColumnRef = (TableInstanceId, usize);
-/// Keys that a condition may list.
+/// The maximum number of keys that are derived from a condition.
 pub const POINTS_MAX: usize = 10_000;
 
-/// What is known of one key column.
+/// The possible values of one key column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Domain {
-    /// One of these values.
-    Points(Vec<Source>),
-    /// Between these inclusive bounds (an exclusive bound is kept as inclusive: wider, never wrong).
-    Between(Option<Source>, Option<Source>),
+    /// One of the listed values.
+    Points(Vec<ValueSource>),
+    /// A range with inclusive bounds. An exclusive bound is widened to an inclusive one, which is safe.
+    Between(Option<ValueSource>, Option<ValueSource>),
 }
 
-/// Everything known; each fact is true of every row that can matter.
+/// All key constraints of a statement. Each holds for every row that can affect the result.
 #[derive(Debug, Clone, Default)]
-pub struct Facts {
-    /// By key column.
+pub struct KeyConstraints {
+    /// The possible values of individual key columns.
     pub columns: BTreeMap<KeyColumnRef, Domain>,
-    /// Whole keys, by instance.
-    pub tuples: BTreeMap<TableInstanceId, Vec<SmallVec<[Source; 2]>>>,
-    /// What holds of the first column holds of the second.
+    /// The possible whole keys of each instance.
+    pub tuples: BTreeMap<TableInstanceId, Vec<SmallVec<[ValueSource; 2]>>>,
+    /// Directed equalities: a constraint on the first column also holds for the second.
     pub edges: Vec<(KeyColumnRef, KeyColumnRef)>,
 }
 
-impl Facts {
-    /// Adds a fact that holds besides the others.
+impl KeyConstraints {
+    /// Adds a constraint on one column (conjunction).
     pub fn and(&mut self, column: KeyColumnRef, domain: Domain) {
         use std::collections::btree_map::Entry;
         match self.columns.entry(column) {
@@ -46,8 +46,8 @@ impl Facts {
         }
     }
 
-    /// Takes over all facts of `other`, which hold besides.
-    pub(crate) fn and_all(&mut self, other: Facts) {
+    /// Adds all constraints of `other` (conjunction).
+    pub(crate) fn and_all(&mut self, other: KeyConstraints) {
         for (c, d) in other.columns {
             self.and(c, d);
         }
@@ -57,9 +57,9 @@ impl Facts {
         self.edges.extend(other.edges);
     }
 
-    /// What holds if at least one of both holds: whole keys that either names.
-    pub fn or(&self, other: &Facts, widths: impl Fn(TableInstanceId) -> usize) -> Facts {
-        let mut out = Facts::default();
+    /// The disjunction of two constraint sets: the union of the whole keys that each specifies.
+    pub fn or(&self, other: &KeyConstraints, widths: impl Fn(TableInstanceId) -> usize) -> KeyConstraints {
+        let mut out = KeyConstraints::default();
         for i in self.instances() {
             let n = widths(i);
             if let (Some(mut a), Some(b)) = (self.points(i, n), other.points(i, n))
@@ -84,7 +84,7 @@ impl Facts {
         out
     }
 
-    /// Carries facts along the edges until nothing changes.
+    /// Propagates constraints along the edges until a fixed point is reached.
     pub(crate) fn propagate(&mut self) {
         for _ in 0..=self.edges.len() {
             let mut changed = false;
@@ -95,7 +95,7 @@ impl Facts {
                     self.columns.insert(to, d);
                     changed = true;
                 }
-                // A tuple of a one-column key is a set of points.
+                // Tuples of a single-column key are a set of values.
                 if let Some(t) = self.tuples.get(&from.0).cloned()
                     && t.iter().all(|k| k.len() == 1)
                     && !self.columns.contains_key(&to)
@@ -112,12 +112,12 @@ impl Facts {
         }
     }
 
-    /// The whole keys that instance `i`, whose key has `width` columns, can have; `None` if unknown.
-    pub fn points(&self, i: TableInstanceId, width: usize) -> Option<Vec<SmallVec<[Source; 2]>>> {
+    /// The possible whole keys of instance `i`, whose key has `width` columns; `None` if unknown.
+    pub fn points(&self, i: TableInstanceId, width: usize) -> Option<Vec<SmallVec<[ValueSource; 2]>>> {
         if let Some(t) = self.tuples.get(&i) {
             return Some(t.clone());
         }
-        let mut out: Vec<SmallVec<[Source; 2]>> = vec![SmallVec::new()];
+        let mut out: Vec<SmallVec<[ValueSource; 2]>> = vec![SmallVec::new()];
         for k in 0..width {
             let Some(Domain::Points(values)) = self.columns.get(&(i, k)) else {
                 return None;
@@ -139,8 +139,8 @@ impl Facts {
         Some(out)
     }
 
-    /// Bounds of the first key column of instance `i`.
-    pub fn bounds(&self, i: TableInstanceId) -> Option<(Option<Source>, Option<Source>)> {
+    /// The lower and upper bound of the first key column of instance `i`.
+    pub fn bounds(&self, i: TableInstanceId) -> Option<(Option<ValueSource>, Option<ValueSource>)> {
         match self.columns.get(&(i, 0)) {
             Some(Domain::Between(l, h)) => Some((*l, *h)),
             _ => None,
@@ -148,7 +148,7 @@ impl Facts {
     }
 }
 
-/// Of two facts about one column, one that is true if both are: fewer points, or both bounds.
+/// Combines two constraints on one column into one that they imply: the shorter value list, or both bounds.
 fn narrower(a: &Domain, b: &Domain) -> Domain {
     match (a, b) {
         (Domain::Points(x), Domain::Points(y)) => Domain::Points(if y.len() < x.len() {

@@ -1,49 +1,51 @@
-//! Tables of which the first rows alone matter: LIMIT of a block whose conditions and order are all about one
-//! table, and EXISTS, for which one row does.
+//! Limit pushdown: finds tables of which only the first rows are needed. This applies to the LIMIT of a block
+//! whose conditions and order refer to one table, and to EXISTS, which needs one row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, FromItem, JoinKind, Meaning, OrderItem, Piece, Query};
+use crate::analyze::block::{Block, FromItem, JoinKind, Binding, OrderItem, AnalyzedExpr, Query};
 use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
-use crate::args::Source;
+use crate::args::ValueSource;
 
-/// How many of the rows that satisfy all restrictions of an instance matter, and which.
+/// The order and number of the rows needed from an instance, among those that satisfy its pushed predicates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FirstRows {
-    /// Columns that sort them, each with true for DESC.
+pub struct LimitPushdown {
+    /// The sort columns, each with true for DESC.
     pub order: Vec<(String, bool)>,
-    /// They are a whole primary key: no rows tie.
+    /// The sort columns include the whole primary key, so there are no ties.
     pub is_total: bool,
-    /// One of them is a text or bytes, of which a session may sort by more or less (max_sort_length).
-    pub sorts_texts: bool,
-    /// LIMIT; `None` for one row.
-    pub limit: Option<Source>,
-    /// Rows before those of LIMIT.
-    pub offset: Option<Source>,
+    /// A sort column is a character or binary string, whose compared length depends on the session's
+    /// max_sort_length.
+    pub sorts_strings: bool,
+    /// The LIMIT row count; `None` means one row.
+    pub limit: Option<ValueSource>,
+    /// The number of rows to skip.
+    pub offset: Option<ValueSource>,
 }
 
 impl<'a> Analysis<'a> {
-    /// The first rows of an instance, if no others matter. SQL_CALC_FOUND_ROWS is the caller's to look for.
-    pub fn first_rows(&self, i: TableInstanceId) -> Option<FirstRows> {
+    /// The limit pushdown for an instance, if only its first rows are needed. The caller must check for
+    /// SQL_CALC_FOUND_ROWS.
+    pub fn limit_pushdown(&self, i: TableInstanceId) -> Option<LimitPushdown> {
         let block = &self.blocks[self.instances[i].block];
         self.limit_of(block, i)
-            .filter(|_| self.gives_each_row(block, i))
+            .filter(|_| self.preserves_rows(block, i))
     }
 
-    /// The LIMIT of a block whose rows are not put together, if its order is that of an instance.
-    pub(super) fn limit_of(&self, block: &Block<'a>, i: TableInstanceId) -> Option<FirstRows> {
-        let keeps_rows_apart = block.group_by.is_empty()
+    /// The LIMIT of a block that does not combine rows, if it is ordered by columns of instance `i` only.
+    pub(super) fn limit_of(&self, block: &Block<'a>, i: TableInstanceId) -> Option<LimitPushdown> {
+        let is_ungrouped = block.group_by.is_empty()
             && block.having.is_empty()
             && !block.is_distinct()
             && !self.combines_rows(block);
-        if !self.is_read_exactly() || !keeps_rows_apart {
+        if !self.is_exactly_analyzed() || !is_ungrouped {
             return None;
         }
         let (order, limit, offset) = match block.query {
             None if block.instances.len() > 1 => return None,
             None => (&block.order_by, &block.limit, &None),
             Some(id) => {
-                // That of a UNION is not the block's.
+                // The LIMIT of a UNION does not belong to the block.
                 self.block_of(id)?;
                 let q = &self.queries[id];
                 (&q.order_by, &q.limit, &q.offset)
@@ -57,8 +59,8 @@ impl<'a> Analysis<'a> {
         if limit.is_none() && !is_exists() {
             return None;
         }
-        let number = |piece: &Option<Piece<'_>>| match piece {
-            Some(piece) => source(self.tokens, piece.expr).map(Some),
+        let number = |expression: &Option<AnalyzedExpr<'_>>| match expression {
+            Some(expression) => source(self.tokens, expression.expr).map(Some),
             None => Some(None),
         };
         let order = order.iter().map(|item| self.sorted_by(block, i, item));
@@ -73,8 +75,8 @@ impl<'a> Analysis<'a> {
         let mut sorting = order
             .iter()
             .filter_map(|(c, _)| table?.definition.column(c));
-        Some(FirstRows {
-            sorts_texts: sorting.any(|c| {
+        Some(LimitPushdown {
+            sorts_strings: sorting.any(|c| {
                 ["char", "binary"]
                     .iter()
                     .any(|t| c.base_type().ends_with(t))
@@ -86,19 +88,19 @@ impl<'a> Analysis<'a> {
         })
     }
 
-    /// True if each row of `i` that satisfies its restrictions gives at least one row of the block.
-    fn gives_each_row(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
+    /// True if each row of `i` that satisfies its pushed predicates yields at least one row of the block.
+    fn preserves_rows(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
         let [item] = &block.from[..] else {
             return false;
         };
-        let mut kept = item;
-        while let FromItem::Join(join) = kept
+        let mut preserved = item;
+        while let FromItem::Join(join) = preserved
             && join.kind == JoinKind::Left
         {
-            kept = &join.left;
+            preserved = &join.left;
         }
-        matches!(kept, FromItem::Instance(first) if *first == i)
-            && self.restrictions(i).len() == block.conditions.len()
+        matches!(preserved, FromItem::Instance(first) if *first == i)
+            && self.pushdown_predicates(i).len() == block.conditions.len()
     }
 
     fn is_exists(&self, query: &Query<'_>) -> bool {
@@ -107,7 +109,7 @@ impl<'a> Analysis<'a> {
         outline.is_some_and(|(outline, at)| outline.is_word(at, &["EXISTS"]))
     }
 
-    /// The column of `i` that an item of ORDER BY is.
+    /// The column of `i` that an ORDER BY item refers to, with true for DESC.
     fn sorted_by(
         &self,
         block: &Block<'a>,
@@ -115,14 +117,14 @@ impl<'a> Analysis<'a> {
         item: &OrderItem<'a>,
     ) -> Option<(String, bool)> {
         let mut named = item.value.plain_column()?;
-        if let Meaning::Item(n) = named.meaning {
+        if let Binding::Item(n) = named.binding {
             named = block.value(n)?.plain_column()?;
         }
         let table = self.instances[i].table().filter(|t| !t.is_view())?;
         let column = table.definition.column(&named.name.last()?.value)?;
-        // How much of a long value is compared depends on the session and on the server's plan.
+        // The compared prefix of a long value depends on the session and on the server's plan.
         let is_long = ["text", "blob", "json"].map(|t| column.base_type().ends_with(t));
-        let fits = named.meaning == Meaning::Instance(i) && !is_long.contains(&true);
+        let fits = named.binding == Binding::Instance(i) && !is_long.contains(&true);
         fits.then(|| (column.name.clone(), item.is_descending))
     }
 }

@@ -1,12 +1,12 @@
-//! FROM: its tables become instances, its joins a tree.
+//! Analyzes the FROM clause into table instances and a join tree.
 
 use crate::Refusal;
-use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, Place};
+use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, QueryPosition};
 use crate::analyze::build::Builder;
 use crate::analyze::condition::Side;
 use crate::analyze::expression::is_name;
 use crate::analyze::facts::KeyColumnRef;
-use crate::analyze::instance::{Has, Relation, TableInstance, TableInstanceId};
+use crate::analyze::instance::{HasColumn, Relation, TableInstance, TableInstanceId};
 use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
 use errors::{Obstacle, ReadError};
@@ -18,8 +18,8 @@ use sqlparser::ast::*;
 use std::collections::VecDeque;
 
 impl<'a> Builder<'a> {
-    /// Reads the tables of a block and the facts of their joins. Their queries are read later: by then all of
-    /// the block's tables have their numbers. These are the derived ones.
+    /// Analyzes the tables of a block and the key constraints of their joins, and returns the derived tables.
+    /// Their queries are analyzed later, once all tables of the block are numbered.
     pub(super) fn from(
         &mut self,
         block: BlockId,
@@ -27,26 +27,26 @@ impl<'a> Builder<'a> {
         content: Option<TokenRange>,
     ) -> Vec<(TableInstanceId, &'a TableFactor)> {
         let outer = std::mem::take(&mut self.derived);
-        let places = self.places(content, list.len());
-        for (item, tokens) in list.iter().zip(places) {
+        let ranges = self.ranges(content, list.len());
+        for (item, tokens) in list.iter().zip(ranges) {
             let item = self.list_item(item, tokens);
             self.out.blocks[block].from.push(item);
         }
         std::mem::replace(&mut self.derived, outer)
     }
 
-    /// One item of a FROM list, or what stands in parentheses in its place.
+    /// Analyzes one item of a FROM list, or a parenthesized join.
     fn list_item(&mut self, item: &'a TableWithJoins, tokens: Option<TokenRange>) -> FromItem<'a> {
-        let places = self.outline.as_ref().zip(tokens).map(|(o, t)| o.joined(t));
-        let outer = std::mem::replace(&mut self.places, FromPlaces::of(places.unwrap_or_default()));
+        let ranges = self.outline.as_ref().zip(tokens).map(|(o, t)| o.join_parts(t));
+        let outer = std::mem::replace(&mut self.ranges, FromRanges::of(ranges.unwrap_or_default()));
         let first = std::mem::replace(&mut self.first_of_item, self.out.instances.len());
         let out = self.joined(item);
         self.first_of_item = first;
-        let is_exact = self.places.is_used_up();
-        self.places = outer;
+        let is_exact = self.ranges.is_used_up();
+        self.ranges = outer;
         match is_exact {
             true => out,
-            false => self.forget_places(out),
+            false => self.discard_ranges(out),
         }
     }
 
@@ -61,21 +61,21 @@ impl<'a> Builder<'a> {
                 Left(c) | LeftOuter(c) => (JoinKind::Left, c),
                 Right(c) | RightOuter(c) => (JoinKind::Right, c),
                 _ => {
-                    self.odd("this kind of join");
+                    self.unsupported("this kind of join");
                     continue;
                 }
             };
-            let place = match c {
-                JoinConstraint::On(_) => self.places.conditions.pop_front(),
+            let range = match c {
+                JoinConstraint::On(_) => self.ranges.conditions.pop_front(),
                 _ => None,
             };
-            left = self.join(kind, left, right, c, place);
+            left = self.join(kind, left, right, c, range);
         }
         left
     }
 
-    /// Tokens and tree do not agree: no place in the item is certain.
-    fn forget_places(&mut self, mut item: FromItem<'a>) -> FromItem<'a> {
+    /// Discards the token ranges of an item whose tokens and AST disagree.
+    fn discard_ranges(&mut self, mut item: FromItem<'a>) -> FromItem<'a> {
         for i in item.instances() {
             self.out.instances[i].tokens = None;
         }
@@ -104,18 +104,18 @@ impl<'a> Builder<'a> {
             JoinKind::Right => Side::Only(&of_left),
         };
         match kind {
-            JoinKind::Left => self.preserve(&of_left, &of_right),
-            JoinKind::Right => self.preserve(&of_right, &of_left),
+            JoinKind::Left => self.check_outer_join(&of_left, &of_right),
+            JoinKind::Right => self.check_outer_join(&of_right, &of_left),
             _ => {}
         }
-        // Of one item of the list, or one pair of parentheses: `a JOIN b JOIN c ON ...` may name all three.
+        // The scope is one list item or one pair of parentheses: `a JOIN b JOIN c ON ...` may name all three.
         let visible: Vec<_> = (self.first_of_item..self.out.instances.len()).collect();
         let mut using = Vec::new();
         let mut condition = None;
         match constraint {
             JoinConstraint::On(e) => {
                 condition = Some(e);
-                self.gather(condition, side, &visible);
+                self.collect_on(condition, side, &visible);
             }
             JoinConstraint::Using(names) => {
                 let columns = names.iter().filter_map(|n| parts(n)?.last().copied());
@@ -124,7 +124,7 @@ impl<'a> Builder<'a> {
                     .iter()
                     .flat_map(|c| self.using_edges(&c.value, &of_left, &of_right, side));
                 let edges: Vec<_> = edges.collect();
-                self.out.facts.edges.extend(edges);
+                self.out.constraints.edges.extend(edges);
             }
             JoinConstraint::Natural | JoinConstraint::None => {}
         }
@@ -141,15 +141,15 @@ impl<'a> Builder<'a> {
         }))
     }
 
-    /// Rows of `kept` without a partner stay. If they are the same on every shard and the partners
-    /// are not, each shard would keep them.
-    fn preserve(&mut self, kept: &[TableInstanceId], looked_up: &[TableInstanceId]) {
+    /// Records an obstacle if an outer join preserves rows that every shard has while its nullable side is
+    /// sharded: each shard would return the unmatched rows.
+    fn check_outer_join(&mut self, preserved: &[TableInstanceId], nullable: &[TableInstanceId]) {
         let sharded = |i: &TableInstanceId| self.out.key_width(*i) > 0;
-        if looked_up.iter().any(sharded)
-            && let Some(&i) = kept.iter().find(|i| !sharded(i))
+        if nullable.iter().any(sharded)
+            && let Some(&i) = preserved.iter().find(|i| !sharded(i))
         {
-            let kept = self.out.instances[i].alias.clone();
-            self.out.note_obstacle(Obstacle::OuterJoin { kept });
+            let table = self.out.instances[i].alias.clone();
+            self.out.record_obstacle(Obstacle::OuterJoin { table });
         }
     }
 
@@ -160,16 +160,16 @@ impl<'a> Builder<'a> {
         right: &[TableInstanceId],
         side: Side<'_>,
     ) -> Vec<(KeyColumnRef, KeyColumnRef)> {
-        // Only if exactly one table of each side has the column is it clear which are compared.
+        // The compared columns are unambiguous only if exactly one table on each side has the column.
         let owner = |list: &[TableInstanceId]| -> Option<KeyColumnRef> {
             let mut found = None;
             for &i in list {
                 let instance = &self.out.instances[i];
                 match instance.has_column(column) {
-                    Has::No => {}
-                    Has::Maybe => return None,
-                    Has::Yes if found.is_some() => return None,
-                    Has::Yes => found = Some((i, instance.fact_column(column)?)),
+                    HasColumn::No => {}
+                    HasColumn::Maybe => return None,
+                    HasColumn::Yes if found.is_some() => return None,
+                    HasColumn::Yes => found = Some((i, instance.constraint_column(column)?)),
                 }
             }
             found
@@ -194,7 +194,7 @@ impl<'a> Builder<'a> {
         {
             return self.nested(table_with_joins);
         }
-        let tokens = self.places.tables.pop_front();
+        let tokens = self.ranges.tables.pop_front();
         match f {
             TableFactor::Table {
                 name,
@@ -220,29 +220,30 @@ impl<'a> Builder<'a> {
                 alias: Some(alias),
                 ..
             } if is_name(json_expr) || matches!(json_expr, Expr::Value(_)) => {
-                // Which table its document is of is not followed, so shards do not answer each for itself.
-                self.out.has_odd_syntax = true;
+                // The table that supplies the document is not tracked, so shards cannot run this
+                // independently.
+                self.out.has_unknown_syntax = true;
                 let name = Some(&alias.name);
                 FromItem::Instance(self.add(Relation::JsonTable, name, None, Some(alias), tokens))
             }
             _ => {
-                self.odd("this kind of table expression");
+                self.unsupported("this kind of table expression");
                 FromItem::Unknown
             }
         }
     }
 
-    /// A join in the place of a table: in parentheses, or before conditions that follow each other.
+    /// Analyzes a nested join: one in parentheses, or one implied by consecutive ON conditions.
     fn nested(&mut self, item: &'a TableWithJoins) -> FromItem<'a> {
-        let first = self.places.tables.front().copied();
+        let first = self.ranges.tables.front().copied();
         let inside = self
             .outline
             .as_ref()
             .zip(first)
-            .and_then(|(o, t)| o.unwrapped(t));
+            .and_then(|(o, t)| o.strip_parentheses(t));
         match inside {
             Some(inside) => {
-                self.places.tables.pop_front();
+                self.ranges.tables.pop_front();
                 self.list_item(item, Some(inside))
             }
             None => self.joined(item),
@@ -265,11 +266,11 @@ impl<'a> Builder<'a> {
         );
         let relation = match found {
             Found::Relation(r) => r,
-            // Copies of rows may stand beside it: every server has it.
+            // Every server has sequence tables, so they can be used together with temporary tables.
             Found::Missing(_, table) if self.flavor.mariadb && relation::is_sequence(&table) => {
                 self.refuse(
                     ReadError::UnsupportedConstruct {
-                        what: "a table of numbers",
+                        what: "sequence tables (seq_M_to_N)",
                     }
                     .into(),
                 );
@@ -284,8 +285,8 @@ impl<'a> Builder<'a> {
                 self.refuse(Refusal::no_database());
                 Relation::Unknown
             }
-            Found::Odd => {
-                self.odd("this kind of table name");
+            Found::Unsupported => {
+                self.unsupported("this kind of table name");
                 return FromItem::Unknown;
             }
         };
@@ -329,8 +330,8 @@ impl<'a> Builder<'a> {
         id
     }
 
-    /// Reads the queries of a block's FROM: derived tables and those in ON.
-    pub(super) fn read_from_queries(
+    /// Analyzes the queries in a block's FROM: derived tables and subqueries in ON.
+    pub(super) fn analyze_from_queries(
         &mut self,
         block: BlockId,
         derived: &[(TableInstanceId, &'a TableFactor)],
@@ -369,27 +370,27 @@ impl<'a> Builder<'a> {
         else {
             return;
         };
-        // It sees what its block sees, but the tables beside it only if it is LATERAL.
-        let around = match lateral {
+        // A derived table sees the outer blocks, but its sibling tables only if it is LATERAL.
+        let outer_block = match lateral {
             true => self.block,
-            false => self.block.and_then(|b| self.out.blocks[b].around),
+            false => self.block.and_then(|b| self.out.blocks[b].outer_block),
         };
         let tokens = self.locate(subquery);
-        let id = self.query(subquery, Place::From(i), around, tokens);
+        let id = self.query(subquery, QueryPosition::From(i), outer_block, tokens);
         if let Relation::Derived { query, .. } = &mut self.out.instances[i].relation {
             *query = Some(id);
         }
     }
 }
 
-/// Places of tables and conditions that the tree has not named yet.
+/// The token ranges of tables and ON conditions that have not been matched to AST nodes yet.
 #[derive(Default)]
-pub(super) struct FromPlaces {
+pub(super) struct FromRanges {
     tables: VecDeque<TokenRange>,
     conditions: VecDeque<TokenRange>,
 }
 
-impl FromPlaces {
+impl FromRanges {
     fn of(parts: FromParts) -> Self {
         Self {
             tables: parts.tables.into(),

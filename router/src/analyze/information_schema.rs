@@ -1,28 +1,28 @@
-//! information_schema: every shard has its own, which knows the objects that this shard has. A query is
-//! answered by a shard that has everything it may ask about, or not at all.
+//! Routes information_schema queries. Each shard's information_schema describes only the objects on that
+//! shard, so a query runs on a shard that has every object it may ask about, or is refused.
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::facts::Domain;
 use crate::analyze::instance::{Relation, TableInstanceId};
-use crate::args::{Args, ParamRef, Source};
+use crate::args::{Args, ParamRef, ValueSource};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use errors::ReadError;
 use sql::lexer::TokenKind;
 
-/// A table of information_schema whose rows are about objects.
+/// An information_schema table whose rows describe schema objects.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ObjectTable {
-    /// Its name.
+    /// The table name.
     pub name: &'static str,
-    /// The column that holds the table, if its rows are about tables (routines and events are not).
+    /// The column that holds the table name; `None` for routines and events.
     table: Option<&'static str>,
-    /// The columns that hold the database.
+    /// The columns that hold the database name.
     databases: &'static [&'static str],
 }
 
 impl ObjectTable {
-    /// The columns that hold names of objects: the table's comes first, if there is one.
+    /// The columns that hold object names, starting with the table name column if there is one.
     pub fn columns(&self) -> impl Iterator<Item = &'static str> {
         self.table.into_iter().chain(self.databases.iter().copied())
     }
@@ -72,99 +72,99 @@ static OBJECT_TABLES: [ObjectTable; 17] = [
     about_routines("EVENTS", &["EVENT_SCHEMA"]),
 ];
 
-/// The table of information_schema with this name, if its rows are about objects.
+/// The information_schema table with this name, if its rows describe schema objects.
 pub(super) fn object_table(name: &str) -> Option<&'static ObjectTable> {
     OBJECT_TABLES
         .iter()
         .find(|t| t.name.eq_ignore_ascii_case(name))
 }
 
-/// What a statement may ask of information_schema.
+/// The objects that a statement may look up in information_schema.
 #[derive(Debug, Clone)]
-pub struct SchemaNeed {
-    parts: Vec<Part>,
-    /// Current database.
+pub struct SchemaLookup {
+    parts: Vec<TableFilter>,
+    /// The current database.
     database: Option<String>,
-    /// The shard of the statement's own tables.
+    /// The shard that the statement's other tables require.
     within: Option<ShardId>,
 }
 
-/// One use of one of its tables; `None` is everything.
+/// One reference to an information_schema table with its name filters; `None` means unfiltered.
 #[derive(Debug, Clone, Default)]
-struct Part {
-    databases: Option<Vec<Source>>,
-    tables: Option<Vec<Source>>,
-    /// Routines and events live on their database's shard.
+struct TableFilter {
+    databases: Option<Vec<ValueSource>>,
+    tables: Option<Vec<ValueSource>>,
+    /// The table lists routines or events, which are stored on their database's default shard.
     routines: bool,
-    /// It may be TABLES, which has sizes.
+    /// The table may be TABLES, which reports table sizes.
     has_sizes: bool,
 }
 
-impl SchemaNeed {
-    /// What a statement that names information_schema needs of it; `None` if nothing about objects.
-    /// Without an analysis it may be everything.
+impl SchemaLookup {
+    /// Determines which objects a statement looks up in information_schema; `None` if it looks up none.
+    /// Without an analysis, all objects are assumed.
     pub(crate) fn of(
         database: Option<&str>,
         analysis: Option<&Analysis<'_>>,
-    ) -> Option<SchemaNeed> {
+    ) -> Option<SchemaLookup> {
         let parts = match analysis.filter(|a| a.is_understood) {
-            Some(a) => (0..a.instances.len()).filter_map(|i| part(a, i)).collect(),
+            Some(a) => (0..a.instances.len()).filter_map(|i| table_filter(a, i)).collect(),
             None => everything(),
         };
-        (!parts.is_empty()).then(|| SchemaNeed {
+        (!parts.is_empty()).then(|| SchemaLookup {
             parts,
             database: database.map(str::to_string),
             within: None,
         })
     }
 
-    /// The same for a statement that needs this shard anyway.
-    pub(crate) fn within(self, within: Option<ShardId>) -> SchemaNeed {
-        SchemaNeed { within, ..self }
+    /// Restricts the lookup to the shard that the statement already requires, if any.
+    pub(crate) fn within(self, within: Option<ShardId>) -> SchemaLookup {
+        SchemaLookup { within, ..self }
     }
 
-    /// True if the current database at the time of a run decides.
-    pub fn follows_database(&self) -> bool {
+    /// True if the shard depends on the current database at execution time.
+    pub fn depends_on_database(&self) -> bool {
         let sources =
-            |list: &Option<Vec<Source>>| list.iter().flatten().any(|s| *s == Source::Database);
+            |list: &Option<Vec<ValueSource>>| list.iter().flatten().any(|s| *s == ValueSource::Database);
         self.parts
             .iter()
             .any(|p| sources(&p.databases) || sources(&p.tables))
     }
 
-    /// The shard that can answer for these values.
+    /// Chooses a shard that has all objects selected by these values; returns a refusal if there is none.
     pub fn shard(&self, catalog: &Catalog, args: &Args<'_>) -> Result<ShardId, Refusal> {
-        let mut left = catalog.shard_ids();
+        let mut candidates = catalog.shard_ids();
         let mut prefer = self.database.clone();
-        for part in &self.parts {
-            let databases = part.databases.as_ref().and_then(|s| self.texts(s, args));
-            let tables = part.tables.as_ref().and_then(|s| self.texts(s, args));
+        for table_filter in &self.parts {
+            let databases = table_filter.databases.as_ref().and_then(|s| self.texts(s, args));
+            let tables = table_filter.tables.as_ref().and_then(|s| self.texts(s, args));
             if let Some([one]) = databases.as_deref() {
                 prefer = Some(one.clone());
             }
-            if part.routines {
-                narrow_to_databases(catalog, databases.as_deref(), &mut left)?;
+            if table_filter.routines {
+                narrow_to_databases(catalog, databases.as_deref(), &mut candidates)?;
             } else {
-                narrow_to_tables(catalog, databases.as_deref(), tables.as_deref(), &mut left)?;
+                narrow_to_tables(catalog, databases.as_deref(), tables.as_deref(), &mut candidates)?;
             }
         }
         let fitting = match self.within {
-            Some(s) => left.contains(&s).then_some(s),
+            Some(s) => candidates.contains(&s).then_some(s),
             None => catalog
                 .default_shard(prefer.as_deref())
-                .filter(|s| left.contains(s))
-                .or_else(|| left.first().copied()),
+                .filter(|s| candidates.contains(s))
+                .or_else(|| candidates.first().copied()),
         };
-        fitting.ok_or_else(|| apart("its own tables", "what it asks about"))
+        fitting.ok_or_else(|| split_error("the statement's other tables", "the objects it looks up"))
     }
 
-    /// The sharded tables whose sizes it may show.
-    pub(crate) fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
+    /// The sharded tables whose sizes the query may report.
+    pub(crate) fn tables_with_sizes(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
         let mut out = Vec::new();
-        let shows = |p: &&Part| p.has_sizes && crate::sizes::may_be_shown(args.text, args.tokens);
-        for part in self.parts.iter().filter(shows) {
-            let databases = part.databases.as_ref().and_then(|s| self.texts(s, args));
-            let tables = part.tables.as_ref().and_then(|s| self.texts(s, args));
+        let shows = |p: &&TableFilter| p.has_sizes && crate::sizes::may_be_shown(args.text, args.tokens);
+        for table_filter in self.parts.iter().filter(shows) {
+            let databases = table_filter.databases.as_ref().and_then(|s| self.texts(s, args));
+            let tables = table_filter.tables.as_ref().and_then(|s| self.texts(s, args));
             let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
             let asked = sharded.map(|t| &t.name).filter(|name| {
                 is_among(&name.database, databases.as_deref())
@@ -175,59 +175,59 @@ impl SchemaNeed {
         out
     }
 
-    /// The values as names; `None` if one of them is not plain.
-    fn texts(&self, sources: &[Source], args: &Args<'_>) -> Option<Vec<String>> {
+    /// The values as object names; `None` if any is not a plain ASCII string.
+    fn texts(&self, sources: &[ValueSource], args: &Args<'_>) -> Option<Vec<String>> {
         sources.iter().map(|s| self.text(*s, args)).collect()
     }
 
-    fn text(&self, source: Source, args: &Args<'_>) -> Option<String> {
+    fn text(&self, source: ValueSource, args: &Args<'_>) -> Option<String> {
         let bytes = match source {
-            Source::Database => return Some(self.database.clone().unwrap_or_default()),
-            Source::Param(n) => match args.params.get(usize::from(n))? {
+            ValueSource::Database => return Some(self.database.clone().unwrap_or_default()),
+            ValueSource::Param(n) => match args.params.get(usize::from(n))? {
                 ParamRef::Bytes(b) => b.to_vec(),
                 _ => return None,
             },
-            Source::Literal { token, .. } => {
+            ValueSource::Literal { token, .. } => {
                 let t = args
                     .tokens
                     .get(token as usize)
                     .filter(|t| t.kind == TokenKind::Str)?;
                 sql::literal::unescape(args.text.get(t.range())?, args.mode)?.into_owned()
             }
-            Source::Null => return None,
+            ValueSource::Null => return None,
         };
-        // The server's collation takes accents and trailing blanks for nothing.
+        // The server's collation ignores accents and trailing spaces.
         let text = String::from_utf8(bytes).ok().filter(|t| t.is_ascii())?;
         Some(text.trim_end().to_string())
     }
 }
 
-/// All tables and all routines of all databases.
-fn everything() -> Vec<Part> {
+/// Unfiltered references to all tables and all routines of all databases.
+fn everything() -> Vec<TableFilter> {
     [false, true]
-        .map(|routines| Part {
+        .map(|routines| TableFilter {
             routines,
             has_sizes: !routines,
-            ..Part::default()
+            ..TableFilter::default()
         })
         .to_vec()
 }
 
-/// What the conditions on an instance say, if it is a table of information_schema about objects.
-fn part(a: &Analysis<'_>, i: TableInstanceId) -> Option<Part> {
+/// The name filters on an instance, if it is an information_schema table that describes objects.
+fn table_filter(a: &Analysis<'_>, i: TableInstanceId) -> Option<TableFilter> {
     let Relation::InformationSchema(Some(o)) = &a.instances[i].relation else {
         return None;
     };
-    let points = |k: usize| match a.facts.columns.get(&(i, k)) {
+    let points = |k: usize| match a.constraints.columns.get(&(i, k)) {
         Some(Domain::Points(p)) => Some(p.clone()),
         _ => {
-            let keys = a.facts.tuples.get(&i)?;
+            let keys = a.constraints.tuples.get(&i)?;
             keys.iter().map(|key| key.get(k).copied()).collect()
         }
     };
     let is_about_tables = o.table.is_some();
     let mut databases = usize::from(is_about_tables)..o.columns().count();
-    Some(Part {
+    Some(TableFilter {
         databases: databases.find_map(points),
         tables: if is_about_tables { points(0) } else { None },
         routines: !is_about_tables,
@@ -242,7 +242,7 @@ fn is_among(name: &str, list: Option<&[String]>) -> bool {
 fn narrow_to_databases(
     catalog: &Catalog,
     wanted: Option<&[String]>,
-    left: &mut Vec<ShardId>,
+    candidates: &mut Vec<ShardId>,
 ) -> Result<(), Refusal> {
     let mut last = "";
     for (name, database) in catalog
@@ -250,9 +250,9 @@ fn narrow_to_databases(
         .iter()
         .filter(|(n, _)| is_among(n, wanted))
     {
-        left.retain(|s| *s == database.default_shard);
-        if left.is_empty() {
-            return Err(apart(last, name));
+        candidates.retain(|s| *s == database.default_shard);
+        if candidates.is_empty() {
+            return Err(split_error(last, name));
         }
         last = name;
     }
@@ -263,35 +263,35 @@ fn narrow_to_tables(
     catalog: &Catalog,
     databases: Option<&[String]>,
     tables: Option<&[String]>,
-    left: &mut Vec<ShardId>,
+    candidates: &mut Vec<ShardId>,
 ) -> Result<(), Refusal> {
     let mut last: Option<&TableName> = None;
     for (name, table) in catalog.tables.iter() {
-        let is_served = catalog.guest_of(&table.placement).is_none();
+        let is_served = catalog.external_server_of(&table.placement).is_none();
         if !is_served || !is_among(&name.database, databases) || !is_among(&name.table, tables) {
             continue;
         }
-        let before = left.len();
+        let before = candidates.len();
         match &table.placement {
-            Placement::Single(s) | Placement::View(s) => left.retain(|l| l == s),
+            Placement::Single(s) | Placement::View(s) => candidates.retain(|l| l == s),
             Placement::Sharded(sharding) => {
                 let has = sharding.shards();
-                left.retain(|l| has.contains(l));
+                candidates.retain(|l| has.contains(l));
             }
             Placement::Reference => {}
         }
-        if left.is_empty() {
-            let other = last.map_or_else(|| "the others".to_string(), TableName::to_string);
-            return Err(apart(&other, &name.to_string()));
+        if candidates.is_empty() {
+            let other = last.map_or_else(|| "the other objects".to_string(), TableName::to_string);
+            return Err(split_error(&other, &name.to_string()));
         }
-        if left.len() < before {
+        if candidates.len() < before {
             last = Some(name);
         }
     }
     Ok(())
 }
 
-fn apart(one: &str, other: &str) -> Refusal {
+fn split_error(one: &str, other: &str) -> Refusal {
     let (one, other) = (one.to_string(), other.to_string());
-    ReadError::SchemaApart { one, other }.into()
+    ReadError::InformationSchemaSplit { one, other }.into()
 }

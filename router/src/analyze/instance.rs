@@ -1,4 +1,4 @@
-//! Uses of tables: what each name in FROM stands for.
+//! Table instances: the relation that each name in FROM refers to.
 
 use crate::analyze::block::{BlockId, QueryId};
 use crate::analyze::information_schema::ObjectTable;
@@ -7,77 +7,76 @@ use catalog::{KeyType, Placement, Sharding, Table};
 use sql::TokenRange;
 use std::sync::Arc;
 
-/// Number of a table instance in a statement (a table joined with itself has two).
+/// The index of a table instance in its statement. A self-joined table has two instances.
 pub type TableInstanceId = usize;
 
-/// What stands in FROM, UPDATE or DELETE.
+/// A row source in FROM, UPDATE or DELETE.
 #[derive(Debug, Clone)]
 pub enum Relation {
-    /// A table of the catalog.
+    /// A table in the catalog.
     Table(Arc<Table>),
     /// A derived table.
     Derived {
-        /// Its query, once it has been read.
+        /// The query, once it has been analyzed.
         query: Option<QueryId>,
-        /// It may use the tables before it.
+        /// The table is LATERAL: it may reference the preceding tables.
         is_lateral: bool,
     },
-    /// A query of WITH: the query that has the WITH, and which of its list.
+    /// A CTE: the query that has the WITH clause, and the index in its list.
     Cte(QueryId, usize),
-    /// A table of information_schema; with what its rows are about, if it is objects.
+    /// An information_schema table, with its description if it lists schema objects.
     InformationSchema(Option<&'static ObjectTable>),
-    /// Another table of the server's own schemas.
+    /// Any other table of a system schema.
     System,
-    /// JSON_TABLE of a column or a value.
+    /// JSON_TABLE over a column or a literal.
     JsonTable,
     /// DUAL.
     Dual,
-    /// A table that the catalog does not know, or something that is not understood: the analysis
-    /// has a refusal then.
+    /// A table that is not in the catalog, or an unsupported construct; the analysis then has a refusal.
     Unknown,
 }
 
-/// A use of a table in FROM, UPDATE or DELETE.
+/// One reference to a table in FROM, UPDATE or DELETE.
 #[derive(Debug, Clone)]
 pub struct TableInstance {
-    /// What it stands for.
+    /// The referenced relation.
     pub relation: Relation,
-    /// The name it goes by.
+    /// The alias, or the table name if there is no alias.
     pub alias: String,
-    /// The same as it is written, which columns of an answer show as their table.
+    /// The alias as spelled in the statement, which result columns report as their table.
     pub label: String,
-    /// Its database, if the statement named it without an alias.
+    /// The database, if the table is referenced without an alias.
     pub database: Option<String>,
-    /// Names for its columns behind its alias.
+    /// The column list that follows the alias.
     pub column_names: Vec<String>,
-    /// The block it belongs to.
+    /// The block that contains the reference.
     pub block: BlockId,
-    /// How many blocks stand around that one, 0 for the outermost.
+    /// The nesting depth of that block; 0 for the outermost.
     pub depth: usize,
-    /// Where it stands, with its alias and hints.
+    /// The token range, including alias and index hints.
     pub tokens: Option<TokenRange>,
 }
 
 /// Whether a table has a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Has {
-    /// It has.
+pub enum HasColumn {
+    /// The table has the column.
     Yes,
-    /// It has not.
+    /// The table does not have the column.
     No,
-    /// Its columns are not known.
+    /// The table's columns are not fully known.
     Maybe,
 }
 
-/// Columns of tables that information_schema does not list: an alias of a primary key, and the times of
-/// versioned rows.
+/// True for pseudo-columns that information_schema does not list: the primary key alias and the period
+/// columns of system-versioned tables.
 fn is_pseudo(column: &str) -> bool {
     let names = ["_rowid", "row_start", "row_end"];
     names.iter().any(|n| column.is_name(n))
 }
 
 impl TableInstance {
-    /// The table of the catalog, if it is one.
+    /// The catalog table, if the instance refers to one.
     pub fn table(&self) -> Option<&Arc<Table>> {
         match &self.relation {
             Relation::Table(t) => Some(t),
@@ -85,56 +84,57 @@ impl TableInstance {
         }
     }
 
-    /// How its table is sharded, if it is.
+    /// The table's sharding, if it is sharded.
     pub fn sharding(&self) -> Option<&Sharding> {
         self.table()?.sharding()
     }
 
-    /// True for a view that divides: its columns have more digits than they show.
-    pub(crate) fn shows_quotients(&self) -> bool {
+    /// True for a view that uses division or AVG: its columns have more digits than they display.
+    pub(crate) fn is_view_with_division(&self) -> bool {
         let query = self.table().and_then(|t| t.definition.view.as_deref());
         query.is_some_and(|q| q.contains('/') || q.contains("avg("))
     }
 
-    /// How its table is placed, if it is one of the catalog.
+    /// The table's placement, if it is in the catalog.
     pub fn placement(&self) -> Option<&Placement> {
         self.table().map(|t| &t.placement)
     }
 
-    /// Columns about which facts are gathered: those of the sharding key, or those of information_schema that
-    /// hold names of objects.
-    pub(crate) fn fact_width(&self) -> usize {
+    /// The number of columns for which constraints are collected: the sharding key columns, or the object
+    /// name columns of an information_schema table.
+    pub(crate) fn constraint_width(&self) -> usize {
         match &self.relation {
             Relation::InformationSchema(Some(o)) => o.columns().count(),
             _ => self.sharding().map_or(0, |s| s.key.len()),
         }
     }
 
-    /// Which of these a column is.
-    pub fn fact_column(&self, column: &str) -> Option<usize> {
+    /// The index of `column` among the columns for which constraints are collected.
+    pub fn constraint_column(&self, column: &str) -> Option<usize> {
         match &self.relation {
             Relation::InformationSchema(Some(o)) => o.columns().position(|c| c.is_name(column)),
             _ => self.sharding()?.key_index(column),
         }
     }
 
-    /// Whether it has a column, as far as it knows by itself; the columns of queries are looked at elsewhere.
-    pub fn has_column(&self, column: &str) -> Has {
+    /// Whether the instance has a column. The columns of derived tables and CTEs are not resolved here.
+    pub fn has_column(&self, column: &str) -> HasColumn {
         match &self.relation {
             Relation::Table(t) => match t.has_column(column) {
-                true => Has::Yes,
-                // An earlier version knew visible columns only; servers have some that no list shows.
-                false if !t.definition.is_whole() || is_pseudo(column) => Has::Maybe,
-                false => Has::No,
+                true => HasColumn::Yes,
+                // An earlier version recorded only visible columns, and servers have columns that no listing
+                // shows.
+                false if !t.definition.has_column_types() || is_pseudo(column) => HasColumn::Maybe,
+                false => HasColumn::No,
             },
-            Relation::InformationSchema(_) if self.fact_column(column).is_some() => Has::Yes,
-            Relation::Dual => Has::No,
-            _ => Has::Maybe,
+            Relation::InformationSchema(_) if self.constraint_column(column).is_some() => HasColumn::Yes,
+            Relation::Dual => HasColumn::No,
+            _ => HasColumn::Maybe,
         }
     }
 
-    /// True if equal values of these columns, numbered as in [`Self::fact_column`], are placed and compared
-    /// alike.
+    /// True if equal values of the two columns are placed and compared identically. Columns are numbered as
+    /// in [`Self::constraint_column`].
     pub fn is_compatible(&self, column: usize, other: &Self, of_other: usize) -> bool {
         let is_schema = |i: &Self| matches!(i.relation, Relation::InformationSchema(Some(_)));
         if is_schema(self) && is_schema(other) {

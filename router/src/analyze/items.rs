@@ -1,4 +1,4 @@
-//! Select lists, and the blocks that are no SELECT: UPDATE and DELETE.
+//! Analyzes select lists and the blocks of UPDATE and DELETE.
 
 use crate::analyze::block::*;
 use crate::analyze::build::Builder;
@@ -12,15 +12,15 @@ use sqlparser::ast::{
 };
 
 impl<'a> Builder<'a> {
-    /// Reads the select list of a block.
+    /// Analyzes the select list of a block.
     pub(super) fn items(
         &mut self,
         block: BlockId,
         list: &'a [SelectItem],
         content: Option<TokenRange>,
     ) {
-        let places = self.places(content, list.len());
-        for (item, tokens) in list.iter().zip(places) {
+        let ranges = self.ranges(content, list.len());
+        for (item, tokens) in list.iter().zip(ranges) {
             let item = self.item(item, tokens);
             self.out.blocks[block].items.push(item);
         }
@@ -28,10 +28,10 @@ impl<'a> Builder<'a> {
 
     fn item(&mut self, item: &'a SelectItem, tokens: Option<TokenRange>) -> SelectedItem<'a> {
         let (kind, alias) = match item {
-            SelectItem::UnnamedExpr(e) => (ItemKind::Value(self.piece(e, tokens)), None),
+            SelectItem::UnnamedExpr(e) => (ItemKind::Value(self.expression(e, tokens)), None),
             SelectItem::ExprWithAlias { expr, alias } => {
                 let value = tokens.and_then(|t| self.before_alias(t, alias));
-                (ItemKind::Value(self.piece(expr, value)), Some(alias))
+                (ItemKind::Value(self.expression(expr, value)), Some(alias))
             }
             SelectItem::Wildcard(options) if is_plain(options) => (ItemKind::All, None),
             SelectItem::QualifiedWildcard(
@@ -39,7 +39,7 @@ impl<'a> Builder<'a> {
                 options,
             ) if is_plain(options) => (ItemKind::AllOf(parts(name).unwrap_or_default()), None),
             _ => {
-                self.odd("this kind of select item");
+                self.unsupported("this kind of select item");
                 (ItemKind::All, None)
             }
         };
@@ -50,11 +50,11 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// What stands before `AS alias`, or before the alias alone.
+    /// The token range of an item without its `[AS] alias`.
     fn before_alias(&self, item: TokenRange, alias: &ast::Ident) -> Option<TokenRange> {
         let outline = self.outline.as_ref()?;
         let last = item.end.checked_sub(1)?;
-        // The parser says nothing of the place of a name in string quotes.
+        // The parser reports no position for an alias in string quotes.
         let is_string = outline.token(last)?.kind == TokenKind::Str;
         let at = match alias.span.start.column {
             0 if is_string => last,
@@ -67,8 +67,8 @@ impl<'a> Builder<'a> {
         Some(TokenRange::new(item.start, end))
     }
 
-    /// Where the clauses of the whole statement stand, which is no SELECT.
-    fn change_clauses(&self) -> (Option<SelectClauses>, TailClauses) {
+    /// Locates the clauses of a top-level UPDATE or DELETE.
+    fn dml_clauses(&self) -> (Option<SelectClauses>, TailClauses) {
         let Some(outline) = &self.outline else {
             return Default::default();
         };
@@ -81,16 +81,16 @@ impl<'a> Builder<'a> {
     pub(super) fn update(&mut self, u: &'a ast::Update) {
         let id = self.open(BlockKind::Update(u), None);
         self.depth += 1;
-        let (clauses, tail) = self.change_clauses();
+        let (clauses, tail) = self.dml_clauses();
         let c = clauses.unwrap_or_default();
-        // Its tables stand where a select list would.
+        // The tables of an UPDATE occupy the position of a select list.
         let derived = self.from(id, std::slice::from_ref(&u.table), content(c.items));
-        self.gather_where(u.selection.as_ref());
-        self.read_from_queries(id, &derived);
-        let places = self.places(content(c.set), u.assignments.len());
-        for (a, tokens) in u.assignments.iter().zip(places) {
+        self.collect_where(u.selection.as_ref());
+        self.analyze_from_queries(id, &derived);
+        let ranges = self.ranges(content(c.set), u.assignments.len());
+        for (a, tokens) in u.assignments.iter().zip(ranges) {
             let AssignmentTarget::ColumnName(name) = &a.target else {
-                self.odd("an assignment to several columns");
+                self.unsupported("multi-column assignments");
                 continue;
             };
             let column = parts(name).unwrap_or_default();
@@ -98,7 +98,7 @@ impl<'a> Builder<'a> {
                 let last = token_at(self.tokens, column.last()?.span)?;
                 Some(TokenRange::new(last + 2, t.end))
             });
-            let value = self.piece(&a.value, value);
+            let value = self.expression(&a.value, value);
             self.out.blocks[id].assignments.push(ColumnAssignment {
                 column,
                 value,
@@ -106,9 +106,9 @@ impl<'a> Builder<'a> {
             });
         }
         if u.from.is_some() || u.output.is_some() || u.or.is_some() {
-            self.odd("a clause of this UPDATE");
+            self.unsupported("a clause of this UPDATE");
         }
-        self.change(
+        self.dml_tail(
             id,
             u.selection.as_ref(),
             clauses,
@@ -120,12 +120,12 @@ impl<'a> Builder<'a> {
     pub(super) fn delete(&mut self, d: &'a ast::Delete) {
         let id = self.open(BlockKind::Delete(d), None);
         self.depth += 1;
-        let (clauses, tail) = self.change_clauses();
+        let (clauses, tail) = self.dml_clauses();
         let c = clauses.unwrap_or_default();
         let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &d.from;
         let derived = match &d.using {
             Some(using) => {
-                // Behind FROM stand names of tables that USING has.
+                // With USING, FROM lists only names of tables that USING declares.
                 let is_name = |t: &&ast::TableWithJoins| {
                     t.joins.is_empty() && matches!(t.relation, ast::TableFactor::Table { .. })
                 };
@@ -134,12 +134,12 @@ impl<'a> Builder<'a> {
             }
             None => self.from(id, from, content(c.from)),
         };
-        self.gather_where(d.selection.as_ref());
-        self.read_from_queries(id, &derived);
+        self.collect_where(d.selection.as_ref());
+        self.analyze_from_queries(id, &derived);
         if d.output.is_some() {
-            self.odd("a clause of this DELETE");
+            self.unsupported("a clause of this DELETE");
         }
-        self.change(
+        self.dml_tail(
             id,
             d.selection.as_ref(),
             clauses,
@@ -148,8 +148,8 @@ impl<'a> Builder<'a> {
         );
     }
 
-    /// What UPDATE and DELETE have in common: WHERE, ORDER BY, LIMIT and RETURNING.
-    fn change(
+    /// Analyzes the clauses common to UPDATE and DELETE: WHERE, ORDER BY, LIMIT and RETURNING.
+    fn dml_tail(
         &mut self,
         id: BlockId,
         selection: Option<&'a ast::Expr>,
@@ -180,7 +180,7 @@ fn content(clause: Option<Clause>) -> Option<TokenRange> {
     clause.map(|c| c.content)
 }
 
-/// True without the additions that other kinds of SQL have.
+/// True if a wildcard has none of the options of other SQL dialects.
 fn is_plain(o: &ast::WildcardAdditionalOptions) -> bool {
     o.opt_ilike.is_none()
         && o.opt_exclude.is_none()

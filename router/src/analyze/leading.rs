@@ -1,42 +1,45 @@
-//! Joins with a LIMIT whose order is that of one table, the leading one. A server reads its rows in that
-//! order, looks up their partners, and stops when it has enough. How many that takes, only the rows show.
+//! Joins with a LIMIT that are ordered by one table, the leading table. A server reads its rows in that
+//! order, looks up the matching rows and stops at the limit. The number of leading rows needed depends on the
+//! data.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Piece, Place};
-use crate::analyze::first_rows::FirstRows;
+use crate::analyze::block::{Block, AnalyzedExpr, QueryPosition};
+use crate::analyze::first_rows::LimitPushdown;
 use crate::analyze::instance::TableInstanceId;
 use sql::TokenRange;
 
-/// The leading table of a statement.
+/// The leading table of a join with LIMIT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeadingTable {
-    /// Its instance.
+    /// The instance of the leading table.
     pub instance: TableInstanceId,
-    /// The order; LIMIT and offset count rows of the join.
-    pub first: FirstRows,
-    /// What stands behind FROM.
+    /// The order and limit. LIMIT and OFFSET count rows of the join.
+    pub first: LimitPushdown,
+    /// The token range of the FROM list.
     pub from: TokenRange,
-    /// WHERE with its conditions.
+    /// The token range of the WHERE clause, including the keyword.
     pub conditions: Option<TokenRange>,
 }
 
 impl<'a> Analysis<'a> {
-    /// `None` also where LIMIT counts rows of the table itself ([`Self::first_rows`]).
+    /// The statement's leading table, if any. Also `None` if LIMIT counts rows of the table itself
+    /// ([`Self::limit_pushdown`]).
     pub fn leading_table(&self) -> Option<LeadingTable> {
         let block = self.blocks.first()?;
         let (clauses, query) = (block.clauses?, block.query.map(|q| &self.queries[q]));
-        let is_whole = query.is_none_or(|q| q.place == Place::Statement);
+        let is_whole = query.is_none_or(|q| q.position == QueryPosition::Statement);
         let is_whole = is_whole && self.queries.first().is_none_or(|q| q.ctes.is_empty());
         if !is_whole || !self.uses_each_table_once() || self.instances.len() < 2 {
             return None;
         }
-        let mut kept = block.instances.iter().filter(|i| !self.may_be_missing(**i));
-        let (instance, first) = kept.find_map(|i| Some((*i, self.limit_of(block, *i)?)))?;
-        if self.first_rows(instance).is_some() || !self.sends_own_conditions(block, instance) {
+        let mut preserved = block.instances.iter().filter(|i| !self.is_on_nullable_side(**i));
+        let (instance, first) = preserved.find_map(|i| Some((*i, self.limit_of(block, *i)?)))?;
+        if self.limit_pushdown(instance).is_some() || !self.pushes_own_conditions(block, instance) {
             return None;
         }
-        // Another query will say whether the rows were enough, and must judge them as the statement does.
-        if !self.links_alike_values() {
+        // A separate query checks whether enough rows were fetched, and must match rows as the statement
+        // does.
+        if !self.joins_compatible_types() {
             return None;
         }
         let from = match query {
@@ -63,11 +66,12 @@ impl<'a> Analysis<'a> {
         })
     }
 
-    /// A server that sorts checks these for all rows, and may warn of any: the shards must see them too.
-    fn sends_own_conditions(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
-        let sent = self.restrictions(i);
-        let is_own = |p: &&Piece<'a>| p.instances == [i] && p.queries.is_empty();
+    /// True if all conditions on table `i` alone are pushed down. A server that sorts evaluates them for all
+    /// rows and may raise warnings, so the shards must evaluate them too.
+    fn pushes_own_conditions(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
+        let pushed = self.pushdown_predicates(i);
+        let is_own = |p: &&AnalyzedExpr<'a>| p.instances == [i] && p.queries.is_empty();
         let mut own = block.conditions.iter().filter(is_own);
-        own.all(|p| sent.iter().any(|r| Some(r.tokens) == p.tokens))
+        own.all(|p| pushed.iter().any(|r| Some(r.tokens) == p.tokens))
     }
 }

@@ -1,36 +1,36 @@
-//! Conditions between tables whose truth depends on the plan. A server that looks a value up, in an index or
-//! in the table that it makes of a subquery, converts it otherwise than one that compares two rows: MariaDB
-//! finds `number = enum` true in an UPDATE and false in a SELECT.
+//! Detects join conditions on mixed types, whose result depends on the server's plan. A lookup in an index or
+//! a materialized subquery converts a value differently from a row-by-row comparison: MariaDB evaluates
+//! `number = enum` as true in an UPDATE and as false in a SELECT.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{FromItem, ItemKind, Join, Meaning, NamedColumn, Piece};
+use crate::analyze::block::{FromItem, ItemKind, Join, Binding, ColumnRef, AnalyzedExpr};
 use crate::analyze::instance::TableInstanceId;
 use catalog::SameName;
 use catalog::definition::Column;
 use sqlparser::ast::{BinaryOperator, Expr};
 
 impl<'a> Analysis<'a> {
-    /// True if every condition between tables, or with a subquery, is about values of one kind.
-    pub(super) fn links_alike_values(&self) -> bool {
+    /// True if every condition between tables, or with a subquery, compares values of the same type family.
+    pub(super) fn joins_compatible_types(&self) -> bool {
         self.blocks.iter().all(|block| {
             let mut conditions = block.conditions.iter().chain(&block.having);
-            conditions.all(|p| self.is_alike(p)) && block.from.iter().all(|f| self.joins_alike(f))
+            conditions.all(|p| self.has_compatible_operands(p)) && block.from.iter().all(|f| self.has_compatible_joins(f))
         })
     }
 
-    fn joins_alike(&self, from: &FromItem<'a>) -> bool {
+    fn has_compatible_joins(&self, from: &FromItem<'a>) -> bool {
         let FromItem::Join(join) = from else {
             return true;
         };
         [&join.left, &join.right]
             .into_iter()
-            .all(|f| self.joins_alike(f))
-            && join.on.iter().all(|p| self.is_alike(p))
-            && self.namesakes_are_alike(join)
+            .all(|f| self.has_compatible_joins(f))
+            && join.on.iter().all(|p| self.has_compatible_operands(p))
+            && self.has_compatible_common_columns(join)
     }
 
-    /// Of USING and NATURAL.
-    fn namesakes_are_alike(&self, join: &Join<'a>) -> bool {
+    /// True if the columns that USING or NATURAL compares have compatible types.
+    fn has_compatible_common_columns(&self, join: &Join<'a>) -> bool {
         let columns = |side: &FromItem<'a>| {
             let tables = side
                 .instances()
@@ -45,38 +45,38 @@ impl<'a> Analysis<'a> {
             .into_iter()
             .filter(is_compared)
             .all(|a| {
-                let mut namesakes = right.iter().filter(|b| b.name.is_name(&a.name));
-                namesakes.all(|b| are_alike(a, b))
+                let mut same_name = right.iter().filter(|b| b.name.is_name(&a.name));
+                same_name.all(|b| are_compatible(a, b))
             })
     }
 
-    fn is_alike(&self, piece: &Piece<'a>) -> bool {
-        let is_own = piece.queries.is_empty() && piece.instances.len() < 2 && !piece.has_unresolved;
-        if is_own || matches!(piece.expr, Expr::Exists { .. }) {
+    fn has_compatible_operands(&self, expression: &AnalyzedExpr<'a>) -> bool {
+        let is_own = expression.queries.is_empty() && expression.instances.len() < 2 && !expression.has_unresolved;
+        if is_own || matches!(expression.expr, Expr::Exists { .. }) {
             return true;
         }
-        let Some(columns) = self.compared(piece) else {
+        let Some(columns) = self.compared(expression) else {
             return false;
         };
         let is_name = |e: &Expr| matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
-        match (piece.expr, &columns[..]) {
+        match (expression.expr, &columns[..]) {
             (Expr::BinaryOp { left, op, right }, [a, b])
                 if *op == BinaryOperator::Eq && is_name(left) && is_name(right) =>
             {
-                are_alike(a, b)
+                are_compatible(a, b)
             }
-            // An expression can make a number of anything.
+            // An expression can convert any value to a number.
             _ => columns
                 .iter()
-                .all(|c| kind(c).is_some() && are_alike(c, columns[0])),
+                .all(|c| kind(c).is_some() && are_compatible(c, columns[0])),
         }
     }
 
-    /// The columns of a piece and those that its subqueries select; `None` if one is not known.
-    fn compared(&self, piece: &Piece<'a>) -> Option<Vec<&Column>> {
-        let own = piece.columns.iter().map(|c| self.defined(c));
+    /// The columns of an expression and those that its subqueries select; `None` if any is unknown.
+    fn compared(&self, expression: &AnalyzedExpr<'a>) -> Option<Vec<&Column>> {
+        let own = expression.columns.iter().map(|c| self.defined(c));
         let mut all: Vec<_> = own.collect::<Option<_>>()?;
-        for query in &piece.queries {
+        for query in &expression.queries {
             let block = self.block_of(*query)?;
             for item in &block.items {
                 match &item.kind {
@@ -96,8 +96,8 @@ impl<'a> Analysis<'a> {
         Some(&self.instances[i].table()?.definition.columns)
     }
 
-    fn defined(&self, column: &NamedColumn<'a>) -> Option<&Column> {
-        let Meaning::Instance(i) = column.meaning else {
+    fn defined(&self, column: &ColumnRef<'a>) -> Option<&Column> {
+        let Binding::Instance(i) = column.binding else {
             return None;
         };
         let table = self.instances[i].table()?;
@@ -105,15 +105,15 @@ impl<'a> Analysis<'a> {
     }
 }
 
-fn are_alike(a: &Column, b: &Column) -> bool {
+fn are_compatible(a: &Column, b: &Column) -> bool {
     match kind(a) {
         None => a.data_type == b.data_type && a.collation == b.collation,
         own => own == kind(b),
     }
 }
 
-/// The first of the types that compare with each other in one way; `None` for those that are both a number
-/// and a text.
+/// A representative of the column's type family; `None` for types that compare both as numbers and as
+/// strings.
 fn kind(column: &Column) -> Option<&str> {
     Some(match column.base_type() {
         "enum" | "set" | "bit" => return None,

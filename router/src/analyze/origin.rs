@@ -1,24 +1,24 @@
-//! Where the columns of derived tables come from.
+//! Traces the columns of derived tables and CTEs to their origin.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{ItemKind, Piece, QueryId};
-use crate::analyze::instance::{Has, Relation, TableInstanceId};
+use crate::analyze::block::{ItemKind, AnalyzedExpr, QueryId};
+use crate::analyze::instance::{HasColumn, Relation, TableInstanceId};
 use catalog::SameName;
 
-/// Derived tables in derived tables that a column is followed through.
+/// The maximum number of nested derived tables through which a column is traced.
 const DEPTH_MAX: u32 = 16;
 
-/// What a column is.
+/// The origin of a column.
 #[derive(Debug, Clone, Copy)]
 pub enum Origin<'s, 'a> {
-    /// That of this name of a table of the catalog.
+    /// The column with the same name in a catalog table.
     Column(TableInstanceId),
-    /// What an expression of a derived table computes.
-    Value(&'s Piece<'a>),
+    /// An expression in the select list of a derived table.
+    Value(&'s AnalyzedExpr<'a>),
 }
 
 impl<'a> Analysis<'a> {
-    /// What the column `name` of an instance is; `None` if that is not certain.
+    /// The origin of the column `name` of instance `i`; `None` if uncertain.
     pub fn origin(&self, i: TableInstanceId, name: &str) -> Option<Origin<'_, 'a>> {
         self.origin_in(i, name, DEPTH_MAX)
     }
@@ -30,7 +30,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// The query that an instance stands for, unless a list gives its columns other names.
+    /// The query of a derived table or CTE, unless a column list renames its columns.
     pub(super) fn query_with_own_names(&self, i: TableInstanceId) -> Option<QueryId> {
         let instance = &self.instances[i];
         let query = match &instance.relation {
@@ -44,29 +44,29 @@ impl<'a> Analysis<'a> {
         query.filter(|_| instance.column_names.is_empty())
     }
 
-    /// The item of a query's select list that has this name.
+    /// The origin of the select list item with this name.
     fn item_of(&self, query: QueryId, name: &str, depth: u32) -> Option<Origin<'_, 'a>> {
         let block = self.block_of(query)?;
         let of_instance = |i: TableInstanceId| {
             let has = match self.instances[i].table() {
-                Some(_) => self.instances[i].has_column(name) == Has::Yes,
+                Some(_) => self.instances[i].has_column(name) == HasColumn::Yes,
                 None => true,
             };
             self.origin_in(i, name, depth).filter(|_| has)
         };
         for item in &block.items {
             match &item.kind {
-                ItemKind::Value(piece) => {
-                    let column = piece.plain_column();
+                ItemKind::Value(expression) => {
+                    let column = expression.plain_column();
                     let own = column.and_then(|c| c.name.last().copied());
                     let called = item.alias.or(own).map(|n| &*n.value);
                     if !called.is_some_and(|n| n.is_name(name)) {
                         continue;
                     }
                     let is_same = own.is_some_and(|n| n.value.is_name(name));
-                    return match column.map(|c| c.meaning).filter(|_| is_same) {
-                        Some(super::block::Meaning::Instance(i)) => self.origin_in(i, name, depth),
-                        _ => Some(Origin::Value(piece)),
+                    return match column.map(|c| c.binding).filter(|_| is_same) {
+                        Some(super::block::Binding::Instance(i)) => self.origin_in(i, name, depth),
+                        _ => Some(Origin::Value(expression)),
                     };
                 }
                 ItemKind::All => {

@@ -1,4 +1,5 @@
-//! An analysis as text, for tests and for people: queries, blocks and their parts with what they use.
+//! Renders an analysis as text for tests and debugging: queries, blocks and expressions with their
+//! references.
 
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
@@ -6,7 +7,7 @@ use crate::analyze::instance::{Relation, TableInstanceId};
 use sql::TokenRange;
 use std::fmt::Write;
 
-/// The queries and blocks of an analysis, one line a part.
+/// Renders the queries and blocks of an analysis, one element per line.
 pub fn outline_text(a: &Analysis<'_>, text: &str) -> String {
     let mut out = Text {
         a,
@@ -35,11 +36,11 @@ struct Text<'s, 'a> {
 
 impl Text<'_, '_> {
     fn line(&mut self, depth: usize, text: &str) {
-        // A string takes what is written.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(self.out, "{}{text}", "  ".repeat(depth + 1));
     }
 
-    /// The text of a place, in one line.
+    /// The text of a token range, on one line.
     fn quote(&self, tokens: Option<TokenRange>) -> String {
         match tokens.and_then(|t| self.text.get(t.bytes(self.a.tokens))) {
             Some(text) => format!(
@@ -55,20 +56,20 @@ impl Text<'_, '_> {
         names.collect::<Vec<_>>().join(" ")
     }
 
-    fn piece(&self, piece: &Piece<'_>) -> String {
-        let mut out = self.quote(piece.tokens);
-        if piece.plain_column().is_some() {
+    fn expression(&self, expression: &AnalyzedExpr<'_>) -> String {
+        let mut out = self.quote(expression.tokens);
+        if expression.plain_column().is_some() {
             out += " column";
         }
-        if !piece.instances.is_empty() {
-            let _ = write!(out, " of {}", self.aliases(&piece.instances));
+        if !expression.instances.is_empty() {
+            let _ = write!(out, " of {}", self.aliases(&expression.instances));
         }
-        for column in &piece.columns {
-            if let Meaning::Item(i) = column.meaning {
+        for column in &expression.columns {
+            if let Binding::Item(i) = column.binding {
                 let _ = write!(out, " item {}", i + 1);
             }
         }
-        for call in piece.calls.iter().map(|c| &self.a.calls[*c]) {
+        for call in expression.calls.iter().map(|c| &self.a.calls[*c]) {
             let what = match call.function {
                 None => "unknown call",
                 Some(_) if call.is_windowed => "window",
@@ -77,13 +78,13 @@ impl Text<'_, '_> {
             };
             let _ = write!(out, ", {what} {}", self.quote(call.tokens));
         }
-        for q in &piece.queries {
+        for q in &expression.queries {
             let _ = write!(out, ", query {q}");
         }
         for (yes, what) in [
-            (piece.reads_variables, "variables"),
-            (piece.has_unresolved, "unresolved"),
-            (piece.is_odd, "odd"),
+            (expression.reads_variables, "variables"),
+            (expression.has_unresolved, "unresolved"),
+            (expression.is_unrecognized, "unrecognized"),
         ] {
             if yes {
                 let _ = write!(out, ", {what}");
@@ -92,31 +93,31 @@ impl Text<'_, '_> {
         out
     }
 
-    fn pieces(&mut self, depth: usize, what: &str, pieces: &[Piece<'_>]) {
-        for p in pieces {
-            let text = format!("{what} {}", self.piece(p));
+    fn expressions(&mut self, depth: usize, what: &str, expressions: &[AnalyzedExpr<'_>]) {
+        for p in expressions {
+            let text = format!("{what} {}", self.expression(p));
             self.line(depth, &text);
         }
     }
 
     fn query(&mut self, id: QueryId) {
         let q = &self.a.queries[id];
-        let place = match q.place {
-            Place::Statement => "statement".to_string(),
-            Place::With(q) => format!("with of query {q}"),
-            Place::From(i) => format!("table {}", self.a.instances[i].alias),
-            Place::Operand(q) => format!("operand of query {q}"),
-            Place::Expression(Some(b)) => format!("expression of block {b}"),
-            Place::Expression(None) => "expression".to_string(),
+        let position = match q.position {
+            QueryPosition::Statement => "statement".to_string(),
+            QueryPosition::With(q) => format!("with of query {q}"),
+            QueryPosition::From(i) => format!("table {}", self.a.instances[i].alias),
+            QueryPosition::Operand(q) => format!("operand of query {q}"),
+            QueryPosition::Expression(Some(b)) => format!("expression of block {b}"),
+            QueryPosition::Expression(None) => "expression".to_string(),
         };
-        let mut head = format!("query {id}: {place}");
+        let mut head = format!("query {id}: {position}");
         if !q.outer.is_empty() {
             let _ = write!(head, ", uses {} from outside", self.aliases(&q.outer));
         }
         if q.has_unresolved {
             head += ", unresolved";
         }
-        if q.place != Place::Statement {
+        if q.position != QueryPosition::Statement {
             let _ = write!(head, " {}", self.quote(q.tokens));
         }
         self.line(0, &head);
@@ -126,14 +127,14 @@ impl Text<'_, '_> {
         }
         self.body(&q.body, 1);
         self.order(&q.order_by, 1);
-        self.pieces(1, "offset", q.offset.as_slice());
-        self.pieces(1, "limit", q.limit.as_slice());
+        self.expressions(1, "offset", q.offset.as_slice());
+        self.expressions(1, "limit", q.limit.as_slice());
     }
 
     fn order(&mut self, list: &[OrderItem<'_>], depth: usize) {
         for o in list {
             let descending = if o.is_descending { " descending" } else { "" };
-            let text = format!("order{descending} {}", self.piece(&o.value));
+            let text = format!("order{descending} {}", self.expression(&o.value));
             self.line(depth, &text);
         }
     }
@@ -153,7 +154,7 @@ impl Text<'_, '_> {
                 self.body(left, depth + 1);
                 self.body(right, depth + 1);
             }
-            Body::Rows(pieces) => self.pieces(depth, "value", pieces),
+            Body::Rows(expressions) => self.expressions(depth, "value", expressions),
             Body::Unknown => self.line(depth, "unknown"),
         }
     }
@@ -166,19 +167,19 @@ impl Text<'_, '_> {
             BlockKind::Update(_) => "update",
             BlockKind::Delete(_) => "delete",
         };
-        let around = if b.aggregates_around {
-            ", aggregates for a block around it"
+        let note = if b.has_outer_aggregate {
+            ", aggregates for an outer block"
         } else {
             ""
         };
-        self.line(depth, &format!("block {id}: {kind}{around}"));
+        self.line(depth, &format!("block {id}: {kind}{note}"));
         let depth = depth + 1;
         for item in &b.from {
             self.from(item, depth);
         }
         for item in &b.items {
             let mut text = match &item.kind {
-                ItemKind::Value(p) => format!("item {}", self.piece(p)),
+                ItemKind::Value(p) => format!("item {}", self.expression(p)),
                 ItemKind::All => format!("all {}", self.quote(item.tokens)),
                 ItemKind::AllOf(_) => format!("all of {}", self.quote(item.tokens)),
             };
@@ -189,18 +190,18 @@ impl Text<'_, '_> {
         }
         for a in &b.assignments {
             let column = a.column.last().map_or("?", |c| c.value.as_str());
-            let text = format!("set {column} {}", self.piece(&a.value));
+            let text = format!("set {column} {}", self.expression(&a.value));
             self.line(depth, &text);
         }
-        self.pieces(depth, "where", &b.conditions);
-        self.pieces(depth, "group", &b.group_by);
+        self.expressions(depth, "where", &b.conditions);
+        self.expressions(depth, "group", &b.group_by);
         if b.has_rollup {
             self.line(depth, "rollup");
         }
-        self.pieces(depth, "having", &b.having);
-        self.pieces(depth, "window", &b.windows);
+        self.expressions(depth, "having", &b.having);
+        self.expressions(depth, "window", &b.windows);
         self.order(&b.order_by, depth);
-        self.pieces(depth, "limit", b.limit.as_slice());
+        self.expressions(depth, "limit", b.limit.as_slice());
     }
 
     fn from(&mut self, item: &FromItem<'_>, depth: usize) {
@@ -238,12 +239,12 @@ impl Text<'_, '_> {
                 self.line(depth, &text);
                 self.from(&j.left, depth + 1);
                 self.from(&j.right, depth + 1);
-                self.pieces(depth + 1, "on", &j.on);
+                self.expressions(depth + 1, "on", &j.on);
             }
         }
     }
 }
 
 fn query_text(query: Option<QueryId>) -> String {
-    query.map_or("unread query".to_string(), |q| format!("query {q}"))
+    query.map_or("unanalyzed query".to_string(), |q| format!("query {q}"))
 }

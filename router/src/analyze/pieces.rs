@@ -1,6 +1,6 @@
-//! Expressions to pieces: what each uses, and where it stands.
+//! Analyzes expressions: their column references, calls, subqueries and token ranges.
 
-use crate::analyze::block::{Meaning, NamedColumn, OrderItem, Piece, Place};
+use crate::analyze::block::{Binding, ColumnRef, OrderItem, AnalyzedExpr, QueryPosition};
 use crate::analyze::build::Builder;
 use crate::analyze::calls::Call;
 use crate::analyze::expression::{Part, boolean_searches, parts};
@@ -11,31 +11,31 @@ use sqlparser::ast::*;
 use sqlparser::tokenizer::Span;
 
 impl<'a> Builder<'a> {
-    /// An expression, with its subqueries.
-    pub(super) fn piece(&mut self, expr: &'a Expr, tokens: Option<TokenRange>) -> Piece<'a> {
-        self.piece_but(expr, tokens, &[])
+    /// Analyzes an expression and its subqueries.
+    pub(super) fn expression(&mut self, expr: &'a Expr, tokens: Option<TokenRange>) -> AnalyzedExpr<'a> {
+        self.expression_except(expr, tokens, &[])
     }
 
-    /// The same, for a part of a condition that only keeps rows or does not.
-    fn predicate(&mut self, expr: &'a Expr, tokens: Option<TokenRange>) -> Piece<'a> {
+    /// Analyzes a conjunct of a condition, whose value only filters rows.
+    fn predicate(&mut self, expr: &'a Expr, tokens: Option<TokenRange>) -> AnalyzedExpr<'a> {
         let searches = boolean_searches(expr);
-        self.piece_but(expr, tokens, &searches)
+        self.expression_except(expr, tokens, &searches)
     }
 
-    fn piece_but(
+    fn expression_except(
         &mut self,
         expr: &'a Expr,
         tokens: Option<TokenRange>,
         harmless: &[&Expr],
-    ) -> Piece<'a> {
-        let mut piece = Piece {
+    ) -> AnalyzedExpr<'a> {
+        let mut expression = AnalyzedExpr {
             expr,
             tokens: None,
             columns: Vec::new(),
             calls: Vec::new(),
             queries: Vec::new(),
             reads_variables: false,
-            is_odd: false,
+            is_unrecognized: false,
             instances: Vec::new(),
             has_unresolved: false,
         };
@@ -44,33 +44,33 @@ impl<'a> Builder<'a> {
         while let Some(part) = todo.pop() {
             match part {
                 Part::Query(q) => {
-                    let place = Place::Expression(self.block);
+                    let position = QueryPosition::Expression(self.block);
                     let tokens = self.locate(q);
-                    let id = self.query(q, place, self.block, tokens);
-                    piece.queries.push(id);
+                    let id = self.query(q, position, self.block, tokens);
+                    expression.queries.push(id);
                 }
                 Part::Expr(e) => {
                     if let Expr::Value(v) = e {
                         values.push(v.span);
                     }
-                    self.leaf(e, &mut piece, harmless);
+                    self.leaf(e, &mut expression, harmless);
                     let at = todo.len();
-                    piece.is_odd |= !parts(e, &mut todo);
+                    expression.is_unrecognized |= !parts(e, &mut todo);
                     todo[at..].reverse();
                 }
             }
         }
-        self.out.has_odd_syntax |= piece.is_odd;
-        let names = piece.columns.iter().flat_map(|c| &c.name).map(|i| i.span);
+        self.out.has_unknown_syntax |= expression.is_unrecognized;
+        let names = expression.columns.iter().flat_map(|c| &c.name).map(|i| i.span);
         let spans = names.chain(values);
-        piece.tokens = tokens.filter(|t| !t.is_empty() && self.covers(*t, spans));
-        piece
+        expression.tokens = tokens.filter(|t| !t.is_empty() && self.covers(*t, spans));
+        expression
     }
 
-    fn leaf(&mut self, e: &'a Expr, piece: &mut Piece<'a>, harmless: &[&Expr]) {
+    fn leaf(&mut self, e: &'a Expr, expression: &mut AnalyzedExpr<'a>, harmless: &[&Expr]) {
         match e {
-            Expr::Identifier(i) => self.column(vec![i], piece),
-            Expr::CompoundIdentifier(parts) => self.column(parts.iter().collect(), piece),
+            Expr::Identifier(i) => self.column(vec![i], expression),
+            Expr::CompoundIdentifier(parts) => self.column(parts.iter().collect(), expression),
             Expr::Function(f) => {
                 self.functions_seen += 1;
                 let call = Call::of(
@@ -79,60 +79,60 @@ impl<'a> Builder<'a> {
                     self.tokens,
                     self.outline.as_ref(),
                 );
-                piece.calls.push(self.out.calls.len());
+                expression.calls.push(self.out.calls.len());
                 self.out.calls.push(call);
             }
             Expr::MatchAgainst { columns, .. } => {
                 if !harmless.iter().any(|h| std::ptr::eq(*h, e)) {
-                    piece.calls.push(self.out.calls.len());
+                    expression.calls.push(self.out.calls.len());
                     self.out.calls.push(Call::full_text());
                 }
                 for name in columns.iter().filter_map(names_of) {
-                    self.column(name, piece);
+                    self.column(name, expression);
                 }
             }
             _ => {}
         }
     }
 
-    fn column(&self, name: Vec<&'a Ident>, piece: &mut Piece<'a>) {
+    fn column(&self, name: Vec<&'a Ident>, expression: &mut AnalyzedExpr<'a>) {
         let is_variable = |i: &&Ident| i.quote_style.is_none() && i.value.starts_with('@');
         if name.iter().any(is_variable) {
-            piece.reads_variables = true;
+            expression.reads_variables = true;
             return;
         }
         let at = |i: Option<&&Ident>| token_at(self.tokens, i?.span);
         let ends = at(name.first()).zip(at(name.last()));
-        piece.columns.push(NamedColumn {
+        expression.columns.push(ColumnRef {
             name,
             tokens: ends.map(|(first, last)| TokenRange::new(first, last + 1)),
-            meaning: Meaning::Unknown,
+            binding: Binding::Unknown,
         });
     }
 
-    /// True if the tokens hold all these places that the parser reports: both readers agree.
-    fn covers(&self, tokens: TokenRange, mut places: impl Iterator<Item = Span>) -> bool {
+    /// True if the token range covers all spans that the parser reports, so that tokenizer and parser agree.
+    fn covers(&self, tokens: TokenRange, mut ranges: impl Iterator<Item = Span>) -> bool {
         let bytes = tokens.bytes(self.tokens);
         let (first, last) = (bytes.start as u64 + 1, bytes.end as u64 + 1);
-        places.all(|p| p.start.column >= first && p.end.column <= last)
+        ranges.all(|p| p.start.column >= first && p.end.column <= last)
     }
 
-    /// The ANDs of a condition, each by itself.
+    /// Analyzes each conjunct of a condition.
     pub(super) fn condition(
         &mut self,
         expr: Option<&'a Expr>,
         tokens: Option<TokenRange>,
-    ) -> Vec<Piece<'a>> {
-        let mut cut = Vec::new();
+    ) -> Vec<AnalyzedExpr<'a>> {
+        let mut conjuncts = Vec::new();
         if let Some(expr) = expr {
-            self.cut(expr, tokens, &mut cut);
+            self.split_conjuncts(expr, tokens, &mut conjuncts);
         }
-        cut.into_iter().map(|(e, t)| self.predicate(e, t)).collect()
+        conjuncts.into_iter().map(|(e, t)| self.predicate(e, t)).collect()
     }
 
-    /// Cuts a condition at its ANDs, in its tree and in its tokens. AND chains are long and lean to the left:
-    /// only parentheses are followed by recursion.
-    fn cut(
+    /// Splits a condition into conjuncts, in both the AST and the tokens. AND chains can be long and are
+    /// left-deep, so only parentheses are handled by recursion.
+    fn split_conjuncts(
         &self,
         expr: &'a Expr,
         tokens: Option<TokenRange>,
@@ -153,25 +153,25 @@ impl<'a> Builder<'a> {
             }
         }
         let outline = self.outline.as_ref();
-        let places = outline.zip(tokens).map(|(o, t)| match chain.len() {
+        let ranges = outline.zip(tokens).map(|(o, t)| match chain.len() {
             1 => vec![t],
             _ => o.conjuncts(t),
         });
-        let places = places.filter(|p| p.len() == chain.len());
+        let ranges = ranges.filter(|p| p.len() == chain.len());
         for (i, e) in chain.into_iter().enumerate() {
-            let place = places.as_ref().map(|p| p[i]);
+            let range = ranges.as_ref().map(|p| p[i]);
             match e {
                 Expr::Nested(inner) => {
-                    let inside = outline.zip(place).and_then(|(o, t)| o.unwrapped(t));
-                    self.cut(inner, inside, out);
+                    let inside = outline.zip(range).and_then(|(o, t)| o.strip_parentheses(t));
+                    self.split_conjuncts(inner, inside, out);
                 }
-                _ => out.push((e, place)),
+                _ => out.push((e, range)),
             }
         }
     }
 
-    /// The places of a list's items, if tokens and tree have the same number of them.
-    pub(super) fn places(
+    /// The token ranges of a list's items, if the tokens and the AST agree on their number.
+    pub(super) fn ranges(
         &self,
         content: Option<TokenRange>,
         count: usize,
@@ -183,30 +183,30 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A list of expressions.
-    pub(super) fn list(&mut self, list: &'a [Expr], content: Option<TokenRange>) -> Vec<Piece<'a>> {
-        let places = self.places(content, list.len());
+    /// Analyzes a list of expressions.
+    pub(super) fn list(&mut self, list: &'a [Expr], content: Option<TokenRange>) -> Vec<AnalyzedExpr<'a>> {
+        let ranges = self.ranges(content, list.len());
         list.iter()
-            .zip(places)
-            .map(|(e, t)| self.piece(e, t))
+            .zip(ranges)
+            .map(|(e, t)| self.expression(e, t))
             .collect()
     }
 
-    /// ORDER BY.
+    /// Analyzes the items of ORDER BY.
     pub(super) fn order(
         &mut self,
         list: &'a [OrderByExpr],
         content: Option<TokenRange>,
     ) -> Vec<OrderItem<'a>> {
-        let places = self.places(content, list.len());
-        let items = list.iter().zip(places);
+        let ranges = self.ranges(content, list.len());
+        let items = list.iter().zip(ranges);
         items
             .map(|(o, tokens)| {
-                let odd = o.with_fill.is_some()
+                let is_unsupported = o.with_fill.is_some()
                     || o.options.nulls_first.is_some()
                     || matches!(o.options.sort, Some(OrderBySort::Using(_)));
-                if odd {
-                    self.odd("this kind of ORDER BY");
+                if is_unsupported {
+                    self.unsupported("this kind of ORDER BY");
                 }
                 let mut value = tokens;
                 if let (Some(t), Some(outline)) = (&mut value, &self.outline)
@@ -215,7 +215,7 @@ impl<'a> Builder<'a> {
                     t.end -= 1;
                 }
                 OrderItem {
-                    value: self.piece(&o.expr, value),
+                    value: self.expression(&o.expr, value),
                     is_descending: matches!(o.options.sort, Some(OrderBySort::Desc)),
                     tokens,
                 }
@@ -223,7 +223,7 @@ impl<'a> Builder<'a> {
             .collect()
     }
 
-    /// Where a subquery stands: what its parentheses hold.
+    /// The token range of a subquery, inside its parentheses.
     pub(super) fn locate(&self, q: &Query) -> Option<TokenRange> {
         let outline = self.outline.as_ref()?;
         let (first, parentheses) = self.first_token(q)?;
@@ -233,7 +233,7 @@ impl<'a> Builder<'a> {
         (start..first).all(opens).then_some(range)
     }
 
-    /// Where the query of an INSERT stands: from its first word to ON DUPLICATE KEY or RETURNING.
+    /// The token range of an INSERT's query, from its first keyword up to ON DUPLICATE KEY or RETURNING.
     pub(super) fn locate_inserted(&self, q: &Query) -> Option<TokenRange> {
         let (first, parentheses) = self.first_token(q)?;
         let whole = self.outline.as_ref()?.whole();
@@ -241,11 +241,11 @@ impl<'a> Builder<'a> {
         Some(
             self.outline
                 .as_ref()?
-                .inserted(TokenRange::new(start, whole.end)),
+                .insert_source(TokenRange::new(start, whole.end)),
         )
     }
 
-    /// The first word of a query, and how many parentheses of its own stand before it.
+    /// The index of a query's first keyword, and the number of its own parentheses that precede it.
     fn first_token(&self, q: &Query) -> Option<(u32, u32)> {
         if let Some(with) = &q.with {
             return Some((token_at(self.tokens, with.with_token.0.span)?, 0));

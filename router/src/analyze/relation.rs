@@ -1,4 +1,4 @@
-//! What the name of a table means where it stands.
+//! Resolves table names to CTEs, system tables and catalog tables.
 
 use crate::analyze::block::{Cte, Query, QueryId};
 use crate::analyze::information_schema::object_table;
@@ -7,32 +7,32 @@ use crate::analyze::scope::{is_system_schema, parts};
 use catalog::{Catalog, SameName};
 use sqlparser::ast::ObjectName;
 
-/// What a table name in FROM means.
+/// The result of resolving a table name in FROM.
 pub(super) enum Found {
-    /// This.
+    /// The name refers to this relation.
     Relation(Relation),
-    /// Not in the catalog: database and table.
+    /// The table is not in the catalog; holds the database and table name.
     Missing(String, String),
-    /// There is no current database.
+    /// The name is unqualified and no database is selected.
     NoDatabase,
-    /// A name of three parts, a function, ...
-    Odd,
+    /// An unsupported name, such as one with three parts or a function.
+    Unsupported,
 }
 
-/// Looks a name up: in the WITHs of the queries around, innermost last, then in the catalog.
+/// Resolves a name against the CTEs of the enclosing queries (listed innermost last), then the catalog.
 pub(super) fn find(
     catalog: &Catalog,
     database: Option<&str>,
     queries: &[Query<'_>],
-    around: &[QueryId],
+    enclosing: &[QueryId],
     name: &ObjectName,
 ) -> Found {
     let Some(parts) = parts(name) else {
-        return Found::Odd;
+        return Found::Unsupported;
     };
     let (db, table) = match parts.as_slice() {
         [table] => {
-            if let Some(found) = find_cte(queries, around, &table.value) {
+            if let Some(found) = find_cte(queries, enclosing, &table.value) {
                 return found;
             }
             if table.value.eq_ignore_ascii_case("dual") && table.quote_style.is_none() {
@@ -44,7 +44,7 @@ pub(super) fn find(
             }
         }
         [db, table] => (db.value.as_str(), &table.value),
-        _ => return Found::Odd,
+        _ => return Found::Unsupported,
     };
     if db.eq_ignore_ascii_case("information_schema") {
         return Found::Relation(Relation::InformationSchema(object_table(table)));
@@ -58,9 +58,9 @@ pub(super) fn find(
     }
 }
 
-fn find_cte(queries: &[Query<'_>], around: &[QueryId], name: &str) -> Option<Found> {
+fn find_cte(queries: &[Query<'_>], enclosing: &[QueryId], name: &str) -> Option<Found> {
     let visible = |like: fn(&str, &str) -> bool| {
-        around.iter().rev().find_map(|&q| {
+        enclosing.iter().rev().find_map(|&q| {
             let is = |c: &Cte<'_>| c.is_visible && like(&c.alias.name.value, name);
             let at = queries[q].ctes.iter().rposition(is)?;
             Some(Relation::Cte(q, at))
@@ -69,11 +69,11 @@ fn find_cte(queries: &[Query<'_>], around: &[QueryId], name: &str) -> Option<Fou
     if let Some(exact) = visible(|a, b| a == b) {
         return Some(Found::Relation(exact));
     }
-    // Whether case counts is the server's affair.
-    visible(|a, b| a.is_name(b)).map(|_| Found::Odd)
+    // Case sensitivity depends on the server.
+    visible(|a, b| a.is_name(b)).map(|_| Found::Unsupported)
 }
 
-/// True for the names of MariaDB's tables of numbers, `seq_1_to_10` and `seq_1_to_10_step_3`.
+/// True for the names of MariaDB's sequence tables, such as `seq_1_to_10` and `seq_1_to_10_step_3`.
 pub(super) fn is_sequence(table: &str) -> bool {
     let lower = table.to_ascii_lowercase();
     let is_number = |n: &str| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit());

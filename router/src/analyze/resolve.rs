@@ -1,4 +1,5 @@
-//! After all is read: which tables each expression uses, and which queries use tables around them.
+//! Name resolution after the tree is built: which tables each expression references, and which queries are
+//! correlated.
 
 mod columns;
 mod names;
@@ -9,12 +10,12 @@ use crate::analyze::instance::TableInstanceId;
 use names::{Clause, Names};
 
 impl Analysis<'_> {
-    /// Fills in what names mean, and the instances that pieces and queries use.
+    /// Resolves column names and records the instances that expressions and queries reference.
     pub(super) fn resolve(&mut self) {
         let names = Names::of(self);
         for (id, block) in self.blocks.iter_mut().enumerate() {
-            pieces_mut(block, &mut |clause, only, piece| {
-                names.resolve(Some(id), clause, only, piece);
+            expressions_mut(block, &mut |clause, only, expression| {
+                names.resolve(Some(id), clause, only, expression);
             });
         }
         for query in &mut self.queries {
@@ -25,13 +26,13 @@ impl Analysis<'_> {
             for item in &mut query.order_by {
                 names.resolve(block, Clause::Order, None, &mut item.value);
             }
-            rows_mut(&mut query.body, &mut |piece| {
-                names.resolve(None, Clause::Other, None, piece)
+            rows_mut(&mut query.body, &mut |expression| {
+                names.resolve(None, Clause::Other, None, expression)
             });
         }
-        // Inner queries have larger numbers, so theirs are known when those around them are looked at.
+        // Inner queries have larger indexes, so reverse order finishes them before their outer queries.
         for id in (0..self.queries.len()).rev() {
-            self.gather_uses(id);
+            self.collect_references(id);
         }
         for id in 0..self.blocks.len() {
             if self.blocks[id].query.is_none() {
@@ -40,8 +41,8 @@ impl Analysis<'_> {
         }
     }
 
-    /// What a query uses of the blocks around it.
-    fn gather_uses(&mut self, id: QueryId) {
+    /// Records a query's references to outer blocks.
+    fn collect_references(&mut self, id: QueryId) {
         let mut uses = Uses::default();
         let own = |b: &Block<'_>| b.query == Some(id);
         let blocks: Vec<BlockId> = (0..self.blocks.len())
@@ -51,12 +52,12 @@ impl Analysis<'_> {
             uses.add(&self.finish_block(b));
         }
         for inner in id + 1..self.queries.len() {
-            let place = self.queries[inner].place;
-            let is_part = match place {
-                Place::With(q) | Place::Operand(q) => q == id,
-                Place::From(i) => blocks.contains(&self.instances[i].block),
-                // Those of expressions are counted with their pieces.
-                Place::Statement | Place::Expression(_) => false,
+            let position = self.queries[inner].position;
+            let is_part = match position {
+                QueryPosition::With(q) | QueryPosition::Operand(q) => q == id,
+                QueryPosition::From(i) => blocks.contains(&self.instances[i].block),
+                // Subqueries are accounted for with the expressions that contain them.
+                QueryPosition::Statement | QueryPosition::Expression(_) => false,
             };
             if is_part {
                 uses.add(&Uses::of_query(&self.queries[inner]));
@@ -64,10 +65,10 @@ impl Analysis<'_> {
         }
         let mut order_by = std::mem::take(&mut self.queries[id].order_by);
         for item in &mut order_by {
-            uses.add(&self.finish_piece(&mut item.value));
+            uses.add(&self.finish_expression(&mut item.value));
         }
         let mut body = std::mem::replace(&mut self.queries[id].body, Body::Unknown);
-        rows_mut(&mut body, &mut |piece| uses.add(&self.finish_piece(piece)));
+        rows_mut(&mut body, &mut |expression| uses.add(&self.finish_expression(expression)));
         let query = &mut self.queries[id];
         (query.order_by, query.body) = (order_by, body);
         uses.instances
@@ -76,47 +77,48 @@ impl Analysis<'_> {
         query.has_unresolved = uses.has_unresolved;
     }
 
-    /// Adds to the pieces of a block what their subqueries use of it and of what is around it.
+    /// Adds to each expression of a block the instances that its subqueries reference in this or an outer
+    /// block.
     fn finish_block(&mut self, id: BlockId) -> Uses {
         let mut uses = Uses::default();
         let kind = self.blocks[id].kind;
         let mut block = std::mem::replace(&mut self.blocks[id], Block::new(kind, None, None));
-        let mut around = false;
-        pieces_mut(&mut block, &mut |_, _, piece| {
-            uses.add(&self.finish_piece(piece));
-            around |= self.aggregates_around(id, piece);
+        let mut has_outer_aggregate = false;
+        expressions_mut(&mut block, &mut |_, _, expression| {
+            uses.add(&self.finish_expression(expression));
+            has_outer_aggregate |= self.has_outer_aggregate(id, expression);
         });
-        block.aggregates_around = around;
+        block.has_outer_aggregate = has_outer_aggregate;
         self.blocks[id] = block;
         uses
     }
 
-    /// True if an aggregate function has columns of blocks around only.
-    fn aggregates_around(&self, block: BlockId, piece: &Piece<'_>) -> bool {
+    /// True if an aggregate function references only columns of outer blocks.
+    fn has_outer_aggregate(&self, block: BlockId, expression: &AnalyzedExpr<'_>) -> bool {
         let is_outer = |i: &TableInstanceId| self.instances[*i].block != block;
-        if !piece.instances.iter().any(is_outer) {
+        if !expression.instances.iter().any(is_outer) {
             return false;
         }
-        let aggregates = piece
+        let aggregates = expression
             .calls
             .iter()
             .map(|c| &self.calls[*c])
             .filter(|c| c.is_aggregate());
         for call in aggregates {
-            // What a subquery in it uses counts as well.
-            if !piece.queries.is_empty() {
+            // References in a subquery of the aggregate count as well.
+            if !expression.queries.is_empty() {
                 return true;
             }
-            let inside = |c: &&NamedColumn<'_>| match (call.arguments, c.tokens) {
+            let inside = |c: &&ColumnRef<'_>| match (call.arguments, c.tokens) {
                 (Some(a), Some(t)) => a.start <= t.start && t.end <= a.end,
                 _ => true,
             };
-            let is_own = |c: &NamedColumn<'_>| match c.meaning {
-                Meaning::Instance(i) => !is_outer(&i),
-                Meaning::Item(_) => true,
-                Meaning::Unknown => false,
+            let is_own = |c: &ColumnRef<'_>| match c.binding {
+                Binding::Instance(i) => !is_outer(&i),
+                Binding::Item(_) => true,
+                Binding::Unknown => false,
             };
-            let columns: Vec<_> = piece.columns.iter().filter(inside).collect();
+            let columns: Vec<_> = expression.columns.iter().filter(inside).collect();
             if !columns.is_empty() && !columns.into_iter().any(is_own) {
                 return true;
             }
@@ -124,21 +126,21 @@ impl Analysis<'_> {
         false
     }
 
-    fn finish_piece(&self, piece: &mut Piece<'_>) -> Uses {
+    fn finish_expression(&self, expression: &mut AnalyzedExpr<'_>) -> Uses {
         let mut uses = Uses {
-            instances: std::mem::take(&mut piece.instances),
-            has_unresolved: piece.has_unresolved,
+            instances: std::mem::take(&mut expression.instances),
+            has_unresolved: expression.has_unresolved,
         };
-        for &q in &piece.queries {
+        for &q in &expression.queries {
             uses.add(&Uses::of_query(&self.queries[q]));
         }
-        piece.instances.clone_from(&uses.instances);
-        piece.has_unresolved = uses.has_unresolved;
+        expression.instances.clone_from(&uses.instances);
+        expression.has_unresolved = uses.has_unresolved;
         uses
     }
 }
 
-/// Instances that something uses, each once, ascending.
+/// A set of referenced instances, sorted and without duplicates.
 #[derive(Default)]
 struct Uses {
     instances: Vec<TableInstanceId>,
@@ -161,14 +163,15 @@ impl Uses {
     }
 }
 
-/// Takes a piece with the clause it stands in and the tables it sees, if not all of the block's.
-type Each<'f, 'a> = dyn FnMut(Clause, Option<&[TableInstanceId]>, &mut Piece<'a>) + 'f;
+/// A callback that receives an expression's clause, its visible tables (`None` for all of the block's) and
+/// the expression.
+type Each<'f, 'a> = dyn FnMut(Clause, Option<&[TableInstanceId]>, &mut AnalyzedExpr<'a>) + 'f;
 
-/// All pieces of a block.
-fn pieces_mut<'a>(block: &mut Block<'a>, f: &mut Each<'_, 'a>) {
+/// Calls `f` for every expression of a block.
+fn expressions_mut<'a>(block: &mut Block<'a>, f: &mut Each<'_, 'a>) {
     for item in &mut block.items {
-        if let ItemKind::Value(piece) = &mut item.kind {
-            f(Clause::Other, None, piece);
+        if let ItemKind::Value(expression) = &mut item.kind {
+            f(Clause::Other, None, expression);
         }
     }
     for item in &mut block.from {
@@ -201,9 +204,9 @@ fn on_mut<'a>(item: &mut FromItem<'a>, f: &mut Each<'_, 'a>) {
     }
 }
 
-fn rows_mut<'a>(body: &mut Body<'a>, f: &mut dyn FnMut(&mut Piece<'a>)) {
+fn rows_mut<'a>(body: &mut Body<'a>, f: &mut dyn FnMut(&mut AnalyzedExpr<'a>)) {
     match body {
-        Body::Rows(pieces) => pieces.iter_mut().for_each(f),
+        Body::Rows(expressions) => expressions.iter_mut().for_each(f),
         Body::Set { left, right, .. } => {
             rows_mut(left, f);
             rows_mut(right, f);

@@ -1,112 +1,112 @@
-//! Conditions that every row of a table which matters satisfies, and that a server may be asked to check in
-//! advance: nothing that the statement can notice gets lost by it.
+//! Predicate pushdown: finds the conditions that every needed row of a table satisfies, and that a shard can
+//! evaluate in advance without an observable difference.
 //!
-//! Comparisons of columns with values of their own kind cannot fail or warn, and mean the same everywhere.
-//! Other conditions on one row need the session's settings and clock, and count only if no shard warns of
-//! them or fails. Leaving one out is always right.
+//! Comparisons of columns with values of the same type cannot fail or warn and mean the same everywhere.
+//! Other single-row conditions need the session's settings and time, and are valid only if no shard raises a
+//! warning or an error. Omitting a predicate is always correct.
 
 mod kinds;
 mod of_row;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{FromItem, Join, JoinKind, Meaning, Piece};
+use crate::analyze::block::{FromItem, Join, JoinKind, Binding, AnalyzedExpr};
 use crate::analyze::instance::TableInstanceId;
-use crate::args::Source;
-use kinds::Kinds;
+use crate::args::ValueSource;
+use kinds::TypeChecker;
 use sql::TokenRange;
 
 pub use kinds::ComparedKind;
 
-/// A condition on the rows of one table instance.
+/// A predicate on the rows of one table instance that can be pushed down.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Restriction {
-    /// Where it stands.
+pub struct PushdownPredicate {
+    /// The token range of the predicate.
     pub tokens: TokenRange,
-    /// Columns that it names: where, and which.
+    /// The referenced columns: token range and name.
     pub columns: Vec<(TokenRange, String)>,
-    /// It is quiet and the same in every session if its values turn out to be of these kinds; `None` if it
-    /// never is.
-    pub values: Option<Vec<(Source, ComparedKind)>>,
-    /// Otherwise, a shard can compute it under the session's settings.
-    pub is_of_row: bool,
-    /// Those of its columns that are of the type TIMESTAMP.
+    /// If its values have these types at execution, the predicate cannot warn and is independent of the
+    /// session. `None` if that is never the case.
+    pub values: Option<Vec<(ValueSource, ComparedKind)>>,
+    /// A shard can evaluate the predicate under the session's settings, whatever its values are.
+    pub is_row_local: bool,
+    /// The referenced columns of type TIMESTAMP.
     pub timestamps: Vec<String>,
 }
 
-/// The conditions that a row of an instance must satisfy, with rows of others, to matter.
-pub(super) struct Restricting<'s, 'a> {
-    /// Of ON and WHERE.
-    pub pieces: Vec<&'s Piece<'a>>,
-    /// The joins that these are of, for their USING.
+/// The conditions that a row of an instance must satisfy, possibly with rows of other tables, to be needed.
+pub(super) struct FilterConditions<'s, 'a> {
+    /// The conjuncts of ON and WHERE.
+    pub expressions: Vec<&'s AnalyzedExpr<'a>>,
+    /// The joins that the ON conjuncts belong to, for their USING columns.
     pub joins: Vec<&'s Join<'a>>,
 }
 
 impl<'a> Analysis<'a> {
-    /// What restricts an instance, besides what may have been misread.
-    pub(crate) fn restrictions(&self, i: TableInstanceId) -> Vec<Restriction> {
+    /// The predicates that can be pushed down to an instance; empty if the statement may have been misparsed.
+    pub(crate) fn pushdown_predicates(&self, i: TableInstanceId) -> Vec<PushdownPredicate> {
         if self.doubt.is_some() || !self.is_understood {
             return Vec::new();
         }
-        let all = self.restricting(i).pieces.into_iter();
-        all.filter_map(|p| self.restriction(i, p)).collect()
+        let all = self.filter_conditions(i).expressions.into_iter();
+        all.filter_map(|p| self.pushdown_predicate(i, p)).collect()
     }
 
-    pub(super) fn restricting(&self, i: TableInstanceId) -> Restricting<'_, 'a> {
+    pub(super) fn filter_conditions(&self, i: TableInstanceId) -> FilterConditions<'_, 'a> {
         let block = &self.blocks[self.instances[i].block];
         let mut joins = Vec::new();
-        let may_be_missing = block
+        let is_on_nullable_side = block
             .from
             .iter()
-            .find_map(|item| through(item, i, &mut joins));
-        let mut pieces: Vec<_> = joins.iter().flat_map(|join| &join.on).collect();
-        // WHERE looks at rows of an outer join that have no partner, too.
-        if may_be_missing == Some(false) {
-            pieces.extend(&block.conditions);
+            .find_map(|item| collect_filtering_joins(item, i, &mut joins));
+        let mut expressions: Vec<_> = joins.iter().flat_map(|join| &join.on).collect();
+        // WHERE also sees the NULL-extended rows of an outer join.
+        if is_on_nullable_side == Some(false) {
+            expressions.extend(&block.conditions);
         }
-        Restricting { pieces, joins }
+        FilterConditions { expressions, joins }
     }
 
-    /// True if an outer join may put NULLs in the place of its columns, or that is not known.
-    pub(crate) fn may_be_missing(&self, i: TableInstanceId) -> bool {
+    /// True if the instance is on the nullable side of an outer join, or if that is unknown.
+    pub(crate) fn is_on_nullable_side(&self, i: TableInstanceId) -> bool {
         let block = &self.blocks[self.instances[i].block];
         let mut from = block.from.iter();
-        !from.any(|item| through(item, i, &mut Vec::new()) == Some(false))
+        !from.any(|item| collect_filtering_joins(item, i, &mut Vec::new()) == Some(false))
     }
 
-    fn restriction(&self, i: TableInstanceId, piece: &Piece<'_>) -> Option<Restriction> {
-        let tokens = piece.tokens?;
-        let alone = piece.queries.is_empty() && !piece.reads_variables && !piece.is_odd;
-        if !alone {
+    fn pushdown_predicate(&self, i: TableInstanceId, expression: &AnalyzedExpr<'_>) -> Option<PushdownPredicate> {
+        let tokens = expression.tokens?;
+        let is_self_contained = expression.queries.is_empty() && !expression.reads_variables && !expression.is_unrecognized;
+        if !is_self_contained {
             return None;
         }
         let mut columns = Vec::new();
-        for column in piece.columns.iter().filter(|c| !self.is_unit(c)) {
-            if column.meaning != Meaning::Instance(i) {
+        for column in expression.columns.iter().filter(|c| !self.is_unit(c)) {
+            if column.binding != Binding::Instance(i) {
                 return None;
             }
             columns.push((column.tokens?, column.name.last()?.value.clone()));
         }
         let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
-        columns.sort_by_key(|(place, _)| place.start);
-        let mut kinds = Kinds::new(&table.definition, self.tokens);
-        let values = kinds.predicate(piece.expr).map(|()| kinds.values);
-        let is_of_row = self.is_of_row(piece, table);
+        columns.sort_by_key(|(range, _)| range.start);
+        let mut kinds = TypeChecker::new(&table.definition, self.tokens);
+        let values = kinds.predicate(expression.expr).map(|()| kinds.values);
+        let is_row_local = self.is_row_local(expression, table);
         let defined = columns.iter().flat_map(|(_, c)| table.definition.column(c));
         let timestamps = defined.filter(|c| c.base_type() == "timestamp");
         let timestamps = timestamps.map(|c| c.name.clone()).collect();
-        (values.is_some() || is_of_row).then_some(Restriction {
+        (values.is_some() || is_row_local).then_some(PushdownPredicate {
             tokens,
             columns,
             values,
-            is_of_row,
+            is_row_local,
             timestamps,
         })
     }
 }
 
-/// Adds the joins whose conditions restrict an instance of this part of FROM. `None` if it is not in
-/// it; else whether an outer join may put NULLs in the place of its columns.
-fn through<'s, 'a>(
+/// Appends the joins of `item` whose conditions filter instance `i`. Returns `None` if `i` is not in `item`,
+/// else whether it is on the nullable side of an outer join.
+fn collect_filtering_joins<'s, 'a>(
     item: &'s FromItem<'a>,
     i: TableInstanceId,
     out: &mut Vec<&'s Join<'a>>,
@@ -115,11 +115,11 @@ fn through<'s, 'a>(
         FromItem::Instance(own) => (*own == i).then_some(false),
         FromItem::Unknown => None,
         FromItem::Join(join) => {
-            let left = through(&join.left, i, out);
+            let left = collect_filtering_joins(&join.left, i, out);
             let is_left = left.is_some();
             let below = match left {
                 Some(below) => below,
-                None => through(&join.right, i, out)?,
+                None => collect_filtering_joins(&join.right, i, out)?,
             };
             let (restricts, nulls) = match join.kind {
                 JoinKind::Inner | JoinKind::Straight => (true, false),

@@ -1,5 +1,5 @@
-//! Calls of functions that are not known to be built in, found in the tokens: for statements whose syntax the
-//! parser may not know.
+//! Finds calls of functions that are not known to be built in. Works on tokens, so that it also covers syntax
+//! that the parser does not support.
 
 use crate::functions;
 use crate::traits::is_word;
@@ -7,8 +7,8 @@ use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
 use sql::{Flavor, Op, Token, TokenKind};
 
-/// Words that stand in front of a parenthesis without calling anything.
-const NO_CALLS: [&str; 82] = [
+/// Keywords that can precede a parenthesis without being a function call.
+const NON_CALL_KEYWORDS: [&str; 82] = [
     "UPDATE",
     "IN",
     "VALUES",
@@ -93,11 +93,11 @@ const NO_CALLS: [&str; 82] = [
     "SEPARATOR",
 ];
 
-/// Words that only look like calls, but need what copies of rows lack.
-const LIKE_CALLS: [&str; 1] = ["MATCH"];
+/// Keywords that only look like calls but need features that temporary tables lack.
+const CALL_LIKE_KEYWORDS: [&str; 1] = ["MATCH"];
 
-/// Built-in functions that are called without a space before the parenthesis alone: with one, a stored
-/// function of the name is, unless sql_mode has IGNORE_SPACE.
+/// Built-in functions that must be followed directly by the parenthesis. With a space the name refers to a
+/// stored function, unless sql_mode has IGNORE_SPACE.
 const WITHOUT_SPACE: [&str; 47] = [
     "ADDDATE",
     "BIT_AND",
@@ -148,13 +148,13 @@ const WITHOUT_SPACE: [&str; 47] = [
     "VAR_SAMP",
 ];
 
-/// True for the name of a built-in function that is another's with a space behind it.
+/// True for a built-in function whose name refers to a stored function when a space follows it.
 pub(super) fn needs_no_space(name: &str) -> bool {
     let mut names = WITHOUT_SPACE.iter();
     names.any(|w| name.eq_ignore_ascii_case(w))
 }
 
-/// Built in with arguments; without any, servers look for a stored function.
+/// Functions that are built in only with arguments; without any, servers look for a stored function.
 const WITH_ARGUMENTS: [&str; 7] = [
     "GEOMETRYCOLLECTION",
     "LINESTRING",
@@ -165,7 +165,7 @@ const WITH_ARGUMENTS: [&str; 7] = [
     "POLYGON",
 ];
 
-/// True for a word of the grammar that servers let functions be called, too: what stands around it tells.
+/// True if the context shows that a non-reserved keyword is used as syntax and not as a function name.
 fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
     let before = at.checked_sub(1).and_then(|i| tokens.get(i));
     let word = |words: &[&[u8]]| before.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w)));
@@ -191,7 +191,8 @@ fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
     }
 }
 
-/// True for `(..., 'path' COLUMNS (`, which no list of arguments has. A call can stand behind FROM too.
+/// True for `(..., 'path' COLUMNS (`, which no argument list contains. A preceding FROM is not enough,
+/// because a call can follow FROM too.
 fn has_path_and_columns(text: &[u8], group: &[Token]) -> bool {
     let mut depth = 0usize;
     for three in group.windows(3) {
@@ -208,13 +209,13 @@ fn has_path_and_columns(text: &[u8], group: &[Token]) -> bool {
     false
 }
 
-/// False for a word such as SQL_CACHE that does not stand behind SELECT: a function can be called that.
+/// False for a modifier such as SQL_CACHE that does not follow SELECT: it may be a function name.
 fn is_modifier_in_place(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
     let starts = |name: &str| name.len() > 4 && name[..4].eq_ignore_ascii_case("SQL_");
     if !name.is_ascii() || !starts(name) {
         return true;
     }
-    // DISTINCT and ALL also stand in calls of aggregates.
+    // DISTINCT and ALL also occur in aggregate calls.
     let is_modifier = |t: &&Token| {
         SELECT_MODIFIERS
             .iter()
@@ -224,26 +225,25 @@ fn is_modifier_in_place(text: &[u8], tokens: &[Token], at: usize, name: &str) ->
     verb.is_some_and(|t| is_word(text, *t, b"SELECT"))
 }
 
-/// A function that is stored in a database or loaded, as far as one can tell.
+/// The name of the first apparent call of a stored or loadable function.
 pub(crate) fn stored_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<String> {
     let at = stored_calls(text, tokens, flavor).next()?;
     name_of(text, tokens[at])
 }
 
-/// Where the names of such functions stand.
+/// The token indexes of the names of all apparent stored or loadable function calls.
 pub fn stored_calls(text: &[u8], tokens: &[Token], flavor: Flavor) -> impl Iterator<Item = usize> {
-    find(text, tokens, flavor, &LIKE_CALLS)
+    find(text, tokens, flavor, &CALL_LIKE_KEYWORDS)
 }
 
-/// The first thing that looks like a call of a function which is not known to be built in, whatever the
-/// statement's syntax is.
+/// The name of the first apparent call of a function that is not known to be built in, in any syntax.
 pub(crate) fn unknown_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<String> {
     let at = find(text, tokens, flavor, &[]).next()?;
     name_of(text, tokens[at])
 }
 
-/// Where MATCH, AGAINST and the like stand: they only look like calls, and need the real table.
-pub(crate) fn needs_table(
+/// The token indexes of MATCH, AGAINST and similar keywords, which look like calls and need the base table.
+pub(crate) fn base_table_keywords(
     text: &[u8],
     tokens: &[Token],
     flavor: Flavor,
@@ -269,20 +269,20 @@ fn find(
         };
         let quoted = t.kind != TokenKind::Word;
         let qualified = i > 0 && is(i - 1, Op::Dot);
-        let mut keywords = NO_CALLS.iter().chain(also);
+        let mut keywords = NON_CALL_KEYWORDS.iter().chain(also);
         let keyword = !quoted && !qualified && keywords.any(|w| name.eq_ignore_ascii_case(w));
-        // MySQL has dropped this modifier, so it is a name there even behind SELECT.
+        // MySQL has removed this modifier, so there it is a name even after SELECT.
         let is_dropped = !flavor.mariadb && name.eq_ignore_ascii_case("SQL_CACHE");
         let keyword = keyword && !is_dropped && is_modifier_in_place(text, tokens, i, &name);
-        let apart = needs_no_space(&name) && tokens[i + 1].start != t.end;
+        let is_stored_form = needs_no_space(&name) && tokens[i + 1].start != t.end;
         let empty = is(i + 2, Op::RParen);
-        let apart = apart || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));
-        let known = !qualified && !apart && functions::find(&name, quoted, flavor).is_some();
-        // Copies of rows lack what some of them need.
-        let needs_table = ["AGAINST", "OF"]
+        let is_stored_form = is_stored_form || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));
+        let known = !qualified && !is_stored_form && functions::find(&name, quoted, flavor).is_some();
+        // Some of these keywords need features that temporary tables lack.
+        let base_table_keywords = ["AGAINST", "OF"]
             .iter()
             .any(|w| name.eq_ignore_ascii_case(w));
-        let may_be_grammar = !quoted && !qualified && (!needs_table || !also.is_empty());
+        let may_be_grammar = !quoted && !qualified && (!base_table_keywords || !also.is_empty());
         let is_member_of =
             !quoted && name.eq_ignore_ascii_case("OF") && follows_member(text, tokens, i);
         let keyword =
@@ -294,7 +294,7 @@ fn find(
     })
 }
 
-/// True behind MEMBER, where no call can stand.
+/// True after MEMBER, where no call can occur.
 fn follows_member(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = at.checked_sub(1).and_then(|i| tokens.get(i));
     before.is_some_and(|t| is_word(text, *t, b"MEMBER"))
@@ -304,7 +304,7 @@ fn follows_member(text: &[u8], tokens: &[Token], at: usize) -> bool {
 fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = |n: usize| at.checked_sub(n).and_then(|i| tokens.get(i));
     let is_as = before(1).is_some_and(|t| crate::traits::is_word(text, *t, b"AS"));
-    let behind = before(if is_as { 2 } else { 1 });
+    let preceding = before(if is_as { 2 } else { 1 });
     let is_upsert = || {
         let mut rest = tokens
             .iter()
@@ -312,10 +312,10 @@ fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
             .skip_while(|t| t.kind != TokenKind::Op(Op::RParen));
         rest.nth(2).is_some_and(|t| is_word(text, *t, b"DUPLICATE"))
     };
-    behind.is_some_and(|t| t.kind == TokenKind::Op(Op::RParen)) || is_as && is_upsert()
+    preceding.is_some_and(|t| t.kind == TokenKind::Op(Op::RParen)) || is_as && is_upsert()
 }
 
-/// True for `q (a, b) AS (` of a WITH.
+/// True for `q (a, b) AS (` in a WITH clause.
 fn is_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let op = |t: &Token, op| t.kind == TokenKind::Op(op);
     let mut rest = tokens.iter().skip(at + 2);

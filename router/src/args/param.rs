@@ -1,4 +1,4 @@
-//! Values as routing sees them, from those of the wire.
+//! Converts wire protocol values to routing parameters.
 
 use super::ParamRef;
 use catalog::temporal::DateTime;
@@ -28,7 +28,7 @@ impl<'a> From<Option<ParamValue<'a>>> for ParamRef<'a> {
 }
 
 impl<'a> ParamRef<'a> {
-    /// A value of a row that a server sent by the binary protocol.
+    /// Converts a column value of a binary protocol result row; `None` is NULL.
     pub fn of_cell(column: &ResultColumn, value: Option<&'a [u8]>) -> ParamRef<'a> {
         let Some(bytes) = value else {
             return ParamRef::Null;

@@ -1,41 +1,42 @@
-//! What a server makes of the bytes of a string on their way from the client to a column.
+//! How a server converts the bytes of a string between the client and a column.
 
-/// The character set in which the strings of a statement come.
+/// The character set in which a statement's strings arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Strings {
-    /// Any UTF-8 arrives as it is.
+pub enum StringEncoding {
+    /// All UTF-8 arrives unchanged.
     Utf8mb4,
-    /// Bytes arrive as they are, but a text gets `?` for each byte of a letter of four.
+    /// Binary strings arrive unchanged, but in a character string each byte of a four-byte character becomes
+    /// `?`.
     Utf8mb3,
-    /// Converted from utf8mb3, so bytes get these too.
+    /// Strings are converted from utf8mb3, so binary strings get the `?` replacements too.
     FromUtf8mb3,
-    /// ASCII alone is known to arrive as it is.
+    /// Only ASCII is known to arrive unchanged.
     Other,
-    /// No client's: UTF-8 that a column like the key's has stored already.
+    /// Not sent by a client: UTF-8 read from a column of the same type as the key.
     Stored,
 }
 
-impl Strings {
-    /// True if a text of these bytes is what they say as UTF-8.
-    pub fn keeps_text(self, text: &[u8]) -> bool {
+impl StringEncoding {
+    /// True if a character string with these bytes arrives unchanged as UTF-8.
+    pub fn preserves_text(self, text: &[u8]) -> bool {
         match self {
-            Strings::Utf8mb4 | Strings::Stored => true,
-            Strings::Utf8mb3 | Strings::FromUtf8mb3 => !has_four_bytes(text),
-            Strings::Other => text.is_ascii(),
+            StringEncoding::Utf8mb4 | StringEncoding::Stored => true,
+            StringEncoding::Utf8mb3 | StringEncoding::FromUtf8mb3 => !has_four_bytes(text),
+            StringEncoding::Other => text.is_ascii(),
         }
     }
 
-    /// True if a column of bytes gets these.
-    pub(super) fn keeps_bytes(self, bytes: &[u8]) -> bool {
+    /// True if a binary column receives these bytes unchanged.
+    pub(super) fn preserves_bytes(self, bytes: &[u8]) -> bool {
         match self {
-            Strings::Utf8mb4 | Strings::Utf8mb3 | Strings::Stored => true,
-            Strings::FromUtf8mb3 => std::str::from_utf8(bytes).is_ok() && !has_four_bytes(bytes),
-            Strings::Other => bytes.is_ascii(),
+            StringEncoding::Utf8mb4 | StringEncoding::Utf8mb3 | StringEncoding::Stored => true,
+            StringEncoding::FromUtf8mb3 => std::str::from_utf8(bytes).is_ok() && !has_four_bytes(bytes),
+            StringEncoding::Other => bytes.is_ascii(),
         }
     }
 }
 
-/// True for UTF-8 with a letter that utf8mb3 lacks.
+/// True if the UTF-8 string has a four-byte character, which utf8mb3 lacks.
 pub(super) fn has_four_bytes(text: &[u8]) -> bool {
     text.iter().any(|byte| *byte >= 0xf0)
 }

@@ -1,39 +1,39 @@
-//! Where texts beyond ASCII lie under collations that fold: servers say it, and it is kept.
+//! Caches the collation weights of non-ASCII sharding keys under folding collations, as reported by servers.
 //!
-//! Routing does not ask: it notes what it does not know, and whoever runs the statement asks for that and
-//! routes again.
+//! Routing never queries a server. It records cache misses; the executor fetches their weights and routes
+//! again.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 
-/// Bytes of texts that are known, in each of two generations.
-const KNOWN_BYTES_MAX: usize = 4 << 20;
-/// What an entry takes beside its text.
+/// The capacity in bytes of each of the two cache generations.
+const GENERATION_BYTES_MAX: usize = 4 << 20;
+/// The overhead of an entry in bytes, in addition to its string.
 const ENTRY_BYTES: usize = 96;
 
-/// Texts that one statement may ask for.
+/// The maximum number of misses recorded for one statement.
 const MISSING_MAX: usize = 100_000;
 
-/// A text under a collation, which is the first.
-pub type Folded = (Box<str>, Box<[u8]>);
+/// A cache key: the collation name and the string.
+pub type CollatedText = (Box<str>, Box<[u8]>);
 
-/// The canonical form of a text, or why it has none.
-pub type Canonical = Result<Box<[u8]>, &'static str>;
+/// The canonical form of a string, or the reason why it has none.
+pub type CanonicalForm = Result<Box<[u8]>, &'static str>;
 
-/// What a worker knows of texts as keys.
+/// A worker's cache of the canonical forms of string keys.
 #[derive(Debug, Default)]
-pub struct TextKeys {
-    young: RefCell<HashMap<Folded, Canonical>>,
-    old: RefCell<HashMap<Folded, Canonical>>,
-    /// Of the young ones.
+pub struct TextKeyCache {
+    young: RefCell<HashMap<CollatedText, CanonicalForm>>,
+    old: RefCell<HashMap<CollatedText, CanonicalForm>>,
+    /// The size of the young generation in bytes.
     bytes: Cell<usize>,
-    missing: RefCell<HashSet<Folded>>,
+    missing: RefCell<HashSet<CollatedText>>,
 }
 
-impl TextKeys {
-    /// The canonical form, if a server has said it.
-    pub fn find(&self, collation: &str, text: &[u8]) -> Option<Canonical> {
-        let key: Folded = (collation.into(), text.into());
+impl TextKeyCache {
+    /// The cached canonical form of a string. On a miss, records the string and returns `None`.
+    pub fn find(&self, collation: &str, text: &[u8]) -> Option<CanonicalForm> {
+        let key: CollatedText = (collation.into(), text.into());
         let known = self.young.borrow().get(&key).cloned();
         if known.is_some() {
             return known;
@@ -53,10 +53,10 @@ impl TextKeys {
         }
     }
 
-    /// Keeps what a server said.
-    pub fn learn(&self, key: Folded, canonical: Canonical) {
+    /// Caches the canonical form that a server reported.
+    pub fn learn(&self, key: CollatedText, canonical: CanonicalForm) {
         let bytes = ENTRY_BYTES + 2 * key.1.len();
-        if self.bytes.get() + bytes > KNOWN_BYTES_MAX {
+        if self.bytes.get() + bytes > GENERATION_BYTES_MAX {
             self.old.replace(self.young.take());
             self.bytes.set(0);
         }
@@ -64,13 +64,13 @@ impl TextKeys {
         self.young.borrow_mut().insert(key, canonical);
     }
 
-    /// True if something was looked for in vain since that was last taken.
-    pub fn is_missing_any(&self) -> bool {
+    /// True if any miss was recorded since the last [`Self::take_missing`].
+    pub fn has_misses(&self) -> bool {
         !self.missing.borrow().is_empty()
     }
 
-    /// What was looked for in vain since this was last asked.
-    pub fn take_missing(&self) -> HashSet<Folded> {
+    /// Returns and clears the recorded misses.
+    pub fn take_missing(&self) -> HashSet<CollatedText> {
         self.missing.take()
     }
 }
@@ -80,15 +80,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_learned_and_kept_while_it_is_used() {
-        let keys = TextKeys::default();
+    fn misses_are_recorded_and_used_entries_stay_cached() {
+        let keys = TextKeyCache::default();
         assert_eq!(keys.find("ci", b"x"), None);
         let missing = keys.take_missing();
         assert_eq!(missing.len(), 1);
         for key in missing {
             keys.learn(key, Ok(b"X"[..].into()));
         }
-        let long = vec![b'a'; KNOWN_BYTES_MAX / 3];
+        let long = vec![b'a'; GENERATION_BYTES_MAX / 3];
         for n in 0..6u8 {
             keys.learn(("ci".into(), [&long[..], &[n]].concat().into()), Err("no"));
             assert_eq!(keys.find("ci", b"x"), Some(Ok(b"X"[..].into())), "{n}");

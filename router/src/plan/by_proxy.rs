@@ -1,4 +1,5 @@
-//! What the proxy does by itself: session state, transactions, and statements about other statements.
+//! Statements that the proxy handles itself: session state, transaction control, and statements that wrap
+//! other statements.
 
 use crate::account_tables::AccountTable;
 use crate::plan::Plan;
@@ -15,49 +16,49 @@ use sql::shard_by::RuleStatement;
 use sql::show::{Diagnostics, Show};
 use sql::transaction::Transaction;
 
-/// A statement that no shard sees as it is.
+/// A statement that the proxy handles instead of forwarding it verbatim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Local {
-    /// Nothing but comments.
+    /// A statement that consists only of comments.
     Comment,
-    /// FLUSH of what is kept up to date anyhow: it commits, as on a server.
+    /// FLUSH of something that is always up to date. It causes an implicit commit, as on a server.
     Flush,
-    /// Transaction control: branches end together.
+    /// Transaction control, applied to all branches.
     Transaction(Transaction),
     /// SET of session and user variables.
     Set(Vec<Assignment>),
-    /// SET GLOBAL, for the servers of all shards.
+    /// SET GLOBAL, applied to the servers of all shards.
     SetGlobal(Vec<Assignment>),
-    /// SET STATEMENT ... FOR statement; token index of the statement.
+    /// SET STATEMENT ... FOR; holds the token index of the inner statement.
     SetStatement(usize),
     /// USE.
     Use(String),
-    /// KILL of a session of the proxies.
+    /// KILL of a proxy session.
     Kill {
-        /// Only the running statement.
+        /// KILL QUERY: only the running statement.
         query: bool,
-        /// The session.
+        /// The session to kill.
         target: KillTarget,
     },
     /// RESOLVE TRANSACTION.
     Resolve(Resolve),
-    /// EXPLAIN of a statement whose values say which shard it is for; its token index.
+    /// EXPLAIN of a statement whose shards depend on its values; holds its token index.
     ExplainOnShard(usize),
-    /// EXPLAIN SHARD; token index of the statement.
+    /// EXPLAIN SHARD; holds the token index of the inner statement.
     ExplainShard(usize),
-    /// LOCK TABLES, on every shard that has one of them.
+    /// LOCK TABLES, on every shard that has one of the tables.
     LockTables(LockTables),
     /// UNLOCK TABLES, on the connection that holds the locks.
     UnlockTables,
     /// CREATE / DROP SHARDING RULE, CANCEL DDL JOB.
     Rule(RuleStatement),
-    /// CREATE USER, GRANT and the like.
+    /// CREATE USER, GRANT and other account management statements.
     Account(AccountStatement),
-    /// PREPARE; the text if it is a literal.
+    /// PREPARE; holds the text if it is a literal.
     Prepare(Option<String>),
-    /// EXECUTE, DEALLOCATE PREPARE: by the connection or the session that has the text.
+    /// EXECUTE or DEALLOCATE PREPARE, handled by the connection or session that holds the statement.
     ExecutePrepared,
-    /// EXECUTE IMMEDIATE; the text if it is a literal.
+    /// EXECUTE IMMEDIATE; holds the text if it is a literal.
     ExecuteImmediate(Option<String>),
     /// SHOW SHARDS.
     ShowShards,
@@ -73,39 +74,39 @@ pub enum Local {
     ShowReshardJobs,
     /// SHOW UNSUPPORTED.
     ShowUnsupported,
-    /// SHOW TRANSACTION STATUS, with its name.
+    /// SHOW TRANSACTION STATUS; holds the transaction id.
     ShowTransactionStatus(String),
     /// SHOW GLOBAL TRANSACTIONS.
     ShowGlobalTransactions,
     /// SHOW PROCESSLIST.
     ShowProcessList {
-        /// Statements are not cut.
+        /// FULL: statement texts are not truncated.
         full: bool,
     },
     /// SHOW STATUS.
     ShowStatus {
-        /// Of the servers, not of the session.
+        /// GLOBAL: the status of the servers instead of the session.
         global: bool,
         /// Token index of LIKE or WHERE.
         condition: usize,
     },
     /// SHOW GRANTS.
     ShowGrants {
-        /// Of another user than the session's.
+        /// The user named by FOR, if any; otherwise the session's user.
         of: Option<String>,
     },
     /// SHOW ... FROM SHARD: the state of one server.
     ShowOfShard {
-        /// What follows SHOW.
+        /// The keywords after SHOW.
         what: &'static str,
-        /// The shard.
+        /// The shard name.
         shard: String,
     },
-    /// A query on mysql.user or mysql.db, for which the catalog's users stand in.
+    /// A query on `mysql.user` or `mysql.db`, served from the catalog's users.
     AccountTables(Vec<AccountTable>),
-    /// A query on tables of `shardwright`, for which what the proxies know stands in.
+    /// A query on the virtual tables of `shardwright`, served from the proxies' state.
     VirtualTables(Vec<VirtualName>),
-    /// SHOW TABLES and the like in `shardwright`.
+    /// SHOW TABLES and similar in the virtual database `shardwright`.
     VirtualListing(VirtualListing),
     /// SHOW WARNINGS, SHOW ERRORS and their counts.
     ShowDiagnostics(Diagnostics),
@@ -114,7 +115,7 @@ pub enum Local {
 }
 
 impl Local {
-    /// True if a shard runs what the client wrote, and the proxy only looks into it first.
+    /// True if the proxy only inspects the statement, and a shard then runs the client's text.
     pub fn runs_on_shards(&self) -> bool {
         matches!(
             self,
@@ -122,88 +123,89 @@ impl Local {
         )
     }
 
-    /// What it does, in a few words for EXPLAIN SHARD.
+    /// A short description for EXPLAIN SHARD.
     pub fn describe(&self) -> String {
         use Transaction::*;
         match self {
-            Local::Comment => "nothing: only comments".into(),
-            Local::Flush => "commit; nothing is to be flushed".into(),
+            Local::Comment => "nothing; the statement has only comments".into(),
+            Local::Flush => "commit implicitly; there is nothing to flush".into(),
             Local::Transaction(Begin { .. }) => {
-                "begin: branches open at their first statement".into()
+                "begin a transaction; each branch starts with its first statement".into()
             }
             Local::Transaction(Commit(_)) => "commit every branch of the transaction".into(),
-            Local::Transaction(Rollback(_)) => "roll every branch of the transaction back".into(),
-            Local::Transaction(Savepoint(name)) => format!("savepoint {name} on every branch"),
+            Local::Transaction(Rollback(_)) => "roll back every branch of the transaction".into(),
+            Local::Transaction(Savepoint(name)) => format!("set savepoint {name} on every branch"),
             Local::Transaction(RollbackTo(name)) => {
-                format!("back to savepoint {name} on every branch")
+                format!("roll back to savepoint {name} on every branch")
             }
             Local::Transaction(Release(name)) => {
                 format!("release savepoint {name} on every branch")
             }
             Local::Transaction(Xa) => "XA".into(),
-            Local::Set(list) => format!("set {} of the session", assigned(list)),
+            Local::Set(list) => format!("set {} for the session", assigned(list)),
             Local::SetGlobal(list) => format!("set {} on every shard", assigned(list)),
             Local::SetStatement(_) => {
-                "set variables for one statement, on the shard it is for".into()
+                "set variables for one statement, on the shard that runs it".into()
             }
-            Local::ExplainOnShard(_) => "ask the shard that its statement is for".into(),
-            Local::Use(database) => format!("make {database} the current database"),
+            Local::ExplainOnShard(_) => "run EXPLAIN on the shards that the statement is routed to".into(),
+            Local::Use(database) => format!("change the current database to {database}"),
             Local::Kill { query, target } => match query {
-                true => format!("end the statement of session {target}"),
-                false => format!("end session {target}"),
+                true => format!("kill the running statement of session {target}"),
+                false => format!("kill session {target}"),
             },
-            Local::Resolve(_) => "end the branches of a transaction whose home is gone".into(),
-            Local::ExplainShard(_) => "show a plan".into(),
+            Local::Resolve(_) => "resolve a transaction whose coordinator shard is lost".into(),
+            Local::ExplainShard(_) => "show the plan of a statement".into(),
             Local::LockTables(lock) => {
                 let names = lock.tables.iter().map(|t| t.table.to_string());
                 let names = names.collect::<Vec<_>>().join(", ");
-                format!("lock {names}, each where it lives, until UNLOCK TABLES")
+                format!("lock {names} on their shards until UNLOCK TABLES")
             }
             Local::UnlockTables => {
                 "unlock the tables, on the connection that holds the locks".into()
             }
-            Local::Rule(rule) => of_rule(rule),
-            Local::Account(_) => "change the catalog's users".into(),
-            Local::Prepare(_) => "prepare a text, on its one shard or in the session".into(),
-            Local::ExecutePrepared => "execute or drop, where the text is kept".into(),
-            Local::ExecuteImmediate(_) => "plan and run a text".into(),
-            Local::ShowUnsupported => "answer from the error catalogue".to_string(),
+            Local::Rule(rule) => describe_rule(rule),
+            Local::Account(_) => "update the users in the catalog".into(),
+            Local::Prepare(_) => "prepare a statement, on its single shard or in the session".into(),
+            Local::ExecutePrepared => "execute or deallocate a prepared statement".into(),
+            Local::ExecuteImmediate(_) => "plan and execute a statement given as a string".into(),
+            Local::ShowUnsupported => "read from the error catalog".to_string(),
             Local::ShowShards
             | Local::ShowShardedTables
             | Local::ShowDdlJobs
-            | Local::ShowReshardJobs => "answer from the catalog".into(),
-            Local::AccountTables(_) => "answer from the catalog's users, by a shard".into(),
-            Local::VirtualListing(_) => "list what the proxies know of, by a shard".into(),
-            Local::VirtualTables(_) => "answer from what the proxies know, by a shard".into(),
-            Local::ShowGrants { .. } => "answer from the catalog's users".into(),
+            | Local::ShowReshardJobs => "read from the catalog".into(),
+            Local::AccountTables(_) => "read the users from the catalog; a shard evaluates the query".into(),
+            Local::VirtualListing(_) => "list virtual tables or their columns; a shard evaluates the \
+                query".into(),
+            Local::VirtualTables(_) => "read virtual tables; a shard evaluates the query".into(),
+            Local::ShowGrants { .. } => "read the grants from the catalog".into(),
             Local::ShowProxySessions | Local::ShowProcessList { .. } => {
-                "answer from the proxies' sessions".into()
+                "list the sessions of all proxies".into()
             }
-            Local::ShowTransactionStatus(_) => "ask the home shard of the transaction".into(),
-            Local::ShowGlobalTransactions => "ask every shard for its prepared branches".into(),
-            Local::ShowOfShard { what, shard } => format!("ask {shard} for its {what}"),
-            Local::ShowStatus { global: true, .. } => "add up the counters of all shards".into(),
-            Local::ShowStatus { .. } => "add up the session's counters".into(),
-            Local::ShowProxyStatus => "answer from the proxy's counters".into(),
+            Local::ShowTransactionStatus(_) => "query the coordinator shard of the transaction".into(),
+            Local::ShowGlobalTransactions => "list the prepared branches of every shard".into(),
+            Local::ShowOfShard { what, shard } => format!("query {shard} for its {what}"),
+            Local::ShowStatus { global: true, .. } => "sum the status counters of all shards".into(),
+            Local::ShowStatus { .. } => "sum the status counters of the session".into(),
+            Local::ShowProxyStatus => "read the counters of the proxy".into(),
             Local::ShowDiagnostics(_) | Local::GetDiagnostics(_) => {
-                "answer from the session's diagnostics".into()
+                "read the diagnostics area of the session".into()
             }
         }
     }
 }
 
-fn of_rule(rule: &RuleStatement) -> String {
+fn describe_rule(rule: &RuleStatement) -> String {
     match rule {
         RuleStatement::Create { table, .. } => {
-            format!("put the sharding rule of {table} into the catalog")
+            format!("add the sharding rule of {table} to the catalog")
         }
         RuleStatement::Drop { table } => {
-            format!("take the sharding rule of {table} out of the catalog")
+            format!("remove the sharding rule of {table} from the catalog")
         }
         RuleStatement::Reshard { table, rule } => {
-            format!("move the rows of {table} where {rule} has them")
+            format!("reshard {table} with the rule {rule}")
         }
-        RuleStatement::CancelJob { id } => format!("give DDL job {id} up"),
+        RuleStatement::CancelJob { id } => format!("cancel DDL job {id}"),
     }
 }
 
@@ -236,7 +238,7 @@ pub(super) fn lock_tables(lock: LockTables) -> Plan {
     plan(Local::LockTables(lock))
 }
 
-/// Statements that are local by their kind alone.
+/// Plans the statements whose kind alone makes them local.
 pub(super) fn of(statement: &Statement) -> Plan {
     match statement {
         Statement::Empty => plan(Local::Comment),
@@ -246,24 +248,24 @@ pub(super) fn of(statement: &Statement) -> Plan {
         Statement::Use(database) => plan(Local::Use(database.clone())),
         &Statement::Kill { query, ref target } => match target.clone() {
             Some(target) => plan(Local::Kill { query, target }),
-            None => Plan::Refuse(AdminError::KillForm.into()),
+            None => Plan::Refuse(AdminError::UnsupportedKill.into()),
         },
         Statement::Resolve(resolve) => plan(Local::Resolve(resolve.clone())),
         Statement::ExplainShard(at) => plan(Local::ExplainShard(*at)),
         Statement::UnlockTables => plan(Local::UnlockTables),
         Statement::Account(account) => plan(Local::Account((**account).clone())),
         Statement::Rule(rule) => plan(Local::Rule((**rule).clone())),
-        // A server would answer from what its connection ran last, which may be another session's.
+        // A server would report on its connection's last statement, which may be another session's.
         Statement::GetDiagnostics(None) => Plan::Refuse(ReadError::GetDiagnostics.into()),
         Statement::GetDiagnostics(Some(asked)) => plan(Local::GetDiagnostics((**asked).clone())),
         Statement::SqlPrepare(text) => plan(Local::Prepare(text.clone())),
         Statement::SqlExecute => plan(Local::ExecutePrepared),
         Statement::ExecuteImmediate(text) => plan(Local::ExecuteImmediate(text.clone())),
-        _ => Plan::Refuse(AdminError::UnknownStatement.into()),
+        _ => Plan::Refuse(AdminError::UnsupportedStatement.into()),
     }
 }
 
-/// SHOW statements that the proxy answers.
+/// Plans the SHOW statements that the proxy serves itself; `None` for others.
 pub(super) fn show(show: &Show) -> Option<Plan> {
     Some(plan(match show {
         Show::Shards => Local::ShowShards,
@@ -282,7 +284,7 @@ pub(super) fn show(show: &Show) -> Option<Plan> {
         },
         Show::Grants { of } => Local::ShowGrants { of: of.clone() },
         Show::Diagnostics(asked) => Local::ShowDiagnostics(*asked),
-        Show::OfShard { what, shard } => Local::ShowOfShard {
+        Show::FromShard { what, shard } => Local::ShowOfShard {
             what,
             shard: shard.clone(),
         },

@@ -1,4 +1,4 @@
-//! Changes of structure: the objects and shards that a statement is about.
+//! Plans DDL statements: the objects to lock and the shards to run on.
 
 pub mod alter;
 pub mod check;
@@ -12,8 +12,8 @@ pub mod text;
 use self::rename::Renames;
 use self::steps::{JobStep, shards_by, shards_of};
 use crate::Refusal;
-use crate::names::Common;
-use crate::plan::{Planned, Read};
+use crate::names::CommonPlacement;
+use crate::plan::{PlannedStatement, Planner};
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use errors::{DdlError, ErrorClass};
 use sql::ObjectName;
@@ -22,29 +22,29 @@ use sql::shard_by::ShardBy;
 use sql::splice::Splices;
 use std::ops::Range;
 
-/// A change of structure.
+/// The plan of a DDL statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DdlPlan {
-    /// What the statement says.
+    /// The parsed statement.
     pub ddl: Ddl,
-    /// What shards get, by the catalog of the plan. The steps are made again as they run, once the objects
-    /// are locked; what cannot be has none, and says why then.
+    /// The steps to send to shards, according to the plan's catalog. They are rebuilt at execution, once the
+    /// objects are locked. A statement that cannot run has no steps, and reports its error then.
     pub steps: Vec<JobStep>,
-    /// Why the catalog of the plan does not allow it. The same checks are made when it runs: a temporary
-    /// table may be meant, or the table may have changed while it waited.
+    /// Why the plan's catalog does not allow the statement. The checks are repeated at execution: the name
+    /// may refer to a temporary table, or the table may have changed while the statement waited.
     pub refusal: Option<Refusal>,
 }
 
-/// What EXPLAIN SHARD shows of a change of structure.
+/// Appends the EXPLAIN SHARD lines of a DDL statement.
 pub(super) fn explain(
     plan: &DdlPlan,
-    planned: &Planned,
+    planned: &PlannedStatement,
     catalog: &Catalog,
     out: &mut Vec<(String, String)>,
 ) {
     let mut put = |item: &str, value: String| out.push((item.to_string(), value));
     put("kind", "ddl".to_string());
-    put("does", describe(&plan.ddl));
+    put("action", describe(&plan.ddl));
     crate::plan::explain::tables(catalog, &planned.tables, out);
     for step in &plan.steps {
         let list = |names: Vec<String>| names.join(", ");
@@ -62,17 +62,17 @@ pub(super) fn explain(
     }
 }
 
-impl Read<'_> {
-    /// The plan of a change of structure.
+impl Planner<'_> {
+    /// Plans a DDL statement.
     pub(super) fn ddl(self, ddl: &Ddl) -> Result<DdlPlan, Refusal> {
         let steps = self.steps(ddl).unwrap_or_default();
         let mut shards = steps.iter().flat_map(|step| &step.shards);
-        if let Some(guest) = shards.find_map(|s| self.ctx.catalog.guests.get(s)) {
-            let guest = guest.name.clone();
-            return Err(errors::AvailabilityError::OnGuest { guest }.into());
+        if let Some(external) = shards.find_map(|s| self.ctx.catalog.external_servers.get(s)) {
+            let server = external.name.clone();
+            return Err(errors::AvailabilityError::OnExternalServer { server }.into());
         }
         let refusal = self.check_ddl(ddl).err();
-        // Names that the catalog lacks may be those of sequences or temporary tables.
+        // Names that are not in the catalog may be sequences or temporary tables.
         let refusal = refusal.filter(|r| r.class() == ErrorClass::Unsupported);
         let ddl = ddl.clone();
         Ok(DdlPlan {
@@ -124,7 +124,7 @@ impl Read<'_> {
         }
     }
 
-    /// `None` if a name or a shard is missing.
+    /// The job steps of a statement; `None` if a name or a shard is missing.
     fn steps(&self, ddl: &Ddl) -> Option<Vec<JobStep>> {
         let catalog = self.ctx.catalog;
         let one = |step: JobStep| Some(vec![step]);
@@ -141,23 +141,23 @@ impl Read<'_> {
             | Ddl::DropIndex(table)
             | Ddl::CreateIndex { table, .. } => {
                 let table = self.table(table)?;
-                one(self.as_it_is(vec![table.name.clone()], shards_of(catalog, table)))
+                one(self.verbatim_step(vec![table.name.clone()], shards_of(catalog, table)))
             }
             Ddl::RenameTable { pairs, .. } => {
                 let shards = shards_of(catalog, self.table(&pairs.first()?.0)?);
                 let names = pairs.iter().flat_map(|(from, to)| [from, to]);
                 let objects = names.map(|n| self.full_name(n)).collect::<Option<_>>()?;
-                one(self.as_it_is(objects, shards))
+                one(self.verbatim_step(objects, shards))
             }
             Ddl::Truncate(table) => one(steps::truncate(catalog, self.table(table)?)),
             Ddl::CreateDatabase { name, shard, .. } => {
-                let sql = self.without(shard.as_ref().map(|(range, _)| range));
+                let sql = self.text_without(shard.as_ref().map(|(range, _)| range));
                 one(steps::of_database(catalog, name, sql))
             }
             Ddl::DropDatabase { name, .. } => one(steps::drop_database(catalog, name)),
             Ddl::AlterDatabase(name) => {
                 let name = name.as_deref().or(self.ctx.database)?;
-                one(steps::of_database(catalog, name, self.without(None)))
+                one(steps::of_database(catalog, name, self.text_without(None)))
             }
             Ddl::CreateView { view, .. } => {
                 let name = self.full_name(view)?;
@@ -165,7 +165,7 @@ impl Read<'_> {
                     Some(shard) => vec![shard],
                     None => catalog.shard_ids(),
                 };
-                one(self.as_it_is(vec![name], shards))
+                one(self.verbatim_step(vec![name], shards))
             }
             Ddl::DropView { views, .. } => {
                 let known = views.iter().filter_map(|v| self.table(v));
@@ -180,16 +180,16 @@ impl Read<'_> {
     fn create_table(&self, t: &CreateTable) -> Option<JobStep> {
         let name = self.full_name(&t.table)?;
         let catalog = self.ctx.catalog;
-        let home = catalog.default_shard(Some(&name.database))?;
-        let waits = catalog.rules.contains_key(&name);
+        let default_shard = catalog.default_shard(Some(&name.database))?;
+        let has_pending_rule = catalog.rules.contains_key(&name);
         let shards = match (&t.like, &t.rule) {
             _ if t.temporary => return None,
-            (_, Some(rule)) => shards_by(catalog, Some(rule), home),
-            (_, None) if waits => catalog.shard_ids(),
+            (_, Some(rule)) => shards_by(catalog, Some(rule), default_shard),
+            (_, None) if has_pending_rule => catalog.shard_ids(),
             (Some(like), None) => shards_of(catalog, self.table(like)?),
-            (None, None) => vec![home],
+            (None, None) => vec![default_shard],
         };
-        let sql = self.without(t.clause.as_ref());
+        let sql = self.text_without(t.clause.as_ref());
         Some(JobStep {
             objects: vec![name],
             shards,
@@ -198,26 +198,26 @@ impl Read<'_> {
     }
 
     fn common_shard(&self, name: &TableName) -> Option<ShardId> {
-        match self.names.common() {
-            Common::OneShard(s) => Some(s),
-            Common::Nothing | Common::Reference => {
+        match self.names.common_placement() {
+            CommonPlacement::OneShard(s) => Some(s),
+            CommonPlacement::NoTables | CommonPlacement::Reference => {
                 self.ctx.catalog.default_shard(Some(&name.database))
             }
-            Common::Sharded(_) | Common::Apart(..) => None,
+            CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..) => None,
         }
     }
 
-    /// The statement's own text for the shards.
-    fn as_it_is(&self, objects: Vec<TableName>, shards: Vec<ShardId>) -> JobStep {
+    /// A step that sends the statement's text unchanged.
+    fn verbatim_step(&self, objects: Vec<TableName>, shards: Vec<ShardId>) -> JobStep {
         JobStep {
             objects,
             shards,
-            sql: self.without(None),
+            sql: self.text_without(None),
         }
     }
 
-    /// The text without what the shards must not see.
-    fn without(&self, clause: Option<&Range<usize>>) -> String {
+    /// The statement's text without `clause`, which shards must not see.
+    fn text_without(&self, clause: Option<&Range<usize>>) -> String {
         let mut splices = Splices::default();
         if let Some(range) = clause {
             splices.replace(range.clone(), "");
@@ -244,30 +244,30 @@ fn describe(ddl: &Ddl) -> String {
     match ddl {
         Ddl::CreateTable(t) if t.temporary => {
             format!(
-                "create the temporary table {}, on its database's default shard",
+                "create temporary table {} on the default shard of its database",
                 t.table
             )
         }
-        Ddl::CreateTable(t) => format!("create the table {}", t.table),
+        Ddl::CreateTable(t) => format!("create table {}", t.table),
         Ddl::DropTable { tables, .. } => format!("drop {}", list(tables)),
         Ddl::AlterTable { table, .. } => format!("alter {table}"),
         Ddl::RenameTable { pairs, .. } => {
             let pairs = pairs.iter().map(|(from, to)| format!("{from} to {to}"));
             format!("rename {}", pairs.collect::<Vec<_>>().join(", "))
         }
-        Ddl::Truncate(table) => format!("empty {table}"),
-        Ddl::CreateIndex { table, .. } => format!("create an index of {table}"),
-        Ddl::DropIndex(table) => format!("drop an index of {table}"),
-        Ddl::CreateDatabase { name, .. } => format!("create the database {name}"),
-        Ddl::DropDatabase { name, .. } => format!("drop the database {name}"),
+        Ddl::Truncate(table) => format!("truncate {table}"),
+        Ddl::CreateIndex { table, .. } => format!("create an index on {table}"),
+        Ddl::DropIndex(table) => format!("drop an index on {table}"),
+        Ddl::CreateDatabase { name, .. } => format!("create database {name}"),
+        Ddl::DropDatabase { name, .. } => format!("drop database {name}"),
         Ddl::AlterDatabase(name) => {
-            format!("alter the database {}", name.as_deref().unwrap_or("in use"))
+            format!("alter database {}", name.as_deref().unwrap_or("(current)"))
         }
-        Ddl::CreateView { view, .. } => format!("create the view {view}"),
-        Ddl::DropView { views, .. } => format!("drop the views {}", list(views)),
+        Ddl::CreateView { view, .. } => format!("create view {view}"),
+        Ddl::DropView { views, .. } => format!("drop view {}", list(views)),
         Ddl::Routine(name) => {
-            format!("define {name}, on its database's default shard or where a trigger's table is")
+            format!("define {name} on its database's default shard, or on the shards of a trigger's table")
         }
-        Ddl::Maintain(list_of) => format!("maintain {}", list(list_of)),
+        Ddl::Maintain(list_of) => format!("run table maintenance on {}", list(list_of)),
     }
 }

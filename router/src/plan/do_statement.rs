@@ -1,21 +1,22 @@
-//! DO with subqueries on tables of several shards: on the shard that their keys lead to, or on copies.
+//! Plans DO with subqueries on sharded tables. It runs on one shard if the keys allow, and otherwise as a
+//! gather.
 
-use super::forward::Together;
-use super::gather::{Gather, Selected};
-use super::{Access, Forward, Keyed, Plan, Read, Target};
+use super::forward::CrossShardPlan;
+use super::gather::{Gather, ResultUse};
+use super::{Access, QueryPlan, KeyedTable, Plan, Planner, Target};
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::traits::Traits;
+use crate::traits::StatementFlags;
 use errors::{Obstacle, ReadError};
 use sql::{Lexed, Statement};
 
-impl Read<'_> {
-    /// `None` if it has no plan.
+impl Planner<'_> {
+    /// Plans a DO statement; `None` if it is not supported.
     pub(super) fn do_statement(self) -> Option<Plan> {
-        if self.traits.named_locks {
+        if self.flags.named_locks {
             return None;
         }
-        // A plan refers to tokens by their places, which are the same in the query.
+        // Plans refer to tokens by index, and the indexes are the same in the equivalent SELECT.
         let verb = self.tokens.first()?.range();
         let text = [
             self.text.get(..verb.start)?,
@@ -31,52 +32,53 @@ impl Read<'_> {
             return None;
         }
         let (target, keyed) = match self.analyzed(&Statement::Do, &mut a) {
-            Ok(Plan::Forward(Forward {
-                target: Target::Keyed { tables, home, .. },
+            Ok(Plan::Query(QueryPlan {
+                target: Target::Keyed { tables, unsharded_on, .. },
                 ..
             })) => {
                 let target = Target::Keyed {
                     tables: tables.clone(),
-                    home,
+                    unsharded_on,
                     obstacle: Some(Obstacle::Clause {
                         clause: "subqueries",
                     }),
-                    never: None,
+                    impossible: None,
                 };
                 (target, tables)
             }
             Ok(plan) => return Some(plan),
             Err(_) => (Target::Gathered, Vec::new()),
         };
-        let together = Together::by(self.shared_copies(keyed, &a));
-        Some(Plan::Forward(Forward {
+        let cross_shard = CrossShardPlan::by(self.gather_with_shared_locks(keyed, &a));
+        Some(Plan::Query(QueryPlan {
             access: Access::LockingRead,
             target,
-            traits: self.traits,
+            flags: self.flags,
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
-            named_rows: None,
-            together: Some(Box::new(together)),
+            lookup: None,
+            cross_shard: Some(Box::new(cross_shard)),
         }))
     }
 
-    /// As in every statement but SELECT, a server reads the newest rows and locks them.
-    fn shared_copies(self, keyed: Vec<Keyed>, a: &Analysis<'_>) -> Result<Gather, Refusal> {
+    /// Builds a gather with shared locks: as in every statement except SELECT, a server reads the latest rows
+    /// and locks them.
+    fn gather_with_shared_locks(self, keyed: Vec<KeyedTable>, a: &Analysis<'_>) -> Result<Gather, Refusal> {
         let why = "its subqueries read several shards".to_string();
-        if self.traits.locking {
+        if self.flags.locking {
             let block = "it is a DO with a locking clause; use SELECT".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_views(Some(a), &[], &why)?;
-        self.check_view_values(Some(a), Selected::Stored, &why)?;
-        self.check_opened_once(None, &why)?;
-        // What it assigns is taken over from the connection that it runs on.
-        let traits = Traits {
+        self.check_view_values(Some(a), ResultUse::Stored, &why)?;
+        self.check_reopen(None, &why)?;
+        // Assigned user variables are read back from the connection that runs the statement.
+        let flags = StatementFlags {
             writes_user_variables: false,
-            ..self.traits
+            ..self.flags
         };
-        let mut gather = Read { traits, ..self }.copies(keyed, Some(a), why)?;
-        gather.share_all();
+        let mut gather = Planner { flags, ..self }.plan_gather(keyed, Some(a), why)?;
+        gather.lock_all_shared();
         Ok(gather)
     }
 }

@@ -1,12 +1,12 @@
-//! The text of EXPLAIN SHARD; golden plan tests print the same.
+//! Formats the output of EXPLAIN SHARD. The golden plan tests use the same format.
 
 use crate::Refusal;
 use crate::plan::gather::fetch::TableFetch;
-use crate::plan::gather::{Copied, GatherRoute};
+use crate::plan::gather::{GatherTableRoute, GatherRoute};
 use crate::plan::insert::{InsertPlan, PartSql};
 use crate::plan::merge::{MergeRoute, PartialRoute};
 use crate::plan::staged::StagedEffect;
-use crate::plan::{Access, Forward, List, Operator, Pin, Plan, Planned, RouteContext, Target};
+use crate::plan::{Access, QueryPlan, ListPlan, Operator, Pin, Plan, PlannedStatement, RouteContext, Target};
 use catalog::{Catalog, Placement, ShardId, TableName};
 
 type Lines = Vec<(String, String)>;
@@ -26,16 +26,16 @@ fn names(catalog: &Catalog, shards: &[ShardId]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Lines of (item, value): what would run with these values.
-pub fn explain(planned: &Planned, cx: &RouteContext<'_>) -> Lines {
+/// Describes what would run with the values in `cx`, as (item, value) lines.
+pub fn explain(planned: &PlannedStatement, cx: &RouteContext<'_>) -> Lines {
     let mut out = Vec::new();
     match &planned.plan {
         Plan::Refuse(r) => refused(r, &mut out),
         Plan::Insert(p) => insert(p, cx, &mut out),
-        Plan::Forward(f) => forward(f, cx, &mut out),
+        Plan::Query(f) => query(f, cx, &mut out),
         Plan::Local(local) => {
             put(&mut out, "kind", "local");
-            put(&mut out, "does", local.describe());
+            put(&mut out, "action", local.describe());
         }
         Plan::List(list) => listing(list, cx.catalog, &mut out),
         Plan::Temporary(t) => {
@@ -47,18 +47,18 @@ pub fn explain(planned: &Planned, cx: &RouteContext<'_>) -> Lines {
             );
         }
         Plan::Definition(shard, _) => {
-            put(&mut out, "kind", "one shard");
+            put(&mut out, "kind", "single shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
-            put(&mut out, "rows", "the definition, with its sharding rule");
+            put(&mut out, "rows", "the table definition with its sharding rule");
         }
         Plan::Routine(shard, _) | Plan::Variables(shard) => {
-            put(&mut out, "kind", "one shard");
+            put(&mut out, "kind", "single shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
         }
         Plan::Databases(shard) => {
-            put(&mut out, "kind", "one shard");
+            put(&mut out, "kind", "single shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
-            put(&mut out, "rows", "databases that the user may see");
+            put(&mut out, "rows", "databases visible to the user");
         }
         Plan::Ddl(ddl) => match &ddl.refusal {
             Some(r) => refused(r, &mut out),
@@ -83,16 +83,16 @@ pub(super) fn tables(catalog: &Catalog, tables: &[TableName], out: &mut Lines) {
     }
 }
 
-fn listing(list: &List, catalog: &Catalog, out: &mut Lines) {
+fn listing(list: &ListPlan, catalog: &Catalog, out: &mut Lines) {
     put(out, "kind", "list");
     put(out, "shards", names(catalog, &list.shards()));
     put(
         out,
         "merge",
-        "by name; what the first shard has comes from there",
+        "by name; rows of the first shard take precedence",
     );
     if list.sizes_of.is_some() {
-        put(out, "sizes", "those of sharded tables are added up");
+        put(out, "sizes", "summed across shards for sharded tables");
     }
 }
 
@@ -105,9 +105,9 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     };
     let id = p.table.auto_increment.as_ref().zip(p.table.sharding());
     if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
-        // The ids are drawn when it runs, and where rows go may depend on them.
+        // Ids are generated at execution, and they may determine the shards.
         put(out, "rows", p.row_count().to_string());
-        return put(out, "shards", "by ids that are generated when it runs");
+        return put(out, "shards", "determined by the ids generated at execution");
     }
     let generated: Vec<u64> = (1..=ids.generate).collect();
     let route = match p.route(cx, &ids, &generated) {
@@ -115,11 +115,11 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
         Ok(route) => route,
     };
     if route.replicated {
-        put(out, "effect", "the same rows on every shard, counted once");
+        put(out, "effect", "the same rows are inserted on every shard and counted once");
     }
     for rows in &route.existing {
         let shard = cx.catalog.shard_name(rows.shard);
-        put(out, &format!("must be on {shard}"), rows.locking.as_str());
+        put(out, &format!("must exist on {shard}"), rows.locking.as_str());
     }
     for part in &route.parts {
         let shard = cx.catalog.shard_name(part.shard);
@@ -128,7 +128,7 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
             &format!("rows on {shard}"),
             part.rows.len().to_string(),
         );
-        // Ids are drawn when it runs.
+        // Ids are generated at execution.
         if let (PartSql::Changed { text, .. }, false) =
             (&part.sql, ids.generate > 0 && !route.replicated)
         {
@@ -141,34 +141,34 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     }
 }
 
-fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
+fn query(f: &QueryPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     let operator = f.route(cx);
     if let Err(r) = &operator {
         put(out, "kind", "refuse");
         put(out, "access", access(f.access));
         tables(cx.catalog, &f.tables, out);
         put_error(out, r);
-        if f.traits.stored_code {
-            let allowed = "the stored functions that it calls use their arguments alone";
+        if f.flags.stored_code {
+            let allowed = "its stored functions depend only on their arguments";
             put(out, "unless", allowed);
         }
     }
     if let Ok(operator) = &operator {
         let (kind, shards) = match operator {
-            Operator::One(shard) => ("one shard", std::slice::from_ref(shard)),
+            Operator::One(shard) => ("single shard", std::slice::from_ref(shard)),
             Operator::Any => ("any shard", &[][..]),
             Operator::Scatter(shards) => ("scatter", &shards[..]),
             Operator::Write(shards) => ("write", &shards[..]),
             Operator::Replicate(shards) => ("replicate", &shards[..]),
-            Operator::LockEverywhere(shards) => ("lock on every shard", &shards[..]),
+            Operator::LockAllShards(shards) => ("lock all shards", &shards[..]),
             Operator::LockByKeys(route) => ("lock by primary key", &route.shards[..]),
             Operator::Merge(route) if route.fold.is_some() => ("fold", &route.shards[..]),
             Operator::Merge(route) => ("merge", &route.shards[..]),
-            Operator::Partial(route) => ("aggregates", &route.shards[..]),
-            Operator::Resolve(both) => ("subqueries first", &both.0.shards[..]),
-            Operator::Find(both) => ("find by id", &both.0.shards[..]),
+            Operator::Partial(route) => ("partial aggregation", &route.shards[..]),
+            Operator::Resolve(both) => ("scalar subquery", &both.0.shards[..]),
+            Operator::Lookup(both) => ("lookup by id", &both.0.shards[..]),
             Operator::Gather(_) => ("gather", &[][..]),
-            Operator::Stage(_) => ("write on copies", &[][..]),
+            Operator::Stage(_) => ("staged write", &[][..]),
         };
         put(out, "kind", kind);
         put(out, "access", access(f.access));
@@ -181,54 +181,54 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
     remarks(f, cx, operator.is_ok(), out);
 }
 
-/// What an operator does on its shards.
-fn details(f: &Forward, operator: &Operator, cx: &RouteContext<'_>, out: &mut Lines) {
+/// Appends the lines that describe what an operator does on its shards.
+fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut Lines) {
     match operator {
-        Operator::Scatter(_) => put(out, "merge", "rows of one shard after the other"),
-        Operator::Write(_) => put(out, "effect", "each shard its rows, all or none"),
-        Operator::Replicate(_) => put(out, "effect", "the same on every shard, counted once"),
+        Operator::Scatter(_) => put(out, "merge", "concatenate the shards' rows"),
+        Operator::Write(_) => put(out, "effect", "each shard writes its own rows, atomically"),
+        Operator::Replicate(_) => put(out, "effect", "the same write on every shard, counted once"),
         Operator::Merge(route) => merged(route, out),
         Operator::Partial(route) => aggregated(route, cx.catalog, out),
         Operator::Resolve(both) => {
             for subquery in &both.0.subqueries {
                 put(out, "sql", String::from_utf8_lossy(&subquery.select));
             }
-            put(out, "then", "the statement with their values as constants");
+            put(out, "then", "replan the statement with the subquery results as constants");
         }
-        Operator::Find(both) => {
+        Operator::Lookup(both) => {
             put(out, "sql", both.0.select.as_str());
             put(
                 out,
                 "then",
-                "the shard that has them locks them, and runs it alone",
+                "lock the rows and run the statement on their shard only",
             );
         }
         Operator::Gather(route) => gathered(f, route, cx.catalog, out),
         Operator::Stage(route) => {
-            gathered(f, &route.copies, cx.catalog, out);
+            gathered(f, &route.gather, cx.catalog, out);
             let names = route.staged.targets.iter().map(|t| t.name.to_string());
             let what = match route.staged.effect {
-                StagedEffect::Changed => "rows that changed there are then changed in",
-                StagedEffect::Added(_) => "new rows go from there to",
+                StagedEffect::Changed => "changes to the temporary tables are applied to",
+                StagedEffect::Added(_) => "new rows in the temporary table are inserted into",
             };
             let names: Vec<_> = names.collect();
             put(out, "effect", format!("{what} {}", names.join(", ")));
         }
-        Operator::LockByKeys(_) => put(out, "locks", "its reference rows on every shard"),
-        Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => {}
+        Operator::LockByKeys(_) => put(out, "locks", "the reference table rows that it uses, on every shard"),
+        Operator::One(_) | Operator::Any | Operator::LockAllShards(_) => {}
     }
 }
 
-/// What holds whatever its operator is; `runs` unless it is refused.
-fn remarks(f: &Forward, cx: &RouteContext<'_>, runs: bool, out: &mut Lines) {
+/// Appends the lines that apply to every operator. `runs` is false if the statement is refused.
+fn remarks(f: &QueryPlan, cx: &RouteContext<'_>, runs: bool, out: &mut Lines) {
     if runs && !f.sized(cx.catalog, &cx.args).is_empty() {
-        put(out, "sizes", "those of sharded tables are added up");
+        put(out, "sizes", "summed across shards for sharded tables");
     }
-    if f.traits.of_session() && runs {
+    if f.flags.uses_session_values() && runs {
         put(
             out,
             "sql",
-            "with the session's values in place of its functions",
+            "session functions are replaced by their values",
         );
     }
     if let Some(pin) = f.pin {
@@ -238,9 +238,9 @@ fn remarks(f: &Forward, cx: &RouteContext<'_>, runs: bool, out: &mut Lines) {
         obstacle: Some(why),
         ..
     } = &f.target
-        && f.together.is_none()
+        && f.cross_shard.is_none()
     {
-        put(out, "one shard only", why.to_string());
+        put(out, "single shard only", why.to_string());
     }
 }
 
@@ -251,38 +251,38 @@ fn merged(route: &MergeRoute, out: &mut Lines) {
         n => format!("{n} columns"),
     };
     let mut how = Vec::new();
-    if let Some(text) = route.fold.as_ref().and_then(|f| f.description.as_ref()) {
-        put(out, "one describes", String::from_utf8_lossy(text));
+    if let Some(text) = route.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) {
+        put(out, "metadata sql", String::from_utf8_lossy(text));
     }
     match &route.groups {
         Some(groups) if route.fold.is_some() => {
             how.push(match groups.keys {
-                0 => "one row".to_string(),
-                n => format!("groups that are equal in {}", columns(n)),
+                0 => "aggregate into one row".to_string(),
+                n => format!("group by {}", columns(n)),
             });
             let order = columns(route.keys.len().saturating_sub(groups.keys));
-            how.push(format!("folded in the order of {order}"));
+            how.push(format!("fold in the order of {order}"));
         }
-        Some(groups) if groups.keys == 0 => how.push("one row, made of a row of each".to_string()),
-        Some(groups) => how.push(format!("groups that are equal in {}", columns(groups.keys))),
-        None if route.keys.is_empty() => how.push("rows of one shard after the other".to_string()),
-        None => how.push(format!("by the order of {}", columns(route.keys.len()))),
+        Some(groups) if groups.keys == 0 => how.push("aggregate one row per shard".to_string()),
+        Some(groups) => how.push(format!("group by {}", columns(groups.keys))),
+        None if route.keys.is_empty() => how.push("concatenate the shards' rows".to_string()),
+        None => how.push(format!("merge sort on {}", columns(route.keys.len()))),
     }
-    if !route.leave.is_empty() {
-        how.push(format!("then sorted by {}", columns(route.leave.len())));
+    if !route.output_order.is_empty() {
+        how.push(format!("then sort by {}", columns(route.output_order.len())));
     }
     if route.offset > 0 {
-        how.push(format!("without the first {}", route.offset));
+        how.push(format!("offset {}", route.offset));
     }
     if let Some(limit) = route.limit {
-        how.push(format!("at most {limit} rows"));
+        how.push(format!("limit {limit}"));
     }
     put(out, "merge", how.join(", "));
     if route.first_locked.is_some() {
         put(
             out,
             "locks",
-            "a read without locks says how many rows on each shard",
+            "a non-locking read determines how many rows each shard locks",
         );
     }
 }
@@ -291,17 +291,17 @@ fn aggregated(route: &PartialRoute, catalog: &Catalog, out: &mut Lines) {
     for part in &route.parts {
         put(out, "sql", String::from_utf8_lossy(&part.select));
     }
-    if let Some(rest) = &route.copies {
-        copies(rest, catalog, out);
+    if let Some(rest) = &route.gather {
+        fetches(rest, catalog, out);
     }
-    put(out, "one finishes", String::from_utf8_lossy(&route.finish));
+    put(out, "final sql", String::from_utf8_lossy(&route.finish));
 }
 
-fn copies(route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
+fn fetches(route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
     for copied in &route.tables {
         if copied.table.computed().is_some() {
-            let view = format!("the view {}, from these copies", copied.table.name);
-            put(out, "computes", view);
+            let view = format!("view {}, from the temporary tables", copied.table.name);
+            put(out, "materialize", view);
             continue;
         }
         let from = names(catalog, &copied.shards);
@@ -309,26 +309,26 @@ fn copies(route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
             let what = fetched(route, copied, fetch);
             put(
                 out,
-                "copies",
+                "fetch",
                 format!("{} from {from}: {what}", copied.table.name),
             );
         }
         if !copied.also_locked_on.is_empty() && !copied.fetches.is_empty() {
             let others = names(catalog, &copied.also_locked_on);
-            put(out, "locks", format!("these rows on {others} too"));
+            put(out, "locks", format!("the same rows on {others}"));
         }
     }
 }
 
-fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
-    copies(route, catalog, out);
-    put(out, "runs on", catalog.shard_name(route.scratch));
-    if let Some(Ok(gather)) = f.together.as_ref().map(|t| &t.gather) {
-        put(out, "because", gather.why.as_str());
+fn gathered(f: &QueryPlan, route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
+    fetches(route, catalog, out);
+    put(out, "gather shard", catalog.shard_name(route.gather_shard));
+    if let Some(Ok(gather)) = f.cross_shard.as_ref().map(|t| &t.gather) {
+        put(out, "reason", gather.why.as_str());
     }
 }
 
-fn fetched(route: &GatherRoute, copied: &Copied, fetch: &TableFetch) -> String {
+fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -> String {
     let mut what = copied.table.columns_text().to_string();
     if !copied.partitions.is_empty() {
         what += &format!(" of {}", copied.partitions);
@@ -345,13 +345,13 @@ fn fetched(route: &GatherRoute, copied: &Copied, fetch: &TableFetch) -> String {
     let leading = route.leading.as_ref();
     if let Some(leading) = leading.filter(|l| *l.table() == copied.table.name) {
         let wanted = leading.wanted;
-        what += &format!("; the first ones that give {wanted} of the statement's rows");
+        what += &format!("; only the first rows, until the join yields {wanted}");
     }
     for link in &fetch.links {
-        let has_values = |t: &&Copied| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
+        let has_values = |t: &&GatherTableRoute| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
         if let Some(source) = route.tables.iter().find(has_values) {
             let (to, table, from) = (&link.to.1, &source.table.name.table, &link.from.1);
-            what += &format!("; {to} may be looked up by {table}.{from}");
+            what += &format!("; lookup join possible on {to} = {table}.{from}");
         }
     }
     what
@@ -368,13 +368,13 @@ fn access(access: Access) -> &'static str {
 
 fn pinned(pin: Pin) -> &'static str {
     match pin {
-        Pin::LockedTables => "stays with the session until UNLOCK TABLES",
-        Pin::Handler => "stays with the session (HANDLER)",
-        Pin::TemporaryTables => "stays with the session (temporary table)",
+        Pin::LockedTables => "pinned until UNLOCK TABLES",
+        Pin::Handler => "pinned (HANDLER)",
+        Pin::TemporaryTables => "pinned (temporary table)",
     }
 }
 
-/// One line about a table's placement, as SHOW SHARDED TABLES prints it.
+/// A table's placement as SHOW SHARDED TABLES prints it: (kind, sharding key, shards).
 pub fn placement_text(catalog: &Catalog, placement: &Placement) -> (String, String, String) {
     let kind = placement.kind().to_string();
     match placement {

@@ -1,23 +1,24 @@
-//! Which rows of a table are worth copying: conditions of the statement, put in front of its table alone.
+//! Renders pushed-down predicates: conditions of a statement, rewritten to apply to one table, so that a
+//! gather fetches fewer rows.
 
-use crate::analyze::restriction::{ComparedKind, Restriction};
-use crate::args::{Args, ParamRef, Source, Strings};
+use crate::analyze::restriction::{ComparedKind, PushdownPredicate};
+use crate::args::{Args, ParamRef, ValueSource, StringEncoding};
 use catalog::temporal::DateTime;
 use sql::ident::quote_name;
 use sql::splice::excerpt;
 use sql::{TokenKind, TokenRange};
 
-/// Conditions on a table for one execution.
+/// A predicate on one table, rendered for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FilterText {
-    /// What stands behind WHERE, in the client's bytes.
+    /// The text after WHERE, in the client's character set.
     pub text: Vec<u8>,
-    /// Numbers of the parameters in it, in its order.
+    /// The statement's parameter indexes for the placeholders in `text`, in order.
     pub params: Vec<u16>,
 }
 
 impl FilterText {
-    /// One without parameters.
+    /// A predicate without parameters.
     pub(super) fn plain(text: impl Into<Vec<u8>>) -> Self {
         Self {
             text: text.into(),
@@ -25,26 +26,27 @@ impl FilterText {
         }
     }
 
-    /// A restriction with the values of an execution, if it is quiet and the same in every session.
-    pub(super) fn of(r: &Restriction, args: &Args<'_>) -> Option<Self> {
+    /// Renders a predicate with the values of an execution, if it raises no warnings and means the same in
+    /// every session.
+    pub(super) fn of(r: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {
         let out = Self::with_names(r.tokens, &r.columns, args);
-        // It is sent as UTF-8, whatever the client speaks.
-        (is_usable(r, args) && args.strings.keeps_text(&out.text)).then_some(out)
+        // The text is sent as UTF-8, regardless of the client's character set.
+        (is_usable(r, args) && args.strings.preserves_text(&out.text)).then_some(out)
     }
 
-    /// The same, if a shard can compute it under the session's settings.
-    pub(super) fn in_session(r: &Restriction, args: &Args<'_>) -> Option<Self> {
+    /// Renders a predicate that a shard can evaluate under the session's settings.
+    pub(super) fn in_session(r: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {
         let out = Self::with_names(r.tokens, &r.columns, args);
-        let is_kept = |n: &u16| match args.params.get(usize::from(*n)) {
-            Some(ParamRef::Bytes(text)) => args.strings.keeps_text(text),
-            Some(ParamRef::Opaque) | None => args.strings != Strings::Other,
+        let is_preserved = |n: &u16| match args.params.get(usize::from(*n)) {
+            Some(ParamRef::Bytes(text)) => args.strings.preserves_text(text),
+            Some(ParamRef::Opaque) | None => args.strings != StringEncoding::Other,
             Some(_) => true,
         };
-        let is_same = args.strings.keeps_text(&out.text) && out.params.iter().all(is_kept);
-        (r.is_of_row && is_same).then_some(out)
+        let is_same = args.strings.preserves_text(&out.text) && out.params.iter().all(is_preserved);
+        (r.is_row_local && is_same).then_some(out)
     }
 
-    /// A part of the statement as it is.
+    /// A verbatim excerpt of the statement.
     pub(super) fn part(tokens: TokenRange, args: &Args<'_>) -> Self {
         Self::with_names(tokens, &[], args)
     }
@@ -55,22 +57,22 @@ impl FilterText {
         out
     }
 
-    /// `column = value`, for a value that stands in the statement.
+    /// Renders `column = value` for a literal or parameter of the statement.
     pub(super) fn equal(
         column: &str,
-        (source, tokens): (Source, TokenRange),
+        (source, tokens): (ValueSource, TokenRange),
         kind: ComparedKind,
         args: &Args<'_>,
     ) -> Option<Self> {
         let mut out = Self::plain(quote_name(column) + " = ");
         out.excerpt(tokens, args);
-        if let Source::Param(n) = source {
+        if let ValueSource::Param(n) = source {
             out.params.push(n);
         }
-        (fits(source, kind, args) && args.strings.keeps_text(&out.text)).then_some(out)
+        (fits(source, kind, args) && args.strings.preserves_text(&out.text)).then_some(out)
     }
 
-    /// Conditions with an operator between them; `None` if there are none.
+    /// Joins predicates with `operator`; `None` if `all` is empty.
     pub(super) fn joined(mut all: Vec<Self>, operator: &str) -> Option<Self> {
         if all.len() < 2 {
             return all.pop();
@@ -82,7 +84,7 @@ impl FilterText {
         })
     }
 
-    /// The condition for all other rows.
+    /// The complement: true for all rows that this predicate does not select.
     pub(super) fn not_true(&self) -> Self {
         Self {
             text: [b"(", &self.text[..], b") IS NOT TRUE"].concat(),
@@ -90,7 +92,7 @@ impl FilterText {
         }
     }
 
-    /// Appends a condition with the bare names of its columns: they are looked up in their table alone.
+    /// Appends a condition with its column names unqualified, since they are resolved against one table only.
     fn put(&mut self, tokens: TokenRange, columns: &[(TokenRange, String)], args: &Args<'_>) {
         let (from, to) = (tokens.start, tokens.end);
         let mut at = from;
@@ -119,25 +121,25 @@ impl FilterText {
     }
 }
 
-/// True if all its values are of the kinds that it compares with.
-fn is_usable(r: &Restriction, args: &Args<'_>) -> bool {
+/// True if every value in the predicate has the type that it is compared with.
+fn is_usable(r: &PushdownPredicate, args: &Args<'_>) -> bool {
     let values = r.values.as_ref();
     values.is_some_and(|all| all.iter().all(|(source, kind)| fits(*source, *kind, args)))
 }
 
-fn fits(source: Source, kind: ComparedKind, args: &Args<'_>) -> bool {
+fn fits(source: ValueSource, kind: ComparedKind, args: &Args<'_>) -> bool {
     match source {
-        Source::Null => true,
-        Source::Database => false,
-        Source::Param(n) => match (args.params.get(usize::from(n)), kind) {
+        ValueSource::Null => true,
+        ValueSource::Database => false,
+        ValueSource::Param(n) => match (args.params.get(usize::from(n)), kind) {
             (Some(ParamRef::Null), _) => true,
             (Some(ParamRef::Int(_) | ParamRef::Double(_)), ComparedKind::Number) => true,
-            (Some(ParamRef::Bytes(b)), ComparedKind::Text) => args.strings.keeps_text(b),
-            (Some(ParamRef::Bytes(b)), ComparedKind::Moment) => is_moment(b),
-            (Some(ParamRef::DateTime(Some(_))), ComparedKind::Moment) => true,
+            (Some(ParamRef::Bytes(b)), ComparedKind::Text) => args.strings.preserves_text(b),
+            (Some(ParamRef::Bytes(b)), ComparedKind::DateTime) => is_datetime(b),
+            (Some(ParamRef::DateTime(Some(_))), ComparedKind::DateTime) => true,
             _ => false,
         },
-        Source::Literal { token, .. } => {
+        ValueSource::Literal { token, .. } => {
             let Some(token) = args.tokens.get(token as usize) else {
                 return false;
             };
@@ -146,10 +148,10 @@ fn fits(source: Source, kind: ComparedKind, args: &Args<'_>) -> bool {
                     true
                 }
                 (TokenKind::Str, ComparedKind::Text) => true,
-                (TokenKind::Str, ComparedKind::Moment) => {
+                (TokenKind::Str, ComparedKind::DateTime) => {
                     let raw = args.text.get(token.range()).unwrap_or_default();
                     let inside = raw.get(1..raw.len().saturating_sub(1));
-                    inside.is_some_and(is_moment)
+                    inside.is_some_and(is_datetime)
                 }
                 _ => false,
             }
@@ -157,6 +159,6 @@ fn fits(source: Source, kind: ComparedKind, args: &Args<'_>) -> bool {
     }
 }
 
-pub(super) fn is_moment(text: &[u8]) -> bool {
+pub(super) fn is_datetime(text: &[u8]) -> bool {
     std::str::from_utf8(text).is_ok_and(|t| DateTime::parse(t).is_some())
 }

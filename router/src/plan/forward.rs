@@ -1,75 +1,75 @@
-//! Statements that are sent as they are: from the plan and the values of one execution to an operator.
+//! Query plans, and their routing: binding the values of one execution to a plan yields an operator.
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::information_schema::SchemaNeed;
-use crate::args::{Args, Source};
+use crate::analyze::information_schema::SchemaLookup;
+use crate::args::{Args, ValueSource};
 use crate::plan::gather::{Gather, GatherRoute};
 use crate::plan::locks_by_key::KeyLockRoute;
-use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, Subqueries};
-use crate::plan::named_rows::{FindRoute, NamedRows};
-use crate::plan::never::Never;
-use crate::plan::reference_locks::Uncopied;
-use crate::plan::staged::{StageRoute, Staged};
-use crate::traits::Traits;
+use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, ScalarSubqueries};
+use crate::plan::named_rows::{LookupRoute, RowLookup};
+use crate::plan::never::ImpossibleCondition;
+use crate::plan::reference_locks::DirectLockPlan;
+use crate::plan::staged::{StageRoute, StagedWrite};
+use crate::traits::StatementFlags;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{NameList, Obstacle, ReadError, WriteError};
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// What a statement does to its tables.
+/// How a statement accesses its tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Reads.
+    /// A non-locking read.
     Read,
-    /// Reads and locks.
+    /// A read with FOR UPDATE or a shared lock.
     LockingRead,
-    /// Changes rows.
+    /// Modifies rows.
     Write,
-    /// Shows structure or the state of a server.
+    /// Shows schema or server state.
     Describe,
 }
 
-/// A sharded table of a plan: how to find its shards for one execution.
+/// A sharded table of a plan, with the conditions on its sharding key that are used for shard pruning.
 #[derive(Debug, Clone)]
-pub struct Keyed {
+pub struct KeyedTable {
     /// The table.
     pub table: Arc<catalog::Table>,
-    /// Whole keys, if the conditions name them.
-    pub points: Option<Vec<SmallVec<[Source; 2]>>>,
-    /// Bounds of the first key column, if the conditions give them.
-    pub bounds: Option<(Option<Source>, Option<Source>)>,
+    /// Complete key values, if the conditions restrict the key to a list.
+    pub points: Option<Vec<SmallVec<[ValueSource; 2]>>>,
+    /// Lower and upper bound of the first key column, if the conditions give any.
+    pub bounds: Option<(Option<ValueSource>, Option<ValueSource>)>,
 }
 
-/// Where a statement goes.
+/// The shards that a plan is routed to.
 #[derive(Debug, Clone)]
 pub enum Target {
-    /// This shard.
+    /// One fixed shard.
     Fixed(ShardId),
-    /// Any shard answers the same.
+    /// Any shard; all return the same result.
     Any,
     /// Every shard, with the same effect (writes to reference tables).
-    Everywhere,
-    /// These shards, each with its own answer (maintenance of a table).
+    AllShards,
+    /// The listed shards, each with its own result (table maintenance).
     Each(Shards),
-    /// The shard whose information_schema can answer.
-    Schema(SchemaNeed),
-    /// By the sharding keys of these tables; `home` is a shard that other tables need.
+    /// The shard whose information_schema has the requested rows.
+    Schema(SchemaLookup),
+    /// The shards selected by the sharding keys of `tables`, plus `unsharded_on`.
     Keyed {
         /// The sharded tables.
-        tables: Vec<Keyed>,
-        /// Where single tables of the statement live.
-        home: Option<ShardId>,
-        /// Why more than one shard cannot answer, if so.
+        tables: Vec<KeyedTable>,
+        /// The shard of the statement's unsharded tables, if it has any.
+        unsharded_on: Option<ShardId>,
+        /// Why the statement cannot simply be scattered to several shards, if so.
         obstacle: Option<Obstacle>,
-        /// Conditions that may let no row through.
-        never: Option<Box<Nevers>>,
+        /// Conditions that may make the result empty.
+        impossible: Option<Box<ImpossibleConditions>>,
     },
-    /// Never by shards of their own: copies of its tables' rows come together on one.
+    /// Always a gather: the rows are copied into temporary tables on one shard.
     Gathered,
 }
 
-/// Why the connection stays with the session after a statement.
+/// Why the connection is pinned to the session after a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pin {
     /// LOCK TABLES.
@@ -80,44 +80,44 @@ pub enum Pin {
     TemporaryTables,
 }
 
-/// A statement that is sent as it is.
+/// The plan of a query, UPDATE, DELETE or other statement that is routed to shards.
 #[derive(Debug, Clone)]
-pub struct Forward {
-    /// What it does.
+pub struct QueryPlan {
+    /// How the statement accesses its tables.
     pub access: Access,
-    /// Where it goes.
+    /// The shards that the statement is routed to.
     pub target: Target,
-    /// What it asks of the connection.
-    pub traits: Traits,
-    /// Tables it uses, for people.
+    /// What the statement requires of its session and connection.
+    pub flags: StatementFlags,
+    /// The tables that the statement uses, for display.
     pub tables: SmallVec<[TableName; 2]>,
-    /// Why the connection stays with the session, if it does.
+    /// Why the connection is pinned to the session, if it is.
     pub pin: Option<Pin>,
-    /// How rows of several shards come together, if they must.
-    pub together: Option<Box<Together>>,
-    /// What may show that one shard is enough, though its target does not.
-    pub(super) named_rows: Option<Box<NamedRows>>,
+    /// The strategies for combining rows of several shards, if that may be needed.
+    pub cross_shard: Option<Box<CrossShardPlan>>,
+    /// Row ids or key assignments that may narrow the statement to one shard although `target` does not.
+    pub(super) lookup: Option<Box<RowLookup>>,
 }
 
-/// How rows of several shards come together.
+/// The strategies for executing a statement that combines rows of several shards.
 #[derive(Debug, Clone)]
-pub struct Together {
-    /// What is copied to one shard if nothing cheaper does; or why that does not help.
+pub struct CrossShardPlan {
+    /// The fallback: a gather into temporary tables on one shard, or the reason why that is impossible.
     pub gather: Result<Gather, Refusal>,
-    /// How their answers are merged, if they can be.
+    /// How to merge the shards' results in the proxy, if possible.
     pub merge: Option<Merge>,
-    /// How aggregates of their rows are finished by one server, if they can be.
+    /// How to finish the shards' partial aggregates on one shard, if possible.
     pub partial: Option<Partial>,
-    /// Subqueries that are asked first, so that the statement may need none of this.
-    pub resolve: Option<Subqueries>,
-    /// What becomes of changes on the copies; `None` for a read.
-    pub staged: Option<Staged>,
-    /// How FOR UPDATE of reference rows may do without copies.
-    pub(super) uncopied: Option<Uncopied>,
+    /// Scalar subqueries to evaluate first, after which the statement may need no other strategy.
+    pub resolve: Option<ScalarSubqueries>,
+    /// How changes to the temporary tables are applied to the shards; `None` for a read.
+    pub staged: Option<StagedWrite>,
+    /// How a FOR UPDATE on reference tables may run without a gather.
+    pub(super) direct_locks: Option<DirectLockPlan>,
 }
 
-impl Together {
-    /// They cannot, for this reason.
+impl CrossShardPlan {
+    /// A plan that refuses cross-shard execution with `refusal`.
     pub(super) fn refused(refusal: Refusal) -> Self {
         Self::by(Err(refusal))
     }
@@ -129,19 +129,19 @@ impl Together {
             partial: None,
             resolve: None,
             staged: None,
-            uncopied: None,
+            direct_locks: None,
         }
     }
 }
 
-/// Conditions that let no row through if one of them holds.
+/// The possibly impossible conditions of a statement. If any of them holds, no row matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Nevers(Vec<Never>);
+pub struct ImpossibleConditions(Vec<ImpossibleCondition>);
 
-impl Nevers {
-    /// Those of a statement; `None` if there are none.
-    pub(super) fn of(a: &Analysis<'_>, traits: Traits) -> Option<Box<Self>> {
-        let all = Never::of(a, traits);
+impl ImpossibleConditions {
+    /// Collects the conditions of a statement; `None` if there are none.
+    pub(super) fn of(a: &Analysis<'_>, flags: StatementFlags) -> Option<Box<Self>> {
+        let all = ImpossibleCondition::of(a, flags);
         (!all.is_empty()).then(|| Box::new(Self(all)))
     }
 
@@ -150,118 +150,120 @@ impl Nevers {
     }
 }
 
-/// Shards, ascending.
+/// Shard ids in ascending order.
 pub type Shards = SmallVec<[ShardId; 8]>;
 
-/// What runs: a plan with the values of one execution put in.
+/// The executable form of a plan, bound to the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operator {
-    /// One shard answers.
+    /// Runs on one shard.
     One(ShardId),
-    /// One shard answers, and it does not matter which.
+    /// Runs on any one shard.
     Any,
-    /// Rows of several shards, one shard's after the other's.
+    /// Runs on several shards; their rows are concatenated.
     Scatter(Shards),
-    /// Each shard changes its part of the rows; all succeed, or nothing stays.
+    /// Each shard modifies its own rows; the statement is atomic.
     Write(Shards),
-    /// Every shard does the same; the effects are counted once.
+    /// Every shard runs the same write; affected rows are counted once.
     Replicate(Shards),
-    /// Every shard locks the same rows, and the first one answers.
-    LockEverywhere(Shards),
-    /// Some shards answer, and all lock the reference rows that these have used.
+    /// Every shard locks the same rows, and the first shard returns the result.
+    LockAllShards(Shards),
+    /// Runs on some shards; all shards then lock, by primary key, the reference table rows that were used.
     LockByKeys(Box<KeyLockRoute>),
-    /// Several shards sort and group their rows, and the streams are merged.
+    /// Several shards sort and group their rows, and the proxy merges the streams.
     Merge(Box<MergeRoute>),
-    /// Several shards send aggregates of their rows to one, where the statement is finished.
+    /// Several shards send partial aggregates to one shard, which finishes the statement.
     Partial(Box<PartialRoute>),
-    /// Shards send the aggregates of subqueries, and the statement is planned anew with their values. If
-    /// these cannot be written as constants, the other operator runs.
+    /// Shards compute the aggregates of scalar subqueries, and the statement is replanned with the results.
+    /// If these cannot be written as constants, the fallback operator runs.
     Resolve(Box<(ResolveRoute, Operator)>),
-    /// Its rows are searched for by their ids, and their shard runs it. If they are not all on one, or may
-    /// leave it, the other operator runs.
-    Find(Box<(FindRoute, Operator)>),
-    /// Rows are copied to one shard, where the statement runs.
+    /// The rows are looked up by id, and their shard runs the statement. If they are not all on one shard, or
+    /// may move to another, the fallback operator runs.
+    Lookup(Box<(LookupRoute, Operator)>),
+    /// Rows are copied into temporary tables on one shard, where the statement runs.
     Gather(Box<GatherRoute>),
-    /// The same for a write; what it changed there is then changed on the shards.
+    /// A staged write: the statement runs on temporary tables, and its changes are then applied to the
+    /// shards.
     Stage(Box<StageRoute>),
 }
 
 impl Operator {
-    /// What runs if nothing is resolved or found first.
+    /// The operator that runs if the subquery or lookup step is skipped.
     pub fn unresolved(self) -> Self {
         match self {
             Self::Resolve(both) => both.1,
-            Self::Find(both) => both.1.unresolved(),
+            Self::Lookup(both) => both.1.unresolved(),
             other => other,
         }
     }
 }
 
-/// What decides, besides the plan, how one execution runs.
+/// The inputs to routing other than the plan.
 #[derive(Debug, Clone, Copy)]
 pub struct RouteContext<'a> {
-    /// The catalog that the plan was made against.
+    /// The catalog that the plan was built against.
     pub catalog: &'a Catalog,
-    /// The values.
+    /// The literals and parameters of this execution.
     pub args: Args<'a>,
-    /// The session's part.
+    /// The relevant session state.
     pub session: SessionFacts,
 }
 
-/// What of a session's state can forbid a way to run a statement.
+/// The session state that can rule out an execution strategy.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SessionFacts {
     /// sql_select_limit, if it is set.
     pub select_limit: Option<u64>,
-    /// LOCK TABLES holds.
+    /// LOCK TABLES is in effect.
     pub locked_tables: bool,
-    /// It holds on some shards only: on the others nothing is locked, and no server would say so.
-    pub locked_in_part: bool,
-    /// It may have temporary tables.
+    /// LOCK TABLES is in effect on only some shards. The others hold no locks and would not report that.
+    pub partially_locked: bool,
+    /// The session may have temporary tables.
     pub may_have_temporary: bool,
-    /// The client wants a cursor.
+    /// The client requested a cursor.
     pub cursor: bool,
-    /// It wanted one and gets all rows at once, where a server's cursor would round numbers: on MariaDB.
+    /// The client's cursor request was declined. MariaDB rounds numbers in cursors, so the result must be
+    /// rounded likewise.
     pub rounds_as_cursor: bool,
-    /// It is an execution of a prepared statement.
+    /// The statement is an execution of a prepared statement.
     pub prepared: bool,
-    /// Its transaction is READ COMMITTED or READ UNCOMMITTED.
-    pub locks_no_gaps: bool,
-    /// It has a transaction, or the statement begins one.
+    /// The isolation level is READ COMMITTED or READ UNCOMMITTED, which take no gap locks.
+    pub no_gap_locks: bool,
+    /// Locks outlive the statement: a transaction is open, or the statement starts one.
     pub keeps_locks: bool,
-    /// A statement may give ids that no shard can tell to be unique.
+    /// Statements may supply explicit ids, whose uniqueness no shard can verify.
     pub explicit_ids: bool,
-    /// A shard has refused the copies of this statement.
-    pub has_no_copies: bool,
+    /// A shard has refused the gather for this statement.
+    pub gather_unavailable: bool,
 }
 
-impl Forward {
-    /// A read that runs on copies whatever its values are.
+impl QueryPlan {
+    /// Turns the plan into a read that always runs as a gather.
     pub(super) fn gathered(self, gather: Gather) -> Self {
-        self.on_copies(Ok(gather))
+        self.with_gather(Ok(gather))
     }
 
-    /// A statement whose every execution is refused.
+    /// Turns the plan into one whose every execution is refused.
     pub(super) fn refused(self, refusal: Refusal) -> Self {
-        self.on_copies(Err(refusal))
+        self.with_gather(Err(refusal))
     }
 
-    fn on_copies(self, gather: Result<Gather, Refusal>) -> Self {
+    fn with_gather(self, gather: Result<Gather, Refusal>) -> Self {
         Self {
             target: Target::Gathered,
-            together: Some(Box::new(Together::by(gather))),
+            cross_shard: Some(Box::new(CrossShardPlan::by(gather))),
             ..self
         }
     }
 
-    /// Decides how to run it with these values.
+    /// Chooses the operator for one execution, or refuses it.
     pub fn route(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
-        let Some(named) = &self.named_rows else {
+        let Some(lookup) = &self.lookup else {
             return self.by_target(cx);
         };
-        match named.shard_of_same_key(&cx.args) {
+        match lookup.shard_of_same_key(&cx.args) {
             Some(shard) => Ok(Operator::One(shard)),
-            None => Ok(named.found_first(cx, self.by_target(cx)?)),
+            None => Ok(lookup.lookup_first(cx, self.by_target(cx)?)),
         }
     }
 
@@ -269,8 +271,8 @@ impl Forward {
         match &self.target {
             Target::Fixed(s) => Ok(Operator::One(*s)),
             Target::Any => Ok(Operator::Any),
-            Target::Everywhere if self.may_find_other_rows(cx) => self.together(cx, &[], None),
-            Target::Everywhere => self.everywhere(cx),
+            Target::AllShards if self.may_find_other_rows(cx) => self.gather_operator(cx, &[], None),
+            Target::AllShards => self.replicate_operator(cx),
             Target::Each(shards) => Ok(match shards.as_slice() {
                 [one] => Operator::One(*one),
                 _ => Operator::Scatter(shards.clone()),
@@ -278,88 +280,88 @@ impl Forward {
             Target::Schema(need) => need.shard(cx.catalog, &cx.args).map(Operator::One),
             Target::Keyed {
                 tables,
-                home,
+                unsharded_on,
                 obstacle,
-                never,
+                impossible,
             } => {
                 let mut shards = Shards::new();
                 for t in tables {
                     t.shards(&cx.args, &mut shards);
                 }
-                shards.extend(*home);
+                shards.extend(*unsharded_on);
                 shards.sort_unstable();
                 shards.dedup();
                 match (shards.as_slice(), obstacle) {
-                    // No partition holds such a key: any shard of the table finds nothing.
+                    // No partition holds such a key, so any shard of the table returns the empty result.
                     ([], _) => Ok(tables
                         .first()
                         .and_then(|t| t.table.sharding()?.shards().first().copied())
                         .map_or(Operator::Any, Operator::One)),
                     ([one], _) => Ok(Operator::One(*one)),
                     (several, _)
-                        if home.is_none() && never.as_ref().is_some_and(|n| n.hold(&cx.args)) =>
+                        if unsharded_on.is_none() && impossible.as_ref().is_some_and(|n| n.hold(&cx.args)) =>
                     {
                         let has_all = |s: &&ShardId| tables.iter().all(|t| t.is_on(**s));
                         let one = several.iter().find(has_all).copied();
                         one.map_or_else(
-                            || self.together(cx, &shards, None),
+                            || self.gather_operator(cx, &shards, None),
                             |s| Ok(Operator::One(s)),
                         )
                     }
-                    (_, None) if home.is_none() => self.on_several(shards, cx),
+                    (_, None) if unsharded_on.is_none() => self.scatter_operator(shards, cx),
                     (_, obstacle) => {
-                        let operator = match self.reduced(cx, &shards) {
+                        let operator = match self.pushdown_operator(cx, &shards) {
                             Some(operator) => operator,
-                            None => self.together(cx, &shards, obstacle.clone())?,
+                            None => self.gather_operator(cx, &shards, obstacle.clone())?,
                         };
-                        Ok(self.resolved_first(cx, operator))
+                        Ok(self.with_scalar_subqueries(cx, operator))
                     }
                 }
             }
             Target::Gathered => {
-                let uncopied = self.without_copies(cx);
-                uncopied.unwrap_or_else(|| self.together(cx, &[], None))
+                let direct_locks = self.direct_lock_operator(cx);
+                direct_locks.unwrap_or_else(|| self.gather_operator(cx, &[], None))
             }
         }
     }
 
-    fn everywhere(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
-        check_write(self.traits, cx.session)?;
+    fn replicate_operator(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        check_write(self.flags, cx.session)?;
         let shards = cx.catalog.shards.keys().copied().collect();
         Ok(Operator::Replicate(shards))
     }
 
-    /// Without locks on gaps, shards that search one after the other meet different rows of those that are
-    /// committed meanwhile. Then one shard searches, and all change the rows that it has found.
+    /// Without gap locks, shards that search one after another may see different concurrently committed rows.
+    /// In that case one shard searches, and all shards modify the rows that it found.
     fn may_find_other_rows(&self, cx: &RouteContext<'_>) -> bool {
-        let is_alone = cx.session.locked_tables || cx.catalog.shards.len() == 1;
-        self.together.is_some() && cx.session.locks_no_gaps && !is_alone
+        let is_serialized = cx.session.locked_tables || cx.catalog.shards.len() == 1;
+        self.cross_shard.is_some() && cx.session.no_gap_locks && !is_serialized
     }
 
-    /// True if one shard that is enough for it gets its text, and the proxy has nothing to do for it.
+    /// True if, when routed to a single shard, the statement is sent verbatim and needs no work by the proxy.
     pub fn is_sent_unchanged(&self) -> bool {
-        let t = self.traits;
-        self.pin.is_none() && !(t.of_session() || t.runs_statements || t.loads || t.may_show_sizes)
+        let t = self.flags;
+        self.pin.is_none() && !(t.uses_session_values() || t.runs_statements || t.loads || t.may_show_sizes)
     }
 
-    /// The sharded tables whose sizes it may show from information_schema.
+    /// The sharded tables whose sizes the statement may read from information_schema.
     pub fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
         match &self.target {
-            Target::Schema(need) if self.access == Access::Read && self.traits.may_show_sizes => {
-                need.sized(catalog, args)
+            Target::Schema(need) if self.access == Access::Read && self.flags.may_show_sizes => {
+                need.tables_with_sizes(catalog, args)
             }
             _ => Vec::new(),
         }
     }
 
-    /// Shards send less than their rows.
-    fn reduced(&self, cx: &RouteContext<'_>, shards: &[ShardId]) -> Option<Operator> {
-        let together = self.together.as_ref()?;
-        let merge = together.merge.as_ref().and_then(|m| m.route(cx, shards));
-        let partial = || together.partial.as_ref()?.route(cx, shards);
-        // Each shard would lock LIMIT rows, which other sessions would skip.
+    /// Tries the strategies in which shards sort, limit or aggregate before sending their rows.
+    fn pushdown_operator(&self, cx: &RouteContext<'_>, shards: &[ShardId]) -> Option<Operator> {
+        let cross_shard = self.cross_shard.as_ref()?;
+        let merge = cross_shard.merge.as_ref().and_then(|m| m.route(cx, shards));
+        let partial = || cross_shard.partial.as_ref()?.route(cx, shards);
+        // Each shard would lock LIMIT rows, which other sessions would then skip.
         if merge.as_ref().is_some_and(|m| m.first_locked.is_none())
-            && let Some(route) = together.gather.as_ref().ok().and_then(|g| g.claiming(cx))
+            && let Some(route) = cross_shard.gather.as_ref().ok().and_then(|g| g.skip_locked_route(cx))
         {
             return Some(Operator::Gather(Box::new(route)));
         }
@@ -369,96 +371,96 @@ impl Forward {
         }
     }
 
-    fn resolved_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
-        let resolve = self.together.as_ref().and_then(|t| t.resolve.as_ref());
+    fn with_scalar_subqueries(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
+        let resolve = self.cross_shard.as_ref().and_then(|t| t.resolve.as_ref());
         match resolve.and_then(|r| r.route(cx)) {
             Some(route) => Operator::Resolve(Box::new((route, otherwise))),
             None => otherwise,
         }
     }
 
-    /// How to run what turned out not to be merged after all: on copies, or why not.
-    pub fn route_together(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+    /// The fallback for a statement whose results turned out not to be mergeable: a gather, or its refusal.
+    pub fn route_by_gather(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         let obstacle = match &self.target {
             Target::Keyed { obstacle, .. } => obstacle.clone(),
             _ => None,
         };
-        self.together(cx, &[], obstacle)
+        self.gather_operator(cx, &[], obstacle)
     }
 
-    /// Rows of several shards are needed together.
-    fn together(
+    /// Builds the gather or staged write operator, or the refusal.
+    fn gather_operator(
         &self,
         cx: &RouteContext<'_>,
         shards: &[ShardId],
         obstacle: Option<Obstacle>,
     ) -> Result<Operator, Refusal> {
-        let staged = self.together.as_ref().and_then(|t| t.staged.as_ref());
-        match self.together.as_ref().map(|t| &t.gather) {
+        let staged = self.cross_shard.as_ref().and_then(|t| t.staged.as_ref());
+        match self.cross_shard.as_ref().map(|t| &t.gather) {
             Some(Ok(_)) if cx.session.cursor && staged.is_none() => Err(ReadError::Cursor.into()),
             Some(Ok(gather)) => {
-                let mut copies = gather.route(cx)?;
+                let mut gather = gather.route(cx)?;
                 if let Some((upsert, table)) =
                     staged.and_then(|s| s.upsert.as_ref().zip(s.targets.first()))
                 {
-                    upsert.narrow(&mut copies, table, &cx.args);
+                    upsert.narrow(&mut gather, table, &cx.args);
                 }
                 Ok(match staged.cloned() {
-                    Some(staged) => Operator::Stage(Box::new(StageRoute { copies, staged })),
-                    None => Operator::Gather(Box::new(copies)),
+                    Some(staged) => Operator::Stage(Box::new(StageRoute { gather, staged })),
+                    None => Operator::Gather(Box::new(gather)),
                 })
             }
             Some(Err(refusal)) => Err(refusal.clone()),
-            None => Err(self.needs_several(cx.catalog, shards, obstacle)),
+            None => Err(self.cross_shard_refusal(cx.catalog, shards, obstacle)),
         }
     }
 
-    /// A shard that knows the statement's columns, whatever its values will be.
+    /// A shard that can describe the statement's columns, regardless of its parameter values.
     pub fn shard_to_prepare_on(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
         match (self.route(cx).map(Operator::unresolved), &self.target) {
             (Ok(Operator::One(s)), _) => Some(s),
             (Ok(Operator::Scatter(list) | Operator::Write(list)), _) => list.first().copied(),
-            (Ok(Operator::LockEverywhere(list)), _) => list.first().copied(),
+            (Ok(Operator::LockAllShards(list)), _) => list.first().copied(),
             (Ok(Operator::LockByKeys(route)), _) => route.shards.first().copied(),
-            (Ok(Operator::Gather(route)), _) => Some(route.scratch),
+            (Ok(Operator::Gather(route)), _) => Some(route.gather_shard),
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
             (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
-            (Ok(Operator::Partial(route)), _) => Some(route.scratch),
+            (Ok(Operator::Partial(route)), _) => Some(route.gather_shard),
             (
                 Ok(
                     Operator::Any
                     | Operator::Replicate(_)
                     | Operator::Resolve(_)
-                    | Operator::Find(_),
+                    | Operator::Lookup(_),
                 ),
                 _,
             ) => None,
-            // Without values every key may be meant: any shard of the table knows its columns.
-            (Err(_), Target::Keyed { tables, home, .. }) => home.or_else(|| {
+            // Without values any key is possible; every shard of the table knows its columns.
+            (Err(_), Target::Keyed { tables, unsharded_on, .. }) => unsharded_on.or_else(|| {
                 let s = tables.first()?.table.sharding()?;
                 s.shards().first().copied()
             }),
             (Err(_), _) => {
-                let gather = self.together.as_ref()?.gather.as_ref().ok();
-                gather.filter(|g| g.skips_to_limit)?.scratch(cx)
+                let gather = self.cross_shard.as_ref()?.gather.as_ref().ok();
+                gather.filter(|g| g.skips_to_limit)?.gather_shard(cx)
             }
         }
     }
 
-    fn on_several(&self, shards: Shards, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
-        let (traits, session) = (self.traits, cx.session);
-        if traits.sets_last_insert_id {
+    fn scatter_operator(&self, shards: Shards, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        let (flags, session) = (self.flags, cx.session);
+        if flags.sets_last_insert_id {
             return Err(ReadError::LastInsertId.into());
         }
         if self.access == Access::Write {
-            check_write(self.traits, session)?;
+            check_write(self.flags, session)?;
             return Ok(Operator::Write(shards));
         }
         if session.cursor {
             return Err(ReadError::Cursor.into());
         }
         if let Some(limit) = session.select_limit {
-            if traits.of_session() {
+            if flags.uses_session_values() {
                 return Err(ReadError::SessionFunction.into());
             }
             let route = Merge::first_rows(cx, shards, limit);
@@ -467,13 +469,13 @@ impl Forward {
         Ok(Operator::Scatter(shards))
     }
 
-    fn needs_several(
+    fn cross_shard_refusal(
         &self,
         catalog: &Catalog,
         shards: &[ShardId],
         obstacle: Option<Obstacle>,
     ) -> Refusal {
-        let key = |t: &Keyed| {
+        let key = |t: &KeyedTable| {
             let key = &t.table.sharding()?.key;
             let columns: NameList = key.iter().map(|k| &k.name).collect();
             Some(format!("{}({columns})", t.table.name))
@@ -482,22 +484,22 @@ impl Forward {
             Target::Keyed { tables, .. } => tables.iter().filter_map(key).collect(),
             _ => NameList::default(),
         };
-        ReadError::NeedsSeveral {
+        ReadError::NeedsMultipleShards {
             shards: shards.iter().map(|s| catalog.shard_name(*s)).collect(),
-            obstacle: obstacle.unwrap_or(Obstacle::SingleTable),
+            obstacle: obstacle.unwrap_or(Obstacle::UnshardedTable),
             keys,
         }
         .into()
     }
 }
 
-/// Refusals of every write on several shards.
-pub(super) fn check_write(traits: Traits, session: SessionFacts) -> Result<(), Refusal> {
-    if traits.writes_user_variables {
+/// The checks that apply to every cross-shard write.
+pub(super) fn check_write(flags: StatementFlags, session: SessionFacts) -> Result<(), Refusal> {
+    if flags.writes_user_variables {
         return Err(WriteError::UserVariables.into());
     }
-    if session.locked_in_part {
-        // As a server says of any table that LOCK TABLES did not name.
+    if session.partially_locked {
+        // The error that a server returns for any table that LOCK TABLES did not name.
         return Err(WriteError::NotLocked.into());
     }
     Ok(())

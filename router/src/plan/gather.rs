@@ -1,4 +1,5 @@
-//! Statements that only one server can answer as a whole: which tables are copied there, and what of them.
+//! Plans gathers, the general strategy for cross-shard statements: the rows that a statement may need are
+//! fetched into temporary tables on one shard (the gather shard), and the statement runs there.
 
 pub mod as_bytes;
 pub mod estimate;
@@ -18,8 +19,8 @@ pub mod searches;
 mod used;
 mod view_values;
 
-pub use route::{Copied, GatherRoute};
-pub(super) use view_values::Selected;
+pub use route::{GatherTableRoute, GatherRoute};
+pub(in crate::plan) use view_values::ResultUse;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -27,130 +28,131 @@ use crate::analyze::block::Block;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
-use crate::names::named;
+use crate::names::referenced_tables;
 use crate::plan::ddl::steps::shards_of;
 use crate::plan::lock_clause::TableLock;
-use crate::plan::{Keyed, PlanContext, Read};
+use crate::plan::{KeyedTable, PlanContext, Planner};
 use crate::stored_function::StoredCalls;
-use crate::traits::{Traits, is_word};
-use crate::views::{self, Needed};
-use as_bytes::AsBytes;
+use crate::traits::{StatementFlags, is_word};
+use crate::views::{self, ViewDependency};
+use as_bytes::TransferEncoding;
 use catalog::{Placement, ShardId, Sharding, Table, TableName};
 use errors::ReadError;
-use fetch::Uses;
-use leading::Leading;
-use opened_once::opened_once;
-use searches::Searches;
+use fetch::TableUses;
+use leading::LeadingPlan;
+use opened_once::avoid_reopen;
+use searches::FullTextPredicates;
 use sql::ident::name_of;
 use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 use std::sync::Arc;
 use used::UsedNames;
 
-/// Overrides sql_select_limit.
+/// A LIMIT clause that overrides `sql_select_limit`.
 pub(crate) const NO_LIMIT: &str = "LIMIT 18446744073709551615";
 
-/// What is copied for a statement.
+/// A gather plan: the tables, columns and rows to fetch for a statement.
 #[derive(Debug, Clone)]
 pub struct Gather {
-    /// Every table that the statement may use.
+    /// The tables that the statement may use.
     pub tables: Vec<GatherTable>,
-    /// Why a cheaper way does not do.
+    /// The reason why no cheaper strategy applies; shown in EXPLAIN SHARD and in errors.
     pub why: String,
-    /// The shard that it must run on, if not any will do.
+    /// The required gather shard; `None` if any shard will do.
     pub place: Option<ShardId>,
-    /// Its full-text searches.
-    pub searches: Searches,
-    /// The table by whose rows a join with LIMIT is sorted.
-    pub(super) leading: Option<Leading>,
-    /// A SELECT has both LIMIT and SKIP LOCKED: other sessions would skip all further rows that are copied.
+    /// The statement's full-text predicates.
+    pub searches: FullTextPredicates,
+    /// The leading table of a join with LIMIT, which determines the sort order.
+    pub(in crate::plan) leading: Option<LeadingPlan>,
+    /// A SELECT has both LIMIT and SKIP LOCKED: other sessions would skip any excess rows that are fetched.
     pub(super) skips_to_limit: bool,
-    /// It draws values from sequences, which are on the shard of `place`.
-    draws: bool,
+    /// The statement uses sequences, which are on the shard in `place`.
+    uses_sequences: bool,
 }
 
-/// A table to be copied.
+/// A table to be gathered into a temporary table.
 #[derive(Debug, Clone)]
 pub struct GatherTable {
-    /// Its name.
+    /// The table's name.
     pub name: TableName,
-    /// Columns that the statement can mean; `None` for all.
+    /// The columns that the statement may reference; `None` for all.
     columns: Option<UsedNames>,
-    /// How its columns are read.
-    pub as_bytes: AsBytes,
-    rows: Rows,
-    /// Which rows the statement may need; `None` for all.
-    uses: Option<Uses>,
-    /// The statement's locking clause, if it is for this table.
+    /// How the columns are encoded for the transfer.
+    pub encoding: TransferEncoding,
+    rows: RowLocation,
+    /// The rows that each reference to the table needs; `None` for all rows.
+    uses: Option<TableUses>,
+    /// The statement's locking clause, if it applies to this table.
     lock: Option<TableLock>,
-    /// Its rows get exclusive locks, by that clause or for a change.
+    /// The rows are locked exclusively, by that clause or because they are modified.
     is_exclusive: bool,
-    /// The PARTITION clauses of its uses, which are all the same.
+    /// The PARTITION clauses of the references to the table, which are all identical.
     partitions: Vec<TokenRange>,
-    /// It is a view: its definition tells no columns.
+    /// The table is a view, so its definition does not list the columns.
     pub is_view: bool,
-    /// It is a view whose rows are locked on the shards, which takes one that they merge into the SELECT.
+    /// The table is a view whose rows are locked on the shards, which requires the MERGE algorithm.
     pub must_be_merged: bool,
-    /// The defaults of its columns are seen: by DEFAULT(column), or in a table that is made from it.
+    /// Column defaults are observable: through `DEFAULT(column)`, or in a table created from this one.
     pub shows_defaults: bool,
-    /// Its rows are read with shared locks, though the statement has no such clause.
+    /// The rows are read with shared locks although the statement has no locking clause.
     is_shared: bool,
-    /// Shards compute columns while they are read, which the session's settings may change.
+    /// Shards compute columns at read time, so their values may depend on session settings.
     pub has_computed_columns: bool,
-    /// The statement reads its rows once, from first to last, and shows nothing of its keys.
-    pub needs_no_key: bool,
+    /// The temporary table needs no indexes: the statement scans it once and exposes no key metadata.
+    pub needs_no_index: bool,
 }
 
-/// Where the rows are.
+/// The location of a table's rows.
 #[derive(Debug, Clone)]
-enum Rows {
-    /// On this shard.
+enum RowLocation {
+    /// On the given shard.
     Fixed(ShardId),
-    /// The same on every shard.
+    /// Identical on every shard.
     Anywhere,
-    /// By what the conditions say of its sharding key.
-    Keyed(Keyed),
-    /// Computed from the copies before it by this query: those of a view, which this shard defines.
+    /// On the shards selected by the conditions on the sharding key.
+    Keyed(KeyedTable),
+    /// A view, materialized by this query from the preceding temporary tables. The shard has its definition.
     Computed(String, ShardId),
 }
 
 impl GatherTable {
-    /// True if the statement may use a column.
-    pub fn keeps(&self, column: &str) -> bool {
+    /// True if the statement may reference `column`, so that it must be fetched.
+    pub fn needs_column(&self, column: &str) -> bool {
         let columns = self.columns.as_ref();
         columns.is_none_or(|c| c.named.contains(&column.to_lowercase()))
     }
 
-    /// True if a key with the column may be of use, or be seen.
-    pub fn shows(&self, column: &str) -> bool {
+    /// True if an index on `column` may be used for lookups or appear in the result metadata.
+    pub fn needs_index_on(&self, column: &str) -> bool {
         let columns = self.columns.as_ref();
         columns.is_none_or(|c| c.shown.contains(&column.to_lowercase()))
     }
 
-    /// Whole rows are copied.
-    pub(super) fn keep_all(&mut self) {
+    /// Makes the gather fetch all columns.
+    pub(super) fn fetch_all_columns(&mut self) {
         self.columns = None;
     }
 
-    /// The query that computes its rows from the copies before it, for a view that no shard can answer.
+    /// For a view that no shard can evaluate alone: the query that materializes it from the preceding
+    /// temporary tables.
     pub fn computed(&self) -> Option<&str> {
         match &self.rows {
-            Rows::Computed(query, _) => Some(query),
+            RowLocation::Computed(query, _) => Some(query),
             _ => None,
         }
     }
 
     fn sharding(&self) -> Option<&Sharding> {
         match &self.rows {
-            Rows::Keyed(keyed) => keyed.table.sharding(),
+            RowLocation::Keyed(keyed) => keyed.table.sharding(),
             _ => None,
         }
     }
 
-    /// What is copied of each row, for people.
+    /// Describes the fetched columns for EXPLAIN SHARD.
     pub(crate) fn columns_text(&self) -> &'static str {
         match self.columns {
-            Some(_) => "the columns that the statement names",
-            None => "whole rows",
+            Some(_) => "referenced columns",
+            None => "all columns",
         }
     }
 }
@@ -164,18 +166,18 @@ impl PartialEq for GatherTable {
 impl Eq for GatherTable {}
 
 impl Gather {
-    /// What is left to copy if some instances read no copies; `None` if that is no less.
-    pub(super) fn without(&self, a: &Analysis<'_>, gone: &[TableInstanceId]) -> Option<Self> {
+    /// The gather that remains if the instances in `removed` need no rows; `None` if it cannot be reduced.
+    pub(super) fn without(&self, a: &Analysis<'_>, removed: &[TableInstanceId]) -> Option<Self> {
         if self.selects_partitions() {
             return None;
         }
         let mut tables = Vec::new();
         for mut table in self.tables.iter().cloned() {
-            let left = table.uses.as_mut()?.remove(a, gone);
+            let left = table.uses.as_mut()?.remove(a, removed);
             if let [only] = left[..]
-                && let Some(keyed) = Keyed::of(a, only)
+                && let Some(keyed) = KeyedTable::of(a, only)
             {
-                table.rows = Rows::Keyed(keyed);
+                table.rows = RowLocation::Keyed(keyed);
             }
             tables.extend(Some(table).filter(|_| !left.is_empty()));
         }
@@ -186,13 +188,14 @@ impl Gather {
         })
     }
 
-    /// The statement runs on the shard of its sequences, and once: no first rows are tried.
-    pub(super) fn draw_on(&mut self, shard: ShardId) {
-        (self.place, self.draws, self.leading) = (Some(shard), true, None);
+    /// Runs the statement on the shard that has its sequences, and only once: no attempt on a prefix of the
+    /// leading table is made.
+    pub(super) fn run_on_sequence_shard(&mut self, shard: ShardId) {
+        (self.place, self.uses_sequences, self.leading) = (Some(shard), true, None);
     }
 
-    /// All rows are read with shared locks.
-    pub(super) fn share_all(&mut self) {
+    /// Reads all rows with shared locks.
+    pub(super) fn lock_all_shared(&mut self) {
         self.tables.iter_mut().for_each(|t| t.is_shared = true);
     }
 
@@ -201,97 +204,98 @@ impl Gather {
     }
 }
 
-/// What would be copied for a query that is a part of another statement.
-pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gather, Refusal> {
+/// Plans the gather for a query that fills a new table, as in CREATE TABLE ... SELECT.
+pub fn gather_for_new_table(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gather, Refusal> {
     let tokens = &lexed.tokens[..];
-    let names = named(ctx.catalog, ctx.database, text, tokens);
-    let read = Read {
+    let names = referenced_tables(ctx.catalog, ctx.database, text, tokens);
+    let planner = Planner {
         ctx,
         text,
         tokens,
-        traits: Traits::of(text, tokens),
+        flags: StatementFlags::of(text, tokens),
         names: &names,
     };
-    let why = "its rows go to a new table".to_string();
-    read.check_view_values(None, Selected::Shown, &why)?;
-    let mut gather = read.copies(Vec::new(), None, why)?;
-    // A new table gets no defaults through a view that servers merge into its query.
+    let why = "its result is stored in a new table".to_string();
+    planner.check_view_values(None, ResultUse::Shown, &why)?;
+    let mut gather = planner.plan_gather(Vec::new(), None, why)?;
+    // A new table inherits no defaults through a view that the server merges into the query.
     for view in names
         .tables
         .iter()
         .filter(|t| views::is_materialized(ctx, t))
     {
-        let copies = gather.tables.iter_mut().filter(|t| t.name == view.name);
-        copies.for_each(|t| t.shows_defaults = true);
+        let tables = gather.tables.iter_mut().filter(|t| t.name == view.name);
+        tables.for_each(|t| t.shows_defaults = true);
     }
     Ok(gather)
 }
 
-/// What is copied for an INSERT into a temporary table whose rows begin at token `from`; with shared locks if
-/// it `shares`.
-pub fn stored_gather_of(
+/// Plans the gather for an INSERT into a session's temporary table. The row source starts at token `from`,
+/// and is read with shared locks if `with_shared_locks` is set.
+pub fn gather_for_temporary_insert(
     ctx: PlanContext<'_>,
     (text, tokens): (&[u8], &[Token]),
     from: usize,
-    shares: bool,
+    with_shared_locks: bool,
 ) -> Result<Gather, Refusal> {
     let query = tokens.get(from..).unwrap_or_default();
-    let names = named(ctx.catalog, ctx.database, text, query);
-    let read = Read {
+    let names = referenced_tables(ctx.catalog, ctx.database, text, query);
+    let planner = Planner {
         ctx,
         text,
         tokens: query,
-        traits: Traits::of(text, query),
+        flags: StatementFlags::of(text, query),
         names: &names,
     };
-    let why = "its rows go to a temporary table".to_string();
-    read.check_view_values(None, Selected::Stored, &why)?;
-    if !shares {
-        return read.copies(Vec::new(), None, why);
+    let why = "its result is stored in a temporary table".to_string();
+    planner.check_view_values(None, ResultUse::Stored, &why)?;
+    if !with_shared_locks {
+        return planner.plan_gather(Vec::new(), None, why);
     }
-    // Without its conditions whole tables would be locked.
+    // Without the conditions, entire tables would be locked.
     let parsed = sql::parse::parse(text, tokens, ctx.mode).ok();
     let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, tokens, p));
     let analysis = analysis.as_ref().filter(|a| a.is_understood);
     let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
-    let mut gather = read.copies(keyed, analysis, why)?;
-    gather.share_all();
+    let mut gather = planner.plan_gather(keyed, analysis, why)?;
+    gather.lock_all_shared();
     Ok(gather)
 }
 
-/// Refuses a query with a locking clause that fills a temporary table.
+/// Refuses a locking read that fills a temporary table.
 pub fn check_unlocked(text: &[u8], lexed: &Lexed) -> Result<(), Refusal> {
-    if !Traits::of(text, &lexed.tokens).locking {
+    if !StatementFlags::of(text, &lexed.tokens).locking {
         return Ok(());
     }
-    let why = "its rows go to a temporary table".to_string();
+    let why = "its result is stored in a temporary table".to_string();
     let block = "it locks rows".to_string();
     Err(ReadError::CannotGather { why, block }.into())
 }
 
-impl Read<'_> {
-    /// What would have to be copied for this statement, or why that does not help either.
+impl Planner<'_> {
+    /// Plans the gather for a query, or explains why it cannot be gathered. `why` says why a gather is
+    /// needed.
     pub(super) fn gather(
         self,
-        keyed: Vec<Keyed>,
+        keyed: Vec<KeyedTable>,
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        self.check_view_values(analysis, Selected::Shown, &why)?;
-        self.check_opened_once(None, &why)?;
-        // What it assigns is taken over from the connection that it runs on.
-        let traits = Traits {
+        self.check_view_values(analysis, ResultUse::Shown, &why)?;
+        self.check_reopen(None, &why)?;
+        // Assigned user variables are read back from the connection that runs the statement.
+        let flags = StatementFlags {
             writes_user_variables: false,
-            ..self.traits
+            ..self.flags
         };
-        let mut gather = Read { traits, ..self }.copies(keyed, analysis, why)?;
-        if traits.locking
-            && let Err(block) = self.lock_copied(&mut gather, analysis)
+        let mut gather = Planner { flags, ..self }.plan_gather(keyed, analysis, why)?;
+        if flags.locking
+            && let Err(block) = self.assign_locks(&mut gather, analysis)
         {
             let (why, block) = (gather.why, block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        if let Some(a) = analysis.filter(|_| !traits.locking && !self.traits.writes_user_variables)
+        if let Some(a) = analysis.filter(|_| !flags.locking && !self.flags.writes_user_variables)
         {
             let is_plain =
                 |t: &&mut GatherTable| !t.has_computed_columns && t.partitions.is_empty();
@@ -299,47 +303,47 @@ impl Read<'_> {
                 table
                     .uses
                     .iter_mut()
-                    .for_each(|uses| uses.leave_repeats(a, &table.name));
+                    .for_each(|uses| uses.push_distinct(a, &table.name));
             }
         }
         if let ([table], Some(a)) = (&mut gather.tables[..], analysis) {
-            table.needs_no_key = self.is_window_over_one_table(a);
+            table.needs_no_index = self.is_window_over_one_table(a);
         }
         Ok(gather)
     }
 
-    /// A server puts the rows of a window into a table of its own, whose columns have no keys.
+    /// A server buffers the rows of a window in an internal table, whose columns have no key flags.
     fn is_window_over_one_table(self, a: &Analysis<'_>) -> bool {
         let words = ["INDEX", "KEY", "_rowid"];
         let mut names = self.tokens.iter().filter_map(|t| name_of(self.text, *t));
         let names_key = names.any(|name| words.iter().any(|w| name.eq_ignore_ascii_case(w)));
         let has_window = |b: &Block<'_>| {
-            let mut pieces = b.pieces().into_iter();
-            b.instances.len() == 1 && b.around.is_none() && pieces.any(|p| a.class(p).has_window)
+            let mut expressions = b.expressions().into_iter();
+            b.instances.len() == 1 && b.outer_block.is_none() && expressions.any(|p| a.properties(p).has_window)
         };
         let tables: Vec<_> = a.instances.iter().filter(|i| i.table().is_some()).collect();
-        a.is_read_exactly()
+        a.is_exactly_analyzed()
             && !names_key
             && matches!(tables[..], [one] if has_window(&a.blocks[one.block]))
     }
 
-    /// The same for a statement that may lock the rows that are copied.
-    pub(super) fn copies(
+    /// The part of gather planning that queries and writes share. The caller adds the locks.
+    pub(super) fn plan_gather(
         self,
-        keyed: Vec<Keyed>,
+        keyed: Vec<KeyedTable>,
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        let (traits, names) = (self.traits, self.names);
+        let (flags, names) = (self.flags, self.names);
         let searches = match self
-            .needs_real_tables()
+            .gather_obstacle()
             .map_or_else(|| self.searches(analysis), Err)
         {
             Ok(searches) => searches,
             Err(block) => return Err(ReadError::CannotGather { why, block }.into()),
         };
         let columns = self.used_names();
-        // UPDATE IGNORE leaves a row as it is if another is in its way, which must be there for that.
+        // UPDATE IGNORE skips a row that conflicts with another, so that other row must be fetched too.
         let has = |word| {
             self.tokens
                 .iter()
@@ -348,22 +352,22 @@ impl Read<'_> {
                 .any(|t| is_word(self.text, *t, word))
         };
         let ignores = has(b"UPDATE") && has(b"IGNORE");
-        // A stored function may be an aggregate, which looks at rows without partners too.
-        let may_combine = traits.stored_calls == StoredCalls::OnCopies;
+        // A stored function may be an aggregate, which also sees rows without a join match.
+        let may_combine = flags.stored_calls == StoredCalls::GatherOnly;
         let links = analysis
             .filter(|_| !ignores && !may_combine)
-            .map(Analysis::links)
+            .map(Analysis::semi_joins)
             .unwrap_or_default();
-        let beyond_limit = traits.calc_found_rows || ignores;
+        let beyond_limit = flags.calc_found_rows || ignores;
         let mut tables: Vec<GatherTable> = Vec::new();
         for t in &names.tables {
             if !self.is_computed(t) {
-                let uses = analysis.and_then(|a| Uses::of(a, &links, t, beyond_limit));
-                put(&mut tables, self.copy(t, &keyed, uses, columns.clone()));
+                let uses = analysis.and_then(|a| TableUses::of(a, &links, t, beyond_limit));
+                add_table(&mut tables, self.plan_table(t, &keyed, uses, columns.clone()));
             }
         }
         for t in &names.tables {
-            self.compute(t, &mut tables);
+            self.add_view(t, &mut tables);
         }
         let mut gather = Gather {
             tables,
@@ -372,7 +376,7 @@ impl Read<'_> {
             searches,
             leading: None,
             skips_to_limit: false,
-            draws: false,
+            uses_sequences: false,
         };
         let understood = analysis.filter(|a| a.is_understood);
         if let Err(block) = self.select_partitions(&mut gather, understood) {
@@ -385,26 +389,27 @@ impl Read<'_> {
         Ok(gather)
     }
 
-    /// What of the statement would read past the copies, or leave something behind where they are.
-    fn needs_real_tables(self) -> Option<String> {
-        let traits = self.traits;
-        let block = if traits.writes_user_variables {
+    /// The reason, if any, why the statement would bypass the temporary tables or have side effects on the
+    /// gather shard.
+    fn gather_obstacle(self) -> Option<String> {
+        let flags = self.flags;
+        let block = if flags.writes_user_variables {
             "it assigns user variables"
-        } else if traits.named_locks {
-            "it asks for a named lock"
-        } else if traits.sequences {
-            "it uses a sequence, of which every shard may have its own"
-        } else if traits.into_file {
+        } else if flags.named_locks {
+            "it acquires a named lock"
+        } else if flags.sequences {
+            "it uses a sequence, which may differ between shards"
+        } else if flags.into_file {
             "it writes a file"
         } else if self.names.information_schema || self.names_system_schema() {
-            "it also asks the server's own schemas"
+            "it also reads a system schema"
         } else if crate::stored_code::views_call(self.ctx, self.names) {
             "a view calls a stored function"
-        } else if traits.stored_calls == StoredCalls::Unknown {
+        } else if flags.stored_calls == StoredCalls::Unknown {
             let called = stored_call(self.text, self.tokens, self.ctx.flavor)?;
             return Some(format!(
-                "it calls {called}, and functions that are not built in must be stored on every shard and \
-                 use no table, sequence or value of the session"
+                "it calls {called}, and a function that is not built in must exist on every shard and use \
+                 no table, sequence or session state"
             ));
         } else {
             return None;
@@ -412,8 +417,9 @@ impl Read<'_> {
         Some(block.to_string())
     }
 
-    /// Refuses what a server that opens each copy only once cannot run. `added` is the table of an INSERT.
-    pub(super) fn check_opened_once(
+    /// Refuses a statement that MySQL cannot run because it opens each temporary table only once. `added` is
+    /// the target of an INSERT.
+    pub(super) fn check_reopen(
         self,
         added: Option<&TableName>,
         why: &str,
@@ -422,19 +428,19 @@ impl Read<'_> {
             return Ok(());
         }
         let tables: Vec<TableName> = self.names.tables.iter().map(|t| t.name.clone()).collect();
-        let once = opened_once(self.ctx, (self.text, self.tokens), &tables, added);
+        let once = avoid_reopen(self.ctx, (self.text, self.tokens), &tables, added);
         once.map(drop).map_err(|block| {
             let (why, block) = (why.to_string(), block.to_string());
             ReadError::CannotGather { why, block }.into()
         })
     }
 
-    /// What is copied of a table that the statement names.
-    fn copy(
+    /// Plans the fetch of one referenced table.
+    fn plan_table(
         self,
         t: &Arc<Table>,
-        keyed: &[Keyed],
-        uses: Option<Uses>,
+        keyed: &[KeyedTable],
+        uses: Option<TableUses>,
         columns: Option<UsedNames>,
     ) -> GatherTable {
         let mut generated = t.definition.columns.iter().flat_map(|c| &c.generated);
@@ -447,51 +453,53 @@ impl Read<'_> {
             must_be_merged: t.is_view() && self.locks_through_views(),
             shows_defaults: self.has_call(b"DEFAULT"),
             is_shared: false,
-            needs_no_key: false,
-            as_bytes: AsBytes::in_any_zone(t),
+            needs_no_index: false,
+            encoding: TransferEncoding::in_session_zone(t),
             partitions: Vec::new(),
             uses,
             lock: None,
             is_exclusive: false,
             rows: match &t.placement {
-                Placement::Single(s) | Placement::View(s) => Rows::Fixed(*s),
-                Placement::Reference => Rows::Anywhere,
+                Placement::Single(s) | Placement::View(s) => RowLocation::Fixed(*s),
+                Placement::Reference => RowLocation::Anywhere,
                 Placement::Sharded(_) => {
                     let mut of_table = keyed.iter().filter(|k| k.table.id == t.id);
-                    // Facts of one use say nothing of the rows that another one needs.
+                    // The conditions on one reference to a table say nothing about the rows that another
+                    // needs.
                     match (of_table.next(), of_table.next()) {
-                        (Some(one), None) => Rows::Keyed(one.clone()),
-                        _ => Rows::Keyed(Keyed::everywhere(t.clone())),
+                        (Some(one), None) => RowLocation::Keyed(one.clone()),
+                        _ => RowLocation::Keyed(KeyedTable::everywhere(t.clone())),
                     }
                 }
             },
         }
     }
 
-    /// Adds what a view needs, and the view behind it, if no shard can answer for it.
-    fn compute(self, view: &Arc<Table>, tables: &mut Vec<GatherTable>) {
+    /// Adds the dependencies of a view and then the view itself, if it must be materialized on the gather
+    /// shard.
+    fn add_view(self, view: &Arc<Table>, tables: &mut Vec<GatherTable>) {
         let catalog = self.ctx.catalog;
         if !self.is_computed(view) {
             return;
         }
         let mut needed = Vec::new();
-        views::needed(catalog, view, &|t| self.is_computed(t), &mut needed);
+        views::dependencies(catalog, view, &|t| self.is_computed(t), &mut needed);
         let columns = Vec::new();
-        needed.push(Needed {
+        needed.push(ViewDependency {
             table: view.clone(),
             columns,
         });
-        for Needed { table, columns } in needed {
-            let mut copied = self.copy(&table, &[], None, Some(UsedNames::of(columns)));
+        for ViewDependency { table, columns } in needed {
+            let mut copied = self.plan_table(&table, &[], None, Some(UsedNames::of(columns)));
             let query = table.definition.view.as_ref();
-            if let (Some(query), Some(home)) = (query, shards_of(catalog, &table).first())
+            if let (Some(query), Some(shard)) = (query, shards_of(catalog, &table).first())
                 && self.is_computed(&table)
             {
-                copied.rows = Rows::Computed(query.clone(), *home);
+                copied.rows = RowLocation::Computed(query.clone(), *shard);
                 copied.must_be_merged = false;
                 copied.columns = None;
             }
-            put(tables, copied);
+            add_table(tables, copied);
         }
     }
 
@@ -503,8 +511,8 @@ impl Read<'_> {
     }
 }
 
-/// Adds a table; one that is there already is copied with what both uses need.
-fn put(tables: &mut Vec<GatherTable>, new: GatherTable) {
+/// Adds a table. If it is already listed, widens the entry to cover both uses.
+fn add_table(tables: &mut Vec<GatherTable>, new: GatherTable) {
     let Some(old) = tables.iter_mut().find(|t| t.name == new.name) else {
         return tables.push(new);
     };
@@ -516,7 +524,7 @@ fn put(tables: &mut Vec<GatherTable>, new: GatherTable) {
         _ => None,
     };
     old.uses = None;
-    if let Rows::Keyed(keyed) = &old.rows {
-        old.rows = Rows::Keyed(Keyed::everywhere(keyed.table.clone()));
+    if let RowLocation::Keyed(keyed) = &old.rows {
+        old.rows = RowLocation::Keyed(KeyedTable::everywhere(keyed.table.clone()));
     }
 }

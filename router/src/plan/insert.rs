@@ -1,4 +1,5 @@
-//! INSERT and REPLACE into sharded and reference tables: which row goes where, which ids are needed.
+//! Plans INSERT and REPLACE into sharded and reference tables: the shard of each row, and the ids to
+//! generate.
 
 mod duplicate;
 mod existing;
@@ -14,9 +15,9 @@ mod subqueries;
 
 use crate::Refusal;
 use crate::analyze::unknown_call::unknown_call;
-use crate::names::Common;
-use crate::plan::{Access, Forward, Plan, Read, Target};
-use crate::traits::Traits;
+use crate::names::CommonPlacement;
+use crate::plan::{Access, QueryPlan, Plan, Planner, Target};
+use crate::traits::StatementFlags;
 use crate::views;
 use catalog::SameName;
 use catalog::{Placement, ShardId, Table, TableName};
@@ -27,153 +28,153 @@ use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
 use sql::lexer::Token;
 use std::sync::Arc;
 
-pub(super) use duplicate::check_on_duplicate;
-pub use existing::{ExistingRows, given_id};
-pub use gives_id::GivenIds;
-pub(super) use gives_id::gives_id;
-pub(super) use of_query::columns_of_query;
+pub(in crate::plan) use duplicate::check_on_duplicate;
+pub use existing::{ExistingRows, explicit_id_refusal};
+pub use gives_id::ExplicitIds;
+pub(in crate::plan) use gives_id::gives_id;
+pub(in crate::plan) use of_query::source_column_rewrites;
 pub use route::{InsertRoute, RowId, RowIds};
 pub use sets_id::sets_id_row_by_row;
-pub use split::{Param, Part, PartSql};
+pub use split::{Param, InsertPart, PartSql};
 
-/// A planned INSERT.
+/// The plan of an INSERT or REPLACE.
 #[derive(Debug, Clone)]
 pub struct InsertPlan {
-    /// The table.
+    /// The target table.
     pub table: Arc<Table>,
-    /// The statement's parts.
+    /// The parsed statement.
     pub insert: Insert,
-    /// What it asks of the connection.
-    pub traits: Traits,
-    /// Place of each key column in a row; `None` if the ids fill it.
+    /// The statement's requirements on the connection.
+    pub flags: StatementFlags,
+    /// The position of each sharding key column in a row; `None` if a generated id or a default fills it.
     key: SmallVec<[Option<usize>; 2]>,
-    /// Place of the AUTO_INCREMENT column in a row; `Some(None)` if the statement leaves it out.
+    /// The position of the AUTO_INCREMENT column in a row; `Some(None)` if the statement omits it.
     auto: Option<Option<usize>>,
-    /// Values that each row must have.
+    /// The number of values that each row must have.
     width: usize,
-    nulls: Option<Box<nulls::Nulls>>,
-    /// ON DUPLICATE KEY UPDATE gives a row the id or the sharding key of one whose id may be given.
+    nulls: Option<Box<nulls::NullFallback>>,
+    /// ON DUPLICATE KEY UPDATE copies the id or sharding key from a new row whose id may be explicit.
     assigns_given: bool,
 }
 
 /// Plans an INSERT or REPLACE.
-pub(super) fn plan(read: Read<'_>, insert: &Insert) -> Result<Plan, Refusal> {
-    let ctx = read.ctx;
+pub(super) fn plan(planner: Planner<'_>, insert: &Insert) -> Result<Plan, Refusal> {
+    let ctx = planner.ctx;
     let Some(db) = insert.table.database.as_deref().or(ctx.database) else {
         return Err(Refusal::no_database());
     };
     let Some(table) = ctx.catalog.table(db, &insert.table.name) else {
-        return unknown_table(read, db, insert);
+        return unknown_table(planner, db, insert);
     };
     if let Placement::Single(s) | Placement::View(s) = table.placement {
-        return single(read, s, table, insert);
+        return single(planner, s, table, insert);
     }
-    on_several(read, table, insert)
+    plan_distributed(planner, table, insert)
 }
 
-/// The same for a table with rows on several shards.
-pub(super) fn on_several(
-    read: Read<'_>,
+/// Plans an INSERT or REPLACE into a sharded or reference table.
+pub(super) fn plan_distributed(
+    planner: Planner<'_>,
     table: &Arc<Table>,
     insert: &Insert,
 ) -> Result<Plan, Refusal> {
-    if read.moves_duplicates(insert, table) {
+    if planner.moves_duplicates(insert, table) {
         let why = "ON DUPLICATE KEY UPDATE may move rows to other shards";
-        return read.staged_upsert(insert, table, why);
+        return planner.staged_upsert(insert, table, why);
     }
     let has_query = matches!(insert.source, Rows::Select(_))
-        || reads_rows(read.text, read.tokens) && !subqueries::run_on_any_shard(read, table, insert);
-    let differs = read.traits.non_deterministic && table.sharding().is_none();
-    // What was assigned on the way nobody says with the rows.
-    let assigns = read.traits.sets_last_insert_id || read.traits.writes_user_variables;
-    let is_untold = insert.returning && assigns;
-    // Each shard would count its own rows.
-    let counts_rows = read.ctx.flavor.mariadb && read.has_call(b"ROWNUM");
-    if has_query || differs || is_untold || counts_rows {
-        return read.staged_insert(insert, table);
+        || reads_rows(planner.text, planner.tokens) && !subqueries::run_on_any_shard(planner, table, insert);
+    let differs = planner.flags.non_deterministic && table.sharding().is_none();
+    // A result set does not report the values that the statement assigned.
+    let assigns = planner.flags.sets_last_insert_id || planner.flags.writes_user_variables;
+    let is_unreported = insert.returning && assigns;
+    // Each shard would number its own rows.
+    let counts_rows = planner.ctx.flavor.mariadb && planner.has_call(b"ROWNUM");
+    if has_query || differs || is_unreported || counts_rows {
+        return planner.staged_insert(insert, table);
     }
-    let mut planned = sharded(read, table, insert)?;
-    if (planned.is_computed() || read.draws_elsewhere(insert, table))
-        && let Ok(staged) = read.staged_insert(insert, table)
+    let mut planned = sharded(planner, table, insert)?;
+    if (planned.is_computed() || planner.uses_remote_sequence(insert, table))
+        && let Ok(staged) = planner.staged_insert(insert, table)
     {
         return Ok(staged);
     }
-    planned.check_reads_no_id(read)?;
-    planned.nulls = planned.nulls(read);
+    planned.check_reads_no_id(planner)?;
+    planned.nulls = planned.nulls(planner);
     Ok(Plan::Insert(Box::new(planned)))
 }
 
-/// It may be a temporary table of the session, or a table of the server's own schemas: the database's
-/// shard knows, and says so if there is none. Rows of other tables cannot come along.
-fn unknown_table(read: Read<'_>, db: &str, insert: &Insert) -> Result<Plan, Refusal> {
-    let home = read.ctx.catalog.default_shard(Some(db));
-    match read.names.common() {
-        Common::Nothing | Common::Reference => {}
-        Common::OneShard(s) if Some(s) == home => {}
+/// Plans an INSERT into a table that is not in the catalog. It may be a temporary table or a system table:
+/// the default shard knows, and reports the error if not. Tables on other shards cannot be read.
+fn unknown_table(planner: Planner<'_>, db: &str, insert: &Insert) -> Result<Plan, Refusal> {
+    let default_shard = planner.ctx.catalog.default_shard(Some(db));
+    match planner.names.common_placement() {
+        CommonPlacement::NoTables | CommonPlacement::Reference => {}
+        CommonPlacement::OneShard(s) if Some(s) == default_shard => {}
         _ => return Err(Refusal::no_such_table(db, &insert.table.name)),
     }
-    let shard = home.ok_or_else(crate::plan::no_shards)?;
-    Ok(on_one_shard(read, shard, SmallVec::new()))
+    let shard = default_shard.ok_or_else(crate::plan::no_shards)?;
+    Ok(on_one_shard(planner, shard, SmallVec::new()))
 }
 
 fn single(
-    read: Read<'_>,
+    planner: Planner<'_>,
     shard: ShardId,
     table: &Arc<Table>,
     insert: &Insert,
 ) -> Result<Plan, Refusal> {
-    if read.draws_elsewhere(insert, table)
-        && let Ok(staged) = read.staged_insert(insert, table)
+    if planner.uses_remote_sequence(insert, table)
+        && let Ok(staged) = planner.staged_insert(insert, table)
     {
         return Ok(staged);
     }
-    for other in &read.names.tables {
+    for other in &planner.names.tables {
         match other.placement {
-            // Each shard would see its own part of such a view.
-            _ if views::is_of_several(read.ctx.catalog, other) => {
-                return read.staged_insert(insert, table);
+            // Each shard would see only its own part of such a view.
+            _ if views::needs_gather(planner.ctx.catalog, other) => {
+                return planner.staged_insert(insert, table);
             }
             Placement::Single(s) | Placement::View(s) if s == shard => {}
-            Placement::Reference if read.locked_reference(None).is_none() => {}
+            Placement::Reference if planner.locked_reference(None).is_none() => {}
             _ => {
-                return read.staged_insert(insert, table);
+                return planner.staged_insert(insert, table);
             }
         }
     }
-    let tables = read.names.tables.iter().map(|t| t.name.clone()).collect();
-    Ok(on_one_shard(read, shard, tables))
+    let tables = planner.names.tables.iter().map(|t| t.name.clone()).collect();
+    Ok(on_one_shard(planner, shard, tables))
 }
 
-fn on_one_shard(read: Read<'_>, shard: ShardId, tables: SmallVec<[TableName; 2]>) -> Plan {
-    Plan::Forward(Forward {
+fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableName; 2]>) -> Plan {
+    Plan::Query(QueryPlan {
         access: Access::Write,
         target: Target::Fixed(shard),
-        traits: read.traits,
+        flags: planner.flags,
         tables,
         pin: None,
-        named_rows: None,
-        together: None,
+        lookup: None,
+        cross_shard: None,
     })
 }
 
-/// True for a subquery that reads a table, be it the one that is filled: each shard would read its own part.
+/// True if a subquery reads a table, even the target: each shard would read only its own rows.
 fn reads_rows(text: &[u8], tokens: &[Token]) -> bool {
     let has = |w: &[u8]| tokens.iter().any(|t| crate::traits::is_word(text, *t, w));
     has(b"SELECT") && has(b"FROM") || has(b"TABLE")
 }
 
-/// A function in the rows, or behind them, that each shard may answer in its own way.
-fn unknown_in_rows(read: Read<'_>, insert: &Insert) -> Option<String> {
-    let is = |t: &Token, w: &[u8]| crate::traits::is_word(read.text, *t, w);
+/// The name of a function, in or after the rows, that may return a different value on each shard.
+fn unknown_in_rows(planner: Planner<'_>, insert: &Insert) -> Option<String> {
+    let is = |t: &Token, w: &[u8]| crate::traits::is_word(planner.text, *t, w);
     let words: [&[u8]; 3] = [b"VALUES", b"VALUE", b"SET"];
-    let behind = insert.columns_close.map_or(0, |at| at as usize);
-    let tokens = read.tokens.get(behind..)?;
+    let after = insert.columns_close.map_or(0, |at| at as usize);
+    let tokens = planner.tokens.get(after..)?;
     let start = tokens.iter().position(|t| words.iter().any(|w| is(t, w)))?;
-    unknown_call(read.text, &tokens[start..], read.ctx.flavor)
+    unknown_call(planner.text, &tokens[start..], planner.ctx.flavor)
 }
 
-fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<InsertPlan, Refusal> {
-    let traits = read.traits;
+fn sharded(planner: Planner<'_>, table: &Arc<Table>, insert: &Insert) -> Result<InsertPlan, Refusal> {
+    let flags = planner.flags;
     let listed = insert.columns.as_ref().filter(|c| !c.is_empty());
     let columns: Vec<&str> = match listed {
         Some(names) => names.iter().map(String::as_str).collect(),
@@ -195,15 +196,15 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
             }
             key.push(at);
         }
-        assigns_given = duplicate::assigns_given(read, table, insert)?;
-    } else if let Some(function) = unknown_in_rows(read, insert) {
+        assigns_given = duplicate::assigns_given(planner, table, insert)?;
+    } else if let Some(function) = unknown_in_rows(planner, insert) {
         return Err(WriteError::ReferenceFunction { function }.into());
     }
     let width = columns.len();
     Ok(InsertPlan {
         table: table.clone(),
         insert: insert.clone(),
-        traits,
+        flags,
         key,
         auto,
         width,
@@ -212,7 +213,7 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
     })
 }
 
-/// True if a row says DEFAULT for the AUTO_INCREMENT column.
+/// True if a row specifies DEFAULT for the AUTO_INCREMENT column.
 pub(super) fn has_default_id(insert: &Insert, table: &Table) -> bool {
     let definition = &table.definition;
     let is_id = |name: &String| definition.column(name).is_some_and(|c| c.auto_increment);
@@ -231,29 +232,30 @@ pub(super) fn has_default_id(insert: &Insert, table: &Table) -> bool {
     }
 }
 
-/// True if a row without a value for the column gets one, be it NULL.
+/// True if `column` has a default, which may be NULL.
 fn has_default(table: &Table, column: &str) -> bool {
     let column = table.definition.column(column);
     column.is_some_and(|c| !c.data_type.is_empty() && (c.nullable || c.default.is_some()))
 }
 
 impl InsertPlan {
-    /// True if the rows follow the table's own order of columns: `INSERT INTO t VALUES (1, 2)`.
+    /// True if the rows follow the table's column order: `INSERT INTO t VALUES (1, 2)`.
     pub(crate) fn lists_no_columns(&self) -> bool {
         self.insert.columns.is_none() && !self.rows().is_empty() && !self.is_empty_row(0)
     }
 
-    /// On one server a value that reads the AUTO_INCREMENT column gets 0; a shard would see the id.
-    fn check_reads_no_id(&self, read: Read<'_>) -> Result<(), Refusal> {
+    /// Refuses values that read the AUTO_INCREMENT column: a single server yields 0, but a shard would see
+    /// the id.
+    fn check_reads_no_id(&self, planner: Planner<'_>) -> Result<(), Refusal> {
         let Some(auto) = &self.table.auto_increment else {
             return Ok(());
         };
         let values = (0..self.row_count()).flat_map(|row| self.values(row));
         let computed = values.filter(|v| v.kind == ValueKind::Expression);
         let tokens = computed.flat_map(|v| v.tokens.clone());
-        let mut names = tokens.filter_map(|at| name_of(read.text, *read.tokens.get(at as usize)?));
+        let mut names = tokens.filter_map(|at| name_of(planner.text, *planner.tokens.get(at as usize)?));
         match names.any(|name| auto.column.is_name(&name)) {
-            true => Err(InsertError::IdRead {
+            true => Err(InsertError::AutoIncrementRead {
                 column: auto.column.clone(),
             }
             .into()),
@@ -261,8 +263,8 @@ impl InsertPlan {
         }
     }
 
-    /// True if only a server can say where a row goes: a value that decides it is an expression, or a
-    /// default that is one.
+    /// True if only a server can determine a row's shard, because a deciding value or default is an
+    /// expression.
     fn is_computed(&self) -> bool {
         let keys = self.key.iter().copied().chain([self.auto.flatten()]);
         let places: SmallVec<[usize; 3]> = keys.flatten().collect();
@@ -272,7 +274,7 @@ impl InsertPlan {
         }) || self.takes_computed_default()
     }
 
-    /// True if a row leaves a column of its sharding key to a default such as UUID() or CURRENT_TIMESTAMP.
+    /// True if a sharding key column takes a default such as `UUID()` or CURRENT_TIMESTAMP in some row.
     fn takes_computed_default(&self) -> bool {
         let key = self.table.sharding().map_or(&[][..], |s| &s.key);
         key.iter().zip(&self.key).any(|(column, at)| {
@@ -287,12 +289,12 @@ impl InsertPlan {
         })
     }
 
-    /// True if its rows go to the shards as they are written, whatever their values.
-    pub(crate) fn needs_no_copies(&self) -> bool {
+    /// True if the rows are sent to the shards as written, whatever their values.
+    pub(crate) fn needs_no_staging(&self) -> bool {
         self.nulls.is_none()
     }
 
-    /// Number of rows.
+    /// The number of rows.
     pub fn row_count(&self) -> usize {
         match &self.insert.source {
             Rows::Values(rows) => rows.len(),
@@ -308,7 +310,7 @@ impl InsertPlan {
         }
     }
 
-    /// Values of a row.
+    /// The values of row `row`.
     pub fn values(&self, row: usize) -> &[Value] {
         match &self.insert.source {
             Rows::Values(rows) => rows.get(row).map_or(&[], |r| &r.values),
@@ -322,7 +324,7 @@ impl InsertPlan {
         self.values(row).is_empty()
     }
 
-    /// The value that stands for the AUTO_INCREMENT column in `row`, if the row has one.
+    /// The value for the AUTO_INCREMENT column in `row`, if the row has one.
     pub(crate) fn auto_value(&self, row: usize) -> Option<&Value> {
         self.values(row).get(self.auto.flatten()?)
     }

@@ -1,23 +1,24 @@
-//! Rows named by their values, for a second statement: the server that reads a row writes the literals, so
-//! they mean to it what the row has.
+//! Identifies rows by their key values for a follow-up statement. The server that reads a row also formats
+//! the literals, so they compare equal to the stored values.
 
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 
-/// Rows that one condition names: servers read the whole table for one with too many ranges.
+/// Maximum rows in one condition. With too many ranges, servers fall back to a full table scan.
 pub const NAMED_ROWS_MAX: u64 = 1_000;
 
-/// Columns of one table whose values can be written as literals.
+/// Columns of one table whose values can be written as exact literals.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyLiterals {
-    /// With the name of their table, in quotes.
+    /// The quoted column names, qualified by the table alias.
     columns: Vec<String>,
-    /// An expression for the literals of a row, with commas between them.
+    /// An SQL expression that yields the comma-separated literals of a row.
     pub(super) expression: String,
 }
 
 impl KeyLiterals {
-    /// `None` if one of the columns has no exact literals: a FLOAT, or a TIMESTAMP in the hour that repeats.
+    /// Returns `None` if a column has no exact literal form: a FLOAT, or a TIMESTAMP, which is ambiguous in
+    /// the repeated daylight saving hour.
     pub(super) fn of(alias: &str, columns: &[&Column]) -> Option<Self> {
         let name = |c: &&Column| format!("{}.{}", quote_name(alias), quote_name(&c.name));
         let names: Vec<_> = columns.iter().map(name).collect();
@@ -32,15 +33,16 @@ impl KeyLiterals {
             })
         });
         let literals = literals.collect::<Option<Vec<_>>>()?.join(", ");
-        // The statement that they stand in may have any character set.
+        // The enclosing statement may be in any character set.
         literals.is_ascii().then(|| Self {
             columns: names,
-            // Bytes, whatever character_set_results is. The planner does not trust the word BINARY.
+            // Yields bytes regardless of character_set_results. The planner does not trust the keyword
+            // BINARY.
             expression: format!("UNHEX(HEX(CONCAT_WS(',', {literals})))"),
         })
     }
 
-    /// Of the primary key.
+    /// The literals of a table's primary key; `None` if it has no usable one.
     pub(super) fn of_primary_key(alias: &str, definition: &TableDefinition) -> Option<Self> {
         let mut keys = definition.unique_keys.iter();
         let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty())?;
@@ -48,8 +50,8 @@ impl KeyLiterals {
         Self::of(alias, &columns.collect::<Option<Vec<_>>>()?)
     }
 
-    /// What a server has written, if it can stand in a statement: no NULL, and no date with zeros, which
-    /// sql_mode may forbid.
+    /// Validates literals returned by a server for use in a statement. Rejects NULL, and dates with zero
+    /// parts, which sql_mode may forbid.
     pub fn checked(written: &[u8]) -> Option<String> {
         let text = std::str::from_utf8(written).ok()?;
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "_ ',.:-".contains(c);
@@ -60,7 +62,8 @@ impl KeyLiterals {
         (text.chars().all(is_plain) && !has_zeros && !is_null).then(|| text.to_string())
     }
 
-    /// The condition for these rows. MariaDB makes a join of a long IN, and may read other rows for it.
+    /// The condition that matches `rows`. It uses OR because MariaDB converts a long IN list to a join, which
+    /// may read other rows.
     pub(super) fn any_of(&self, rows: &[String]) -> String {
         let one = |row: &String| {
             let pairs = self.columns.iter().zip(row.split(','));

@@ -1,26 +1,27 @@
-//! Which shards may hold rows of a table, by what the conditions say of its sharding key.
+//! Shard pruning: which shards may hold rows of a table, given the conditions on its sharding key.
 
-use super::forward::{Keyed, Shards};
+use super::forward::{KeyedTable, Shards};
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstanceId;
-use crate::args::{Args, Source};
+use crate::args::{Args, ValueSource};
 use catalog::text::Repertoire;
-use catalog::{KeyType, KeyValue, ShardId, Use};
+use catalog::{KeyType, KeyValue, ShardId, KeyUsage};
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-impl Keyed {
-    /// What is known of the key of an instance; `None` unless its table is sharded.
+impl KeyedTable {
+    /// The key conditions of a table instance; `None` if the table is not sharded.
     pub(super) fn of(a: &Analysis<'_>, i: TableInstanceId) -> Option<Self> {
         a.instances[i].sharding()?;
         Some(Self {
             table: a.instances[i].table()?.clone(),
-            points: a.facts.points(i, a.key_width(i)),
-            bounds: a.facts.bounds(i),
+            points: a.constraints.points(i, a.key_width(i)),
+            bounds: a.constraints.bounds(i),
         })
     }
 
-    /// The shards that may hold its rows, ascending; if none does, one that finds nothing.
+    /// The shards that may hold matching rows, in ascending order. If there are none, one shard that will
+    /// return no rows.
     pub(super) fn at_least_one(&self, args: &Args<'_>) -> Shards {
         let mut shards = Shards::new();
         self.shards(args, &mut shards);
@@ -36,7 +37,7 @@ impl Keyed {
         shards
     }
 
-    /// A table of which nothing is known.
+    /// A table without conditions on its key.
     pub(super) fn everywhere(table: Arc<catalog::Table>) -> Self {
         Self {
             table,
@@ -50,7 +51,7 @@ impl Keyed {
         sharding.is_some_and(|s| s.shards().contains(&shard))
     }
 
-    /// Adds the shards that may hold rows of this table for these values.
+    /// Appends to `out` the shards that may hold matching rows for these values.
     pub(super) fn shards(&self, args: &Args<'_>, out: &mut SmallVec<[ShardId; 8]>) {
         let Some(sharding) = self.table.sharding() else {
             return;
@@ -64,18 +65,18 @@ impl Keyed {
             && let Some(kind) = sharding.group.compiled().key_type(0)
         {
             let mut is_known = true;
-            let mut value = |s: Option<Source>| {
-                let value = args.key_value(s?, kind, Use::Compare);
+            let mut value = |s: Option<ValueSource>| {
+                let value = args.key_value(s?, kind, KeyUsage::Compare);
                 is_known &= value.as_ref().is_ok_and(|v| sorts_as_on_servers(v, kind));
                 value.ok()
             };
             let (low, high) = (value(low), value(high));
             if !is_known {
-                // In BETWEEN one bound decides how the other compares.
+                // In BETWEEN, the type of one bound affects how the other is compared.
                 out.extend(sharding.shards().iter().copied());
                 return;
             }
-            // Texts and UUIDs have orders of the server's own.
+            // Strings and UUIDs have a server-specific sort order.
             if let (
                 Some(low @ (KeyValue::Number(_) | KeyValue::Time(_))),
                 Some(high @ (KeyValue::Number(_) | KeyValue::Time(_))),
@@ -98,10 +99,11 @@ impl Keyed {
         out.extend(sharding.shards().iter().copied());
     }
 
-    /// `None` if a value cannot be placed exactly; then every shard may hold it.
+    /// Appends the shards of `points`. `None` if a value cannot be routed exactly, so that any shard may hold
+    /// it.
     fn by_points(
         &self,
-        points: &[SmallVec<[Source; 2]>],
+        points: &[SmallVec<[ValueSource; 2]>],
         args: &Args<'_>,
         out: &mut SmallVec<[ShardId; 8]>,
     ) -> Option<()> {
@@ -110,16 +112,17 @@ impl Keyed {
         for point in points {
             let mut key: SmallVec<[KeyValue; 2]> = SmallVec::new();
             for (source, column) in point.iter().zip(&sharding.key) {
-                match args.key_value(*source, &column.kind, Use::Compare) {
+                match args.key_value(*source, &column.kind, KeyUsage::Compare) {
                     Ok(v) => key.push(v),
-                    // The others are looked at all the same: what is asked of a server is asked at once.
+                    // Continue with the other values, so that all those to resolve on a server go in one
+                    // request.
                     Err(_) => is_known = false,
                 }
             }
             if !is_known {
                 continue;
             }
-            // A value that no partition takes is stored nowhere.
+            // A value that no partition accepts is not stored anywhere.
             if let Ok(s) = sharding.shard(&key)
                 && !out.contains(&s)
             {
@@ -133,7 +136,7 @@ impl Keyed {
     }
 }
 
-/// Keys of a `_bin` column are UTF-8 here; a server sorts the bytes of the column's own character set.
+/// Keys of a `_bin` column are UTF-8 here, but a server sorts by the bytes of the column's character set.
 fn sorts_as_on_servers(value: &KeyValue, kind: &KeyType) -> bool {
     match (value, kind) {
         (

@@ -1,7 +1,7 @@
-//! Locking clauses, and the tables that they are for. As on one server, each is for those in the FROM of its
-//! own SELECT, and not for those of subqueries, derived tables or other parts of a UNION.
+//! Parses locking clauses and finds the tables that they apply to. As on a single server, a clause applies to
+//! the FROM of its own SELECT, not to subqueries, derived tables or other branches of a UNION.
 
-use super::Read;
+use super::Planner;
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockId;
 use crate::traits::is_word;
@@ -9,7 +9,7 @@ use sql::ident::name_of;
 use sql::splice::excerpt;
 use sql::{Op, Token, TokenKind, TokenRange};
 
-/// How a clause locks each of its tables.
+/// The lock mode and wait option that a clause applies to each of its tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TableLock {
     /// FOR UPDATE, FOR SHARE or LOCK IN SHARE MODE.
@@ -21,18 +21,18 @@ pub(super) struct TableLock {
 }
 
 impl TableLock {
-    /// The clause for a SELECT of one table.
+    /// The text of the clause for a single-table SELECT.
     pub(super) fn words(self, text: &[u8], tokens: &[Token]) -> Vec<u8> {
         let parts = [self.mode, self.wait].into_iter().filter(|p| !p.is_empty());
         Vec::from_iter(parts.map(|part| excerpt(text, tokens, part))).join(&b' ')
     }
 
-    /// True if it has NOWAIT, WAIT n or SKIP LOCKED.
+    /// True with NOWAIT, WAIT n or SKIP LOCKED.
     pub(super) fn limits_waiting(self) -> bool {
         !self.wait.is_empty()
     }
 
-    /// The same lock, which waits for rows as long as the session does.
+    /// This lock without its wait option, so that the session's lock wait timeout applies.
     pub(super) fn waiting(self) -> Self {
         Self {
             wait: TokenRange::new(self.wait.start, self.wait.start),
@@ -42,23 +42,23 @@ impl TableLock {
     }
 }
 
-/// A clause of the statement.
+/// A locking clause of the statement.
 pub(super) struct LockClause {
     pub lock: TableLock,
-    /// The names behind OF.
+    /// The table names after OF.
     of: Vec<String>,
 }
 
-impl Read<'_> {
-    /// All of them, in their order.
+impl Planner<'_> {
+    /// All locking clauses of the statement, in order.
     pub(super) fn lock_clauses(self) -> Vec<LockClause> {
         let places = 0..self.tokens.len() as u32;
-        let places = places.filter(|_| self.traits.locking);
+        let places = places.filter(|_| self.flags.locking);
         let places = places.skip_while(|at| !self.is_word_at(*at, &["SELECT", "TABLE"]));
         places.filter_map(|at| self.lock_clause_at(at)).collect()
     }
 
-    /// The lock of each table instance; `None` if that is not certain.
+    /// The lock on each table instance; `None` if that cannot be determined.
     pub(super) fn locks_of_instances(self, a: &Analysis<'_>) -> Option<Vec<Option<TableLock>>> {
         let mut locks = vec![None; a.instances.len()];
         for LockClause { lock, of } in self.lock_clauses() {
@@ -96,7 +96,7 @@ impl Read<'_> {
             at += if self.is_op_at(at + 1, Op::Dot) { 3 } else { 1 };
         }
         if self.ctx.flavor.mariadb {
-            // It has no OF: the first shard that is asked reports the error, before rows are locked.
+            // MariaDB has no OF: keep it, so that the first shard reports the error before rows are locked.
             (mode.end, of) = (at, Vec::new());
         }
         let skips = is(at, "SKIP");
@@ -124,8 +124,8 @@ impl Read<'_> {
         token.is_some_and(|t| t.kind == TokenKind::Op(op))
     }
 
-    /// The SELECT that a clause ends, if no other stands in the same parentheses: servers differ in what it
-    /// means behind a UNION.
+    /// The SELECT block that a clause belongs to. `None` if the same parentheses contain a set operation,
+    /// because servers disagree on the meaning of a clause after UNION.
     fn locked_by(self, a: &Analysis<'_>, clause: u32) -> Option<BlockId> {
         let (mut depth, mut select) = (0u32, None);
         for at in (0..clause).rev() {

@@ -1,7 +1,7 @@
-//! FOR UPDATE of reference rows without copies: the statement runs on its shards, a second query there names
-//! the reference rows that it has used, and the other shards lock these by primary key.
+//! FOR UPDATE on reference tables without a gather. The statement runs on its own shards, a second query
+//! there returns the keys of the reference rows that it used, and the other shards lock these by primary key.
 
-use super::Read;
+use super::Planner;
 use super::filter::FilterText;
 use super::forward::Shards;
 use super::gather::NO_LIMIT;
@@ -13,49 +13,51 @@ use catalog::{Placement, SameName, TableName};
 use sql::TokenRange;
 use sql::ident::quote_name;
 
-/// What the plan knows of such a statement.
+/// The plan for locking reference rows by primary key.
 #[derive(Debug, Clone)]
 pub(super) struct KeyLocks {
-    tables: Vec<NamedRows>,
+    tables: Vec<KeyLockTable>,
     from: TokenRange,
-    /// WHERE with its conditions.
+    /// The WHERE clause, including the keyword.
     conditions: Option<TokenRange>,
     lock: TableLock,
 }
 
-/// A use of a table whose rows can be named.
+/// A table reference whose rows can be identified by primary key literals.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedRows {
+pub struct KeyLockTable {
     /// The table.
     pub name: TableName,
-    /// Every shard has its rows.
+    /// True for a reference table, whose rows are on every shard.
     pub is_reference: bool,
     alias: String,
-    /// Its primary key, behind that alias.
+    /// The primary key, qualified by `alias`.
     key: KeyLiterals,
 }
 
-/// The statements for one execution.
+/// The queries that lock reference rows by primary key, for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyLockRoute {
-    /// Where the statement runs.
+    /// The shards that run the statement itself.
     pub shards: Shards,
-    /// Both queries have a column for each, with the literals of its row; empty where it has none.
-    pub tables: Vec<NamedRows>,
-    /// What stands behind their FROM, in the client's character set.
+    /// Both key queries return one column per table, with the row's key literals; empty if the table has no
+    /// row.
+    pub tables: Vec<KeyLockTable>,
+    /// The text after FROM in both key queries, in the client's character set.
     from: FilterText,
     lock: Vec<u8>,
 }
 
-impl Read<'_> {
-    /// For one SELECT that locks all its tables alike, and whose FROM and WHERE can be run once more.
+impl Planner<'_> {
+    /// Plans key locks for a single SELECT that locks all its tables in the same mode, and whose FROM and
+    /// WHERE can safely be evaluated again.
     pub(super) fn key_locks(self, a: &Analysis<'_>) -> Option<KeyLocks> {
-        let t = self.traits;
-        let of_session = t.of_session() || t.reads_user_variables || t.last_insert_id;
+        let t = self.flags;
+        let uses_session = t.uses_session_values() || t.reads_user_variables || t.last_insert_id;
         let ([block], [_]) = (&a.blocks[..], &a.queries[..]) else {
             return None;
         };
-        if of_session || t.calc_found_rows || t.into_file || !self.can_run_twice() {
+        if uses_session || t.calc_found_rows || t.into_file || !self.can_run_twice() {
             return None;
         }
         let locks = self.locks_of_instances(a)?;
@@ -64,13 +66,13 @@ impl Read<'_> {
         for instance in &a.instances {
             let table = instance.table().filter(|t| !t.is_view())?;
             let is_reference = table.placement == Placement::Reference;
-            // Tables of two databases may have one name, by which the queries cannot name their columns.
+            // Tables of two databases may share a name, which then cannot qualify their columns.
             let aliases = a.instances.iter().map(|i| &i.alias);
             if aliases.filter(|n| n.is_name(&instance.alias)).count() > 1 {
                 return None;
             }
             match KeyLiterals::of_primary_key(&instance.alias, &table.definition) {
-                Some(key) => tables.push(NamedRows {
+                Some(key) => tables.push(KeyLockTable {
                     name: table.name.clone(),
                     is_reference,
                     alias: quote_name(&instance.alias),
@@ -108,19 +110,19 @@ impl KeyLocks {
 }
 
 impl KeyLockRoute {
-    /// Numbers of the statement's parameters that both queries have.
+    /// The indexes of the statement's parameters that both key queries use.
     pub fn params(&self) -> &[u16] {
         &self.from.params
     }
 
-    /// The query for some rows that the statement will probably lock. It locks none.
+    /// A non-locking query for the keys of some rows that the statement will probably lock.
     pub fn expected(&self) -> Vec<u8> {
         self.query("", format!("LIMIT {NAMED_ROWS_MAX}").as_bytes())
     }
 
-    /// The query for all rows that satisfy its conditions, with its locks.
+    /// A query for the keys of all rows that match the statement's conditions, with its locking clause.
     pub fn used(&self) -> Vec<u8> {
-        // For the key alone a server would go through the whole index of a small table, and lock it.
+        // With only the key selected, a server would scan and lock the whole index of a small table.
         let references = self.tables.iter().filter(|t| t.is_reference);
         let whole = String::from_iter(references.map(|t| format!(", {}.*", t.alias)));
         self.query(&whole, &[NO_LIMIT.as_bytes(), b" ", &self.lock].concat())
@@ -132,8 +134,8 @@ impl KeyLockRoute {
         [head.as_bytes(), &self.from.text, tail].concat()
     }
 
-    /// What locks these rows of a table, or else all of them; in UTF-8.
-    pub fn locking(&self, table: &NamedRows, rows: Option<&[String]>) -> Vec<u8> {
+    /// A UTF-8 query that locks the given rows of `table`, or all of its rows if `rows` is `None`.
+    pub fn locking(&self, table: &KeyLockTable, rows: Option<&[String]>) -> Vec<u8> {
         let tail = match rows {
             Some(rows) => format!("WHERE {} LIMIT {}", table.key.any_of(rows), rows.len()),
             None => NO_LIMIT.to_string(),

@@ -1,5 +1,5 @@
-//! Reads whose parts can be put together row by row: each shard sorts, groups and limits its own rows, and
-//! the streams are merged.
+//! Plans streaming merges: each shard sorts, groups and limits its own rows, and the proxy merges the streams
+//! row by row.
 
 mod computed;
 mod distinct;
@@ -18,148 +18,148 @@ mod whole;
 
 use crate::analyze::Analysis;
 use crate::analyze::comparison::Comparison;
-use crate::args::Source;
-use crate::plan::Read;
+use crate::args::ValueSource;
+use crate::plan::Planner;
 use sql::TokenRange;
 
-pub use first_locked::FirstLocked;
-pub use fold::{FoldRoute, FoldedDouble, FoldedText, Statistic};
+pub use first_locked::LockProbe;
+pub use fold::{FoldRoute, FoldedDouble, FoldedConcat, Statistic};
 pub use locked_table::{LockingRead, SortedColumn};
 pub use partial::part::PartRoute;
 pub use partial::{Partial, PartialRoute};
-pub use resolved::{ResolveRoute, Subqueries, SubqueryRoute};
-pub use route::{ColumnAt, HavingValue, MergeRoute, SortKey};
+pub use resolved::{ResolveRoute, ScalarSubqueries, SubqueryRoute};
+pub use route::{ColumnAt, HavingCondition, MergeRoute, SortKey};
 
-/// How to merge the answers of shards.
+/// A merge plan: how to rewrite a query for the shards and combine their results.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Merge {
-    /// Where columns are added to the select list: behind this token.
+    /// The last token of the select list; hidden columns are added after it.
     last_item: u32,
-    /// Columns that are added.
+    /// The hidden columns.
     hidden: Vec<Hidden>,
-    /// The same two for each further part of a UNION ALL.
+    /// `last_item` and `hidden` for each further branch of a UNION ALL.
     other_parts: Vec<(u32, Vec<Hidden>)>,
-    /// What each item of the select list may be sorted by, if ORDER BY names it; empty with a star.
+    /// The sort key of each select item, in case ORDER BY refers to it; empty if the list has a `*`.
     items: Vec<Option<Key>>,
-    /// The order in which rows come from each shard, and leave.
+    /// The order in which each shard returns rows and the merge emits them; true for DESC.
     keys: Vec<(Key, bool)>,
-    /// ORDER BY and LIMIT of the client: what is put in their place.
+    /// The rewrite of the client's ORDER BY and LIMIT.
     tail: Tail,
-    /// LIMIT.
+    /// The LIMIT clause.
     limit: Option<Limit>,
-    /// Rows with equal first keys become one.
+    /// Set if rows with equal leading keys are combined into groups.
     groups: Option<GroupMerge>,
-    /// Shards send the rows of these groups one by one.
+    /// Set if the shards send the rows of each group individually.
     fold: Option<Box<fold::Fold>>,
-    /// Pairs of literals that must be equal: a plan serves texts with other values too.
+    /// Pairs of literal tokens that must be equal: the plan is reused for texts with other values.
     equal: Vec<(u32, u32)>,
-    /// It locks, and may look first where its rows are.
-    looks_first: bool,
-    /// Its clauses, if it does and reads one table.
+    /// The query is a locking read, and a non-locking probe may locate its rows first.
+    probes_first: bool,
+    /// The query's clauses, if it may be probed and reads a single table.
     locked: Option<Box<locked_table::LockedClauses>>,
 }
 
-/// A column that is added to what is selected.
+/// A column that is added to the select list and not returned to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Hidden {
-    /// What an expression of the statement compares by.
+    /// The sort value of one of the statement's expressions.
     Of(Comparison, TokenRange),
-    /// A column or a value that the statement does not name.
+    /// A column or value that does not appear in the statement.
     Column(String),
-    /// `SUM` or `COUNT` of the arguments that stand here.
+    /// `SUM` or `COUNT` of the arguments in this token range.
     Call(&'static str, TokenRange),
-    /// A part of the statement between two texts.
+    /// A token range with a prefix and a suffix.
     Around(&'static str, TokenRange, &'static str),
 }
 
-/// What rows are compared by.
+/// A planned sort key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Key {
-    /// A column that was added.
+    /// A hidden column.
     Hidden(usize, Comparison),
-    /// An item of the select list.
+    /// A select item.
     Item(usize, Comparison),
-    /// ORDER BY 2: the item whose number this token is.
+    /// `ORDER BY 2`: the select item whose position is given by this token.
     Position(u32),
 }
 
-/// The text behind the last clause before ORDER BY.
+/// The rewrite of the query's trailing clauses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Tail {
-    /// The token in front of it.
-    behind: u32,
-    /// The client's ORDER BY, if shards have another one.
+    /// The last token of the clause that precedes ORDER BY.
+    after_token: u32,
+    /// The client's ORDER BY, if the shards get a different one.
     order_by: Option<TokenRange>,
-    /// What shards sort by instead.
+    /// The shards' sort order, which replaces it.
     sort: Vec<(TokenRange, bool)>,
-    /// Expressions that stand behind these: they change no order, but columns are described as those of a
-    /// statement that sorts by them.
+    /// Expressions appended to `sort`. They do not change the order, but make the column metadata match that
+    /// of a statement sorted by them.
     sort_also: Option<TokenRange>,
-    /// The client's HAVING, which shards cannot judge: all of it, and its condition.
+    /// The client's HAVING, which the shards cannot evaluate: the whole clause, and its condition.
     having: Option<(TokenRange, TokenRange)>,
-    /// The client's LIMIT.
+    /// The client's LIMIT clause.
     limit: Option<TokenRange>,
-    /// An expression that shards group by too, and the token that it stands behind.
+    /// An extra GROUP BY expression for the shards, and the token after which it is inserted.
     group_also: Option<(u32, TokenRange)>,
 }
 
-/// LIMIT with its values.
+/// The operands of LIMIT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Limit {
-    rows: Source,
-    offset: Option<Source>,
-    /// A shard need not give more rows than these.
+    rows: ValueSource,
+    offset: Option<ValueSource>,
+    /// The limit is pushed down: no shard needs to return more rows.
     is_pushed: bool,
 }
 
-/// How rows of one group become one.
+/// How the rows of one group are combined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMerge {
-    /// How many of the keys in which rows arrive make a group.
+    /// The number of leading sort keys that identify a group.
     pub keys: usize,
-    /// What becomes of each item of the select list.
+    /// How each select item is combined.
     pub columns: Vec<Combine>,
-    /// What becomes of columns that were added, by their numbers.
+    /// How hidden columns are combined, by index.
     pub added: Vec<(usize, Combine)>,
-    /// HAVING.
+    /// The HAVING conditions.
     having: Vec<Having>,
-    /// The groups leave in another order than they arrive in.
-    pub is_sorted_again: bool,
-    /// The keys of that order.
-    leave: Vec<(Key, bool)>,
+    /// The groups must be re-sorted, because the output order differs from the input order.
+    pub needs_resort: bool,
+    /// The sort keys of the output order.
+    output_order: Vec<(Key, bool)>,
 }
 
-/// A condition of HAVING: a number of a group against one of the statement.
+/// A HAVING condition that compares a numeric aggregate with a literal or parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Having {
     at: ColumnAt,
     operator: Comparator,
-    value: Source,
+    value: ValueSource,
 }
 
-/// How two numbers are compared.
+/// A numeric comparison operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparator {
-    /// =
+    /// `=`
     Equal,
-    /// <>
-    Different,
-    /// <
+    /// `<>`
+    NotEqual,
+    /// `<`
     Less,
-    /// <=
+    /// `<=`
     LessOrEqual,
-    /// >
+    /// `>`
     Greater,
-    /// >=
+    /// `>=`
     GreaterOrEqual,
 }
 
 impl Comparator {
-    /// True if it holds for values that compare so.
+    /// True if the comparison holds for operands with the given ordering.
     pub fn holds(self, order: std::cmp::Ordering) -> bool {
         match self {
             Comparator::Equal => order.is_eq(),
-            Comparator::Different => order.is_ne(),
+            Comparator::NotEqual => order.is_ne(),
             Comparator::Less => order.is_lt(),
             Comparator::LessOrEqual => order.is_le(),
             Comparator::Greater => order.is_gt(),
@@ -168,52 +168,53 @@ impl Comparator {
     }
 }
 
-/// How the values of a column in the rows of one group become one.
+/// How the values of one column are combined across the rows of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Combine {
-    /// They are equal, or any of them does.
+    /// The first value: all are equal, or any will do.
     First,
-    /// Their sum.
+    /// The sum.
     Sum,
-    /// Their sum, where of rows with one value of the last key one counts.
-    SumOfDifferent,
-    /// The smallest, by how a column compares.
+    /// The sum, counting only one row per value of the last sort key.
+    SumDistinct,
+    /// The minimum, determined by comparing the given column.
     Min(ColumnAt, Comparison),
-    /// The largest.
+    /// The maximum, determined by comparing the given column.
     Max(ColumnAt, Comparison),
-    /// All bits that all have.
+    /// Bitwise AND.
     BitAnd,
-    /// All bits that one has.
+    /// Bitwise OR.
     BitOr,
-    /// All bits that an odd number of them have.
+    /// Bitwise XOR.
     BitXor,
-    /// The quotient of the sums of two added columns.
+    /// The quotient of the sums of two hidden columns.
     Average {
-        /// Number of the added column with the sums.
+        /// The index of the hidden column with the sums.
         sum: usize,
-        /// That with the counts.
+        /// The index of the hidden column with the counts.
         count: usize,
-        /// Of rows with one value of the last key, one counts.
+        /// Only one row counts per value of the last sort key.
         is_distinct: bool,
     },
-    /// Computed in floating point from each row in turn.
+    /// A floating-point aggregate, computed row by row.
     Double(FoldedDouble),
-    /// The texts of all rows, one behind the other.
-    Concat(FoldedText),
+    /// The concatenation of the strings of all rows.
+    Concat(FoldedConcat),
 }
 
 impl Merge {
-    /// For SQL_CALC_FOUND_ROWS. Groups that several shards have count once, so all of them must come.
+    /// Adapts the plan to SQL_CALC_FOUND_ROWS. A group that spans shards counts once, so all groups must be
+    /// read.
     fn counting_all(mut self) -> Option<Self> {
         if let Some(groups) = &self.groups {
-            // What a server counts of the one row of aggregates depends on its plan.
+            // How a server counts the single row of an aggregate query depends on its plan.
             (groups.keys > 0).then_some(())?;
             self.limit.as_mut()?.is_pushed = false;
         }
         Some(self)
     }
 
-    /// True if the format of a DATE_FORMAT decides in each execution whether it can be used.
+    /// True if a sort key is a DATE_FORMAT, whose format decides per execution whether the merge is usable.
     pub(super) fn has_formats(&self) -> bool {
         self.keys.iter().any(|(key, _)| match key {
             Key::Hidden(_, by) | Key::Item(_, by) => matches!(by, Comparison::Formatted(_)),
@@ -222,37 +223,37 @@ impl Merge {
     }
 }
 
-impl Read<'_> {
-    /// How to merge this query, if that gives what one server would give.
+impl Planner<'_> {
+    /// Plans a merge for this query, if its result would match that of a single server.
     pub(super) fn merge(self, a: &Analysis<'_>) -> Option<Merge> {
-        let traits = self.traits;
-        let of_session = traits.of_session()
-            || traits.writes_user_variables
-            || traits.sets_last_insert_id
-            || traits.into_file;
-        // Without any row, a second read says what the answer is.
-        let locks_distinct = traits.locking && a.calls.iter().any(|c| c.is_distinct);
-        if of_session || a.needs_rows_together || locks_distinct {
+        let flags = self.flags;
+        let of_session = flags.uses_session_values()
+            || flags.writes_user_variables
+            || flags.sets_last_insert_id
+            || flags.into_file;
+        // If there are no rows, a second read is needed to produce the result.
+        let locks_distinct = flags.locking && a.calls.iter().any(|c| c.is_distinct);
+        if of_session || a.needs_gather || locks_distinct {
             return None;
         }
         if a.block_of(0).is_none() {
-            return union::merge(a).filter(|_| !traits.locking && !traits.calc_found_rows);
+            return union::merge(a).filter(|_| !flags.locking && !flags.calc_found_rows);
         }
-        let find = || find::Finder::new(a);
+        let find = || find::MergePlanner::new(a);
         let folds = |m: &Merge| m.fold.is_some();
-        let merge = find()?.merge().filter(|m| !(traits.locking && folds(m)));
-        let merge = match traits.calc_found_rows {
-            // Shards can count whole groups, and send the first ones alone.
+        let merge = find()?.merge().filter(|m| !(flags.locking && folds(m)));
+        let merge = match flags.calc_found_rows {
+            // Shards can count their complete groups and send only the first ones.
             true => find()?.whole_groups().or(merge)?.counting_all(),
             false if merge.as_ref().is_some_and(folds) => find()?.whole_groups().or(merge),
             false => merge.or_else(|| find()?.whole_groups()),
         };
-        let (merge, can_look) = (merge?, self.can_look_first(a));
-        let locked = can_look.then(|| self.locked_clauses(a)).flatten();
-        // Only a lock shows whether a row is free: rows must be tried in order, unless any rows do.
+        let (merge, can_probe) = (merge?, self.can_probe_first(a));
+        let locked = can_probe.then(|| self.locked_clauses(a)).flatten();
+        // Only locking shows whether a row is available, so rows must be tried in order, unless any will do.
         let can_skip = locked.is_some() || merge.keys.is_empty();
         Some(Merge {
-            looks_first: can_look && (can_skip || !traits.skips_locked),
+            probes_first: can_probe && (can_skip || !flags.skips_locked),
             locked: locked.map(Box::new),
             ..merge
         })

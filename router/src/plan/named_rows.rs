@@ -1,60 +1,60 @@
-//! Changes and locking reads of one table as object-relational mappers write them: they name rows by an id
-//! that is not the sharding key, and set every column, that key too (decision 55).
+//! Lookup by id, for single-table writes and locking reads as ORMs issue them: they select rows by an id that
+//! is not the sharding key, and assign every column, including that key (decision 55).
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, BlockKind, Piece};
+use crate::analyze::block::{Block, BlockKind, AnalyzedExpr};
 use crate::analyze::condition::source;
 use crate::analyze::dml::changed_columns;
-use crate::args::{Args, Source};
+use crate::args::{Args, ValueSource};
 use crate::plan::lock_clause::TableLock;
-use crate::plan::{Access, Forward, Keyed, Operator, Plan, Read, RouteContext, Shards};
-use catalog::{KeyColumn, KeyType, KeyValue, SameName, ShardId, Table, Use};
+use crate::plan::{Access, QueryPlan, KeyedTable, Operator, Plan, Planner, RouteContext, Shards};
+use catalog::{KeyColumn, KeyType, KeyValue, SameName, ShardId, Table, KeyUsage};
 use smallvec::SmallVec;
 use sql::ident::quote_name;
 use sqlparser::ast::{BinaryOperator, Expr};
 use std::sync::Arc;
 
-/// Ids of one statement that are searched for first.
+/// Maximum number of ids that one statement may look up.
 const IDS_MAX: usize = 1000;
 const ANY_ID: KeyType = KeyType::Integer {
     min: i64::MIN as i128,
     max: u64::MAX as i128,
 };
 
-/// What a statement says of its rows, and of their sharding keys.
+/// The row ids and sharding key assignments of a single-table statement.
 #[derive(Debug, Clone)]
-pub(super) struct NamedRows {
-    keyed: Keyed,
-    /// Values for columns of the sharding key, with their places in it.
-    assigned: Vec<(usize, Source)>,
-    /// It uses no other rows than those with these ids; empty if it names none.
-    ids: Vec<Source>,
-    /// Its LIMIT.
-    limit: Option<Source>,
-    /// Its locking clause; `None` for a change.
+pub(super) struct RowLookup {
+    keyed: KeyedTable,
+    /// Values assigned to sharding key columns, each with the column's index in the key.
+    assigned: Vec<(usize, ValueSource)>,
+    /// The ids to which the statement is restricted; empty if there is no such condition.
+    ids: Vec<ValueSource>,
+    /// The LIMIT row count.
+    limit: Option<ValueSource>,
+    /// The locking clause; `None` for a write.
     lock: Option<TableLock>,
 }
 
-/// How the rows of one execution are found and locked, so that their shard alone runs the statement.
+/// The queries that locate and lock the rows of one execution, so that only their shard runs the statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FindRoute {
+pub struct LookupRoute {
     /// The table.
     pub table: Arc<Table>,
-    /// Where they may be.
+    /// The shards that may hold the rows.
     pub shards: Shards,
-    /// How many there are, if all are there.
+    /// The number of distinct ids, which is the row count if all rows exist.
     pub rows: usize,
-    /// Reads their sharding keys.
+    /// The query that reads the rows' sharding keys.
     pub select: String,
-    /// The same with the statement's locks.
+    /// `select` with the statement's locking clause.
     pub locking: Vec<u8>,
-    /// The statement changes them.
+    /// True if the statement modifies the rows.
     pub writes: bool,
     assigned: Vec<(usize, KeyValue)>,
 }
 
-impl FindRoute {
-    /// True if a row with this sharding key has it afterwards too.
+impl LookupRoute {
+    /// True if the statement leaves the sharding key `key` unchanged.
     pub fn keeps(&self, key: &[KeyValue]) -> bool {
         self.assigned
             .iter()
@@ -62,25 +62,25 @@ impl FindRoute {
     }
 }
 
-impl Read<'_> {
-    /// Adds what a change or a locking read says of its rows, where that may spare shards or copies.
-    pub(super) fn with_named_rows(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Plan {
+impl Planner<'_> {
+    /// Adds a row lookup to a write or locking read, where that may avoid other shards or a gather.
+    pub(super) fn with_lookup(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Plan {
         match (plan, analysis) {
-            (Plan::Forward(f), Some(a))
+            (Plan::Query(f), Some(a))
                 if matches!(f.access, Access::Write | Access::LockingRead) =>
             {
-                let named_rows = self.named_rows(a).map(Box::new);
-                Plan::Forward(Forward { named_rows, ..f })
+                let lookup = self.lookup(a).map(Box::new);
+                Plan::Query(QueryPlan { lookup, ..f })
             }
             (plan, _) => plan,
         }
     }
 
-    fn named_rows(self, a: &Analysis<'_>) -> Option<NamedRows> {
+    fn lookup(self, a: &Analysis<'_>) -> Option<RowLookup> {
         let ([block], [_]) = (&a.blocks[..], &a.instances[..]) else {
             return None;
         };
-        let keyed = Keyed::of(a, 0).filter(|k| a.is_read_exactly() && !k.table.is_view())?;
+        let keyed = KeyedTable::of(a, 0).filter(|k| a.is_exactly_analyzed() && !k.table.is_view())?;
         let lock = match block.kind {
             BlockKind::Select(_) => Some((*self.locks_of_instances(a)?.first()?)?),
             _ => None,
@@ -91,17 +91,17 @@ impl Read<'_> {
             Some(limit) => Some(source(a.tokens, limit.expr)?),
             None => None,
         };
-        let traits = self.traits;
-        // A change under autocommit is answered behind its COMMIT, by an OK alone.
-        let says_more = self.has_word(b"RETURNING")
-            || traits.writes_user_variables
-            || traits.sets_last_insert_id
-            || traits.stored_code;
+        let flags = self.flags;
+        // Under autocommit, a write gets only an OK packet, sent after its COMMIT.
+        let needs_more_than_ok = self.has_word(b"RETURNING")
+            || flags.writes_user_variables
+            || flags.sets_last_insert_id
+            || flags.stored_code;
         // FETCH FIRST ROW ONLY is a LIMIT without a number.
-        let id = unique_id(&keyed.table).filter(|_| !says_more && !self.has_word(b"FETCH"));
+        let id = unique_id(&keyed.table).filter(|_| !needs_more_than_ok && !self.has_word(b"FETCH"));
         let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
         let ids = ids.unwrap_or_default();
-        (!assigned.is_empty() || !ids.is_empty()).then_some(NamedRows {
+        (!assigned.is_empty() || !ids.is_empty()).then_some(RowLookup {
             keyed,
             assigned,
             ids,
@@ -111,7 +111,7 @@ impl Read<'_> {
     }
 }
 
-/// The column that no two rows of any shards have the same value in, though it is not their sharding key.
+/// The column that is unique across all shards although it is not the sharding key.
 pub(super) fn unique_id(table: &Table) -> Option<&str> {
     let id = table.sequence_key()?;
     let mut keys = table.definition.unique_keys.iter();
@@ -119,8 +119,8 @@ pub(super) fn unique_id(table: &Table) -> Option<&str> {
         .then_some(id)
 }
 
-/// Reads the sharding keys of the rows with these values in the column `id`, and that column behind them,
-/// whatever sql_select_limit and character_set_results are.
+/// Builds a query for the rows whose column `id` is in `ids`. It returns the sharding key columns followed by
+/// `id`, regardless of sql_select_limit and character_set_results.
 pub(super) fn select_by_ids(table: &Table, id: &str, ids: &[i128]) -> String {
     let exact = |column: &KeyColumn| match (&column.kind, quote_name(&column.name)) {
         (KeyType::Text { .. }, name) => format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)"),
@@ -139,12 +139,12 @@ pub(super) fn select_by_ids(table: &Table, id: &str, ids: &[i128]) -> String {
     )
 }
 
-/// `None` if a column of the sharding key gets anything but a value.
+/// The assignments to sharding key columns; `None` if one is not a literal or parameter.
 fn assigned_keys(
     a: &Analysis<'_>,
     block: &Block<'_>,
     table: &Table,
-) -> Option<Vec<(usize, Source)>> {
+) -> Option<Vec<(usize, ValueSource)>> {
     let BlockKind::Update(update) = block.kind else {
         return Some(Vec::new());
     };
@@ -163,7 +163,7 @@ fn assigned_keys(
 }
 
 /// The values of `column = value` or `column IN (values)`.
-fn values_of(a: &Analysis<'_>, condition: &Piece<'_>, column: &str) -> Option<Vec<Source>> {
+fn values_of(a: &Analysis<'_>, condition: &AnalyzedExpr<'_>, column: &str) -> Option<Vec<ValueSource>> {
     let is_column = |e: &Expr| {
         let is_name = matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
         let name = condition.columns.first().and_then(|c| c.name.last());
@@ -190,8 +190,8 @@ fn values_of(a: &Analysis<'_>, condition: &Piece<'_>, column: &str) -> Option<Ve
     }
 }
 
-impl NamedRows {
-    /// The shard of an UPDATE that sets the sharding key to what its condition says that it is.
+impl RowLookup {
+    /// The shard of an UPDATE that sets the sharding key to the value that its WHERE clause already requires.
     pub(super) fn shard_of_same_key(&self, args: &Args<'_>) -> Option<ShardId> {
         let ([point], false) = (self.keyed.points.as_deref()?, self.assigned.is_empty()) else {
             return None;
@@ -199,7 +199,7 @@ impl NamedRows {
         let sharding = self.keyed.table.sharding()?;
         let key = point.iter().zip(&sharding.key);
         let key =
-            key.map(|(value, column)| args.key_value(*value, &column.kind, Use::Compare).ok());
+            key.map(|(value, column)| args.key_value(*value, &column.kind, KeyUsage::Compare).ok());
         let key: SmallVec<[KeyValue; 2]> = key.collect::<Option<_>>()?;
         let stays = self
             .assigned(args)?
@@ -208,24 +208,24 @@ impl NamedRows {
         sharding.shard(&key).ok().filter(|_| stays)
     }
 
-    /// Puts the search for its rows in front of an operator, where that spares locks or copies.
-    pub(super) fn found_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
+    /// Wraps `otherwise` in a lookup by id, where that avoids locks or a gather.
+    pub(super) fn lookup_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
         let session = cx.session;
-        // Without locks on gaps, a shard that lacks the row locks nothing.
-        let locks_in_vain = !session.locks_no_gaps && (self.lock.is_none() || session.keeps_locks);
-        let is_of_use = (locks_in_vain || !self.assigned.is_empty())
+        // Without gap locks, a shard that lacks the row locks nothing.
+        let takes_needless_locks = !session.no_gap_locks && (self.lock.is_none() || session.keeps_locks);
+        let is_useful = (takes_needless_locks || !self.assigned.is_empty())
             && !session.locked_tables
             && !matches!(otherwise, Operator::One(_));
-        match is_of_use.then(|| self.find_route(cx)).flatten() {
-            Some(route) => Operator::Find(Box::new((route, otherwise))),
+        match is_useful.then(|| self.lookup_route(cx)).flatten() {
+            Some(route) => Operator::Lookup(Box::new((route, otherwise))),
             None => otherwise,
         }
     }
 
-    fn find_route(&self, cx: &RouteContext<'_>) -> Option<FindRoute> {
+    fn lookup_route(&self, cx: &RouteContext<'_>) -> Option<LookupRoute> {
         let args = &cx.args;
         let (table, shards) = (&self.keyed.table, self.keyed.at_least_one(args));
-        let id = |source: &Source| match args.key_value(*source, &ANY_ID, Use::Compare) {
+        let id = |source: &ValueSource| match args.key_value(*source, &ANY_ID, KeyUsage::Compare) {
             Ok(KeyValue::Number(id)) => Some(id),
             _ => None,
         };
@@ -236,7 +236,7 @@ impl NamedRows {
             Some(limit) => Some(args.count(limit)?),
             None => self.lock.and(cx.session.select_limit),
         };
-        // A server does not come to the rows behind LIMIT, and leaves them to others.
+        // A server stops at LIMIT and does not lock the remaining rows.
         if ids.is_empty() || shards.len() < 2 || limit.is_some_and(|n| n < ids.len() as u64) {
             return None;
         }
@@ -244,7 +244,7 @@ impl NamedRows {
         let lock = self
             .lock
             .map_or(b"FOR UPDATE".to_vec(), |l| l.words(args.text, args.tokens));
-        Some(FindRoute {
+        Some(LookupRoute {
             table: table.clone(),
             shards,
             rows: ids.len(),
@@ -255,11 +255,11 @@ impl NamedRows {
         })
     }
 
-    /// `None` if a server would store something else than the statement says.
+    /// The assigned key values; `None` if a server would store a different value than the statement gives.
     fn assigned(&self, args: &Args<'_>) -> Option<Vec<(usize, KeyValue)>> {
         let key = &self.keyed.table.sharding()?.key;
-        let stored = |(at, value): &(usize, Source)| {
-            let value = args.key_value(*value, &key.get(*at)?.kind, Use::Store);
+        let stored = |(at, value): &(usize, ValueSource)| {
+            let value = args.key_value(*value, &key.get(*at)?.kind, KeyUsage::Store);
             Some((*at, value.ok()?))
         };
         self.assigned.iter().map(stored).collect()

@@ -1,34 +1,34 @@
-//! Conditions that no row satisfies, such as WHERE 1 = 0, and LIMIT 0: one shard answers for all.
+//! Detects impossible conditions such as `WHERE 1 = 0`, and `LIMIT 0`. One shard can then return the result.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Body, Place};
+use crate::analyze::block::{Block, Body, QueryPosition};
 use crate::analyze::condition::source;
-use crate::args::{Args, Source};
-use crate::traits::Traits;
+use crate::args::{Args, ValueSource};
+use crate::traits::StatementFlags;
 use sql::TokenKind;
 use sqlparser::ast::{BinaryOperator, Expr, Value};
 
-/// A condition that depends on no row.
+/// A constant condition that may exclude all rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Never {
-    /// FALSE.
+pub(super) enum ImpossibleCondition {
+    /// The literal FALSE.
     Always,
-    /// `1 = 0`, if the two differ.
-    IfDifferent(Source, Source),
-    /// `0`, if that is what it is.
-    IfZero(Source),
-    /// LIMIT, if it is 0.
-    IfNoRows(Source),
+    /// `1 = 0`: impossible if the two values differ.
+    IfDifferent(ValueSource, ValueSource),
+    /// A bare value: impossible if it is 0.
+    IfZero(ValueSource),
+    /// A LIMIT: impossible if it is 0.
+    IfNoRows(ValueSource),
 }
 
-impl Never {
-    /// What may keep all rows out of a statement: its LIMIT, and its conditions if its sharded tables are all
-    /// in its outermost block.
-    pub(super) fn of(a: &Analysis<'_>, traits: Traits) -> Vec<Never> {
-        let whole = a.queries.first().filter(|q| q.place == Place::Statement);
-        let is_seen_alone = a.doubt.is_none() && !traits.calc_found_rows && !traits.changes_rows;
+impl ImpossibleCondition {
+    /// Collects what may exclude all rows of a statement: its LIMIT, and its conditions if all sharded tables
+    /// are in the outermost block.
+    pub(super) fn of(a: &Analysis<'_>, flags: StatementFlags) -> Vec<ImpossibleCondition> {
+        let whole = a.queries.first().filter(|q| q.position == QueryPosition::Statement);
+        let limit_applies = a.doubt.is_none() && !flags.calc_found_rows && !flags.changes_rows;
         let limit = whole
-            .filter(|_| is_seen_alone)
+            .filter(|_| limit_applies)
             .and_then(|q| q.limit.as_ref());
         let limit = limit.and_then(|rows| source(a.tokens, rows.expr));
         let outermost = match a.queries.first().map(|q| &q.body) {
@@ -36,20 +36,20 @@ impl Never {
             Some(body) => matches!(body, Body::Block(0)),
         };
         let inside = |i: &usize| a.instances[*i].block == 0;
-        let apart = outermost && a.doubt.is_none() && a.sharded().iter().all(inside);
-        let block: Option<&Block<'_>> = a.blocks.first().filter(|_| apart);
+        let conditions_apply = outermost && a.doubt.is_none() && a.sharded().iter().all(inside);
+        let block: Option<&Block<'_>> = a.blocks.first().filter(|_| conditions_apply);
         let conditions = block.map_or(&[][..], |b| &b.conditions);
         conditions
             .iter()
-            .filter_map(|piece| condition(a, piece.expr))
-            .chain(limit.map(Never::IfNoRows))
+            .filter_map(|expression| condition(a, expression.expr))
+            .chain(limit.map(ImpossibleCondition::IfNoRows))
             .collect()
     }
 
-    /// True if no row satisfies it with these values.
+    /// True if no row matches with these values.
     pub(super) fn holds(self, args: &Args<'_>) -> bool {
         let number = |source| match source {
-            Source::Literal {
+            ValueSource::Literal {
                 token,
                 negated: false,
             } => {
@@ -61,26 +61,26 @@ impl Never {
             _ => None,
         };
         match self {
-            Never::Always => true,
-            Never::IfDifferent(a, b) => number(a).zip(number(b)).is_some_and(|(a, b)| a != b),
-            Never::IfNoRows(rows) => args.count(rows) == Some(0),
-            Never::IfZero(a) => number(a) == Some(0),
+            ImpossibleCondition::Always => true,
+            ImpossibleCondition::IfDifferent(a, b) => number(a).zip(number(b)).is_some_and(|(a, b)| a != b),
+            ImpossibleCondition::IfNoRows(rows) => args.count(rows) == Some(0),
+            ImpossibleCondition::IfZero(a) => number(a) == Some(0),
         }
     }
 }
 
-fn condition(a: &Analysis<'_>, e: &Expr) -> Option<Never> {
+fn condition(a: &Analysis<'_>, e: &Expr) -> Option<ImpossibleCondition> {
     match e {
         Expr::Nested(e) => condition(a, e),
-        Expr::Value(v) if matches!(v.value, Value::Boolean(false)) => Some(Never::Always),
-        Expr::Value(_) => source(a.tokens, e).map(Never::IfZero),
+        Expr::Value(v) if matches!(v.value, Value::Boolean(false)) => Some(ImpossibleCondition::Always),
+        Expr::Value(_) => source(a.tokens, e).map(ImpossibleCondition::IfZero),
         Expr::BinaryOp {
             left,
             op: BinaryOperator::Eq,
             right,
         } => {
             let (left, right) = (source(a.tokens, left)?, source(a.tokens, right)?);
-            Some(Never::IfDifferent(left, right))
+            Some(ImpossibleCondition::IfDifferent(left, right))
         }
         _ => None,
     }

@@ -1,18 +1,18 @@
-//! The partitions that a statement uses with the values of one execution: for statistics, so that what cannot
-//! be told is left out.
+//! Finds the partitions that one execution of a statement uses. This is for statistics only, so partitions
+//! that cannot be determined are omitted.
 
-use super::forward::{Access, Forward, Keyed, Target};
+use super::forward::{Access, QueryPlan, KeyedTable, Target};
 use super::insert::{InsertPlan, RowId};
 use super::{Plan, RouteContext};
 use crate::args::Args;
 use catalog::SameName;
-use catalog::{GroupId, KeyValue, PartitionId, Sharding, Use};
+use catalog::{GroupId, KeyValue, PartitionId, Sharding, KeyUsage};
 use smallvec::SmallVec;
 
-/// Partitions of one statement that are named.
+/// Maximum number of partitions recorded per statement.
 const PARTITIONS_MAX: usize = 256;
 
-/// Partitions, each once.
+/// A list of distinct partitions.
 pub type UsedPartitions = SmallVec<[(GroupId, PartitionId); 4]>;
 
 fn note(sharding: &Sharding, key: Option<&[KeyValue]>, out: &mut UsedPartitions) {
@@ -33,20 +33,20 @@ fn note(sharding: &Sharding, key: Option<&[KeyValue]>, out: &mut UsedPartitions)
 }
 
 impl Plan {
-    /// True if it may change rows.
+    /// True if the statement may modify rows.
     pub fn writes(&self) -> bool {
         match self {
-            Plan::Forward(forward) => forward.access == Access::Write,
+            Plan::Query(forward) => forward.access == Access::Write,
             Plan::Insert(_) => true,
             _ => false,
         }
     }
 
-    /// The partitions that it uses.
+    /// The partitions that the statement uses with the values in `cx`.
     pub fn partitions(&self, cx: &RouteContext<'_>) -> UsedPartitions {
         let mut out = UsedPartitions::new();
         match self {
-            Plan::Forward(forward) => forward.partitions(&cx.args, &mut out),
+            Plan::Query(forward) => forward.partitions(&cx.args, &mut out),
             Plan::Insert(insert) => insert.partitions(&cx.args, &mut out),
             _ => {}
         }
@@ -54,7 +54,7 @@ impl Plan {
     }
 }
 
-impl Forward {
+impl QueryPlan {
     fn partitions(&self, args: &Args<'_>, out: &mut UsedPartitions) {
         if let Target::Keyed { tables, .. } = &self.target {
             tables.iter().for_each(|t| t.partitions(args, out));
@@ -62,7 +62,7 @@ impl Forward {
     }
 }
 
-impl Keyed {
+impl KeyedTable {
     fn partitions(&self, args: &Args<'_>, out: &mut UsedPartitions) {
         let Some(sharding) = self.table.sharding() else {
             return;
@@ -73,7 +73,7 @@ impl Keyed {
         for point in points {
             let key = point.iter().zip(&sharding.key);
             let key =
-                key.map(|(source, column)| args.key_value(*source, &column.kind, Use::Compare));
+                key.map(|(source, column)| args.key_value(*source, &column.kind, KeyUsage::Compare));
             match key.collect::<Result<SmallVec<[KeyValue; 2]>, _>>() {
                 Ok(key) => note(sharding, Some(&key), out),
                 Err(_) => return note(sharding, None, out),
@@ -88,7 +88,7 @@ impl InsertPlan {
             return;
         };
         for row in 0..self.row_count().min(PARTITIONS_MAX) {
-            // The id was drawn when it ran.
+            // The id was generated at execution.
             if matches!(ids.rows.get(row), Some(RowId::Generated)) && self.key_is_id() {
                 continue;
             }
@@ -98,7 +98,7 @@ impl InsertPlan {
         }
     }
 
-    /// True if the sharding key has the AUTO_INCREMENT column.
+    /// True if the sharding key contains the AUTO_INCREMENT column.
     fn key_is_id(&self) -> bool {
         let id = self.table.auto_increment.as_ref().map(|a| &a.column);
         let key = self.table.sharding().map_or(&[][..], |s| &s.key);

@@ -1,20 +1,20 @@
-//! FOR UPDATE on a reference table locks its rows on every shard, on the first one first. Shared locks, those
-//! of foreign keys among them, are taken on any one shard, and meet it there.
+//! Plans FOR UPDATE on reference tables, which locks the rows on every shard, starting with the first. Shared
+//! locks, including those of foreign key checks, are taken on any one shard and conflict with it there.
 
-use super::forward::{Together, check_write};
+use super::forward::{CrossShardPlan, check_write};
 use super::locks_by_key::KeyLocks;
 use super::rows::keyed;
-use super::{Forward, Operator, Plan, Read, RouteContext, Target};
+use super::{QueryPlan, Operator, Plan, Planner, RouteContext, Target};
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::traits::is_word;
-use crate::views::shows_reference;
+use crate::views::reads_reference_table;
 use catalog::{Placement, Table};
 use errors::{Cause, ErrorClass, ReadError};
 use sql::Statement;
 use std::sync::Arc;
 
-impl<'a> Read<'a> {
+impl<'a> Planner<'a> {
     /// A reference table, or a view of one, that the statement may lock with FOR UPDATE.
     pub(super) fn locked_reference(
         self,
@@ -37,10 +37,10 @@ impl<'a> Read<'a> {
             })
         };
         let mut tables = self.names.tables.iter();
-        tables.find(|t| shows_reference(catalog, t) && is_locked(t))
+        tables.find(|t| reads_reference_table(catalog, t) && is_locked(t))
     }
 
-    /// A plan that takes these locks on all shards, in the place of one that would take them on some.
+    /// Replaces a plan that would lock reference rows on only some shards with one that locks them on all.
     pub(super) fn with_reference_locks(
         self,
         statement: &Statement,
@@ -48,8 +48,8 @@ impl<'a> Read<'a> {
         analysis: Option<&Analysis<'_>>,
     ) -> Result<Plan, Refusal> {
         let (f, table) = match (plan, self.locked_reference(analysis)) {
-            (Plan::Forward(f), Some(table))
-                if !matches!(f.target, Target::Gathered | Target::Everywhere)
+            (Plan::Query(f), Some(table))
+                if !matches!(f.target, Target::Gathered | Target::AllShards)
                     && !matches!(statement, Statement::Explain(_)) =>
             {
                 (f, table.name.to_string())
@@ -58,14 +58,14 @@ impl<'a> Read<'a> {
         };
         let refusal = analysis.and_then(|a| a.refusal.as_ref());
         if let Some(refusal) = refusal.filter(|r| r.class() != ErrorClass::Unsupported) {
-            // A table that is nowhere, or a temporary one, which other shards do not have.
+            // The table does not exist, or is a temporary table, which other shards do not have.
             return Err(refusal.clone());
         }
         if *statement != Statement::Query {
-            let block = "it cannot run on copies of its rows".to_string();
+            let block = "it cannot run on temporary tables".to_string();
             return Err(ReadError::ReferenceLock { table, block }.into());
         }
-        let why = format!("it locks rows of {table}, which every shard has");
+        let why = format!("it locks rows of the reference table {table}");
         let gather = self.gather(analysis.map_or_else(Vec::new, keyed), analysis, why);
         let gather = gather.map_err(|refusal| match refusal.cause() {
             Cause::Read(ReadError::CannotGather { block, .. }) => {
@@ -74,57 +74,57 @@ impl<'a> Read<'a> {
             }
             _ => refusal,
         });
-        let uncopied = self.uncopied(&f, analysis);
-        if let (Err(refusal), None) = (&gather, &uncopied) {
+        let direct_locks = self.direct_locks(&f, analysis);
+        if let (Err(refusal), None) = (&gather, &direct_locks) {
             return Err(refusal.clone());
         }
-        Ok(Plan::Forward(Forward {
+        Ok(Plan::Query(QueryPlan {
             target: Target::Gathered,
-            together: Some(Box::new(Together {
-                uncopied,
-                ..Together::by(gather)
+            cross_shard: Some(Box::new(CrossShardPlan {
+                direct_locks,
+                ..CrossShardPlan::by(gather)
             })),
             ..f
         }))
     }
 
-    /// `None` if copies are the only way.
-    fn uncopied(self, f: &Forward, analysis: Option<&Analysis<'_>>) -> Option<Uncopied> {
+    /// Plans the strategies that need no gather; `None` if there are none.
+    fn direct_locks(self, f: &QueryPlan, analysis: Option<&Analysis<'_>>) -> Option<DirectLockPlan> {
         let mut tables = self.names.tables.iter();
-        let is_alone = self.can_run_twice() && tables.all(|t| t.placement == Placement::Reference);
+        let is_reference_only = self.can_run_twice() && tables.all(|t| t.placement == Placement::Reference);
         let by_keys = analysis.and_then(|a| self.key_locks(a));
         let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
         let has_limit = has(b"LIMIT") || has(b"FETCH") || has(b"OFFSET") || has(b"ROWNUM");
-        let found_again = match analysis.filter(|a| a.is_understood && a.blocks.len() == 1) {
-            None => FoundAgain::Perhaps,
+        let repeatability = match analysis.filter(|a| a.is_understood && a.blocks.len() == 1) {
+            None => Repeatability::Uncertain,
             Some(a) if has_limit => {
-                let is_one = is_alone && a.instances.len() == 1 && !self.traits.calc_found_rows;
-                match is_one && a.first_rows(0).is_some_and(|first| first.is_total) {
-                    true => FoundAgain::WithGapLocks,
-                    false => FoundAgain::Perhaps,
+                let is_one = is_reference_only && a.instances.len() == 1 && !self.flags.calc_found_rows;
+                match is_one && a.limit_pushdown(0).is_some_and(|first| first.is_total) {
+                    true => Repeatability::WithGapLocks,
+                    false => Repeatability::Uncertain,
                 }
             }
-            // A partner that is committed meanwhile can take a row out of an outer join.
-            Some(a) if (0..a.instances.len()).any(|i| a.may_be_missing(i)) => {
-                FoundAgain::WithGapLocks
+            // A concurrently committed match can remove a row from an outer join.
+            Some(a) if (0..a.instances.len()).any(|i| a.is_on_nullable_side(i)) => {
+                Repeatability::WithGapLocks
             }
-            Some(_) => FoundAgain::Always,
+            Some(_) => Repeatability::Always,
         };
-        (is_alone || by_keys.is_some()).then(|| Uncopied {
-            on_shards: Forward {
-                together: None,
+        (is_reference_only || by_keys.is_some()).then(|| DirectLockPlan {
+            on_shards: QueryPlan {
+                cross_shard: None,
                 ..f.clone()
             },
-            is_alone,
+            is_reference_only,
             by_keys,
             has_limit,
-            found_again,
+            repeatability,
         })
     }
 
-    /// True if each shard judges rows alike, and nothing but locks shows how often it has run.
+    /// True if the statement is deterministic across shards and has no side effects other than locks.
     pub(super) fn can_run_twice(self) -> bool {
-        let t = self.traits;
+        let t = self.flags;
         let differs = t.skips_locked || t.non_deterministic || t.stored_code;
         let has_effects =
             t.writes_user_variables || t.sets_last_insert_id || t.named_locks || t.may_block;
@@ -132,65 +132,65 @@ impl<'a> Read<'a> {
     }
 }
 
-/// The ways of such a read that need no copies.
+/// The strategies for locking reference rows without a gather.
 #[derive(Debug, Clone)]
-pub(super) struct Uncopied {
-    /// Its plan without the locks on other shards.
-    on_shards: Forward,
-    /// It has reference tables alone, so that each shard can run it for its locks.
-    is_alone: bool,
+pub(super) struct DirectLockPlan {
+    /// The statement's plan without the locks on other shards.
+    on_shards: QueryPlan,
+    /// The statement uses only reference tables, so every shard can run it to take the locks.
+    is_reference_only: bool,
     by_keys: Option<KeyLocks>,
     has_limit: bool,
-    found_again: FoundAgain,
+    repeatability: Repeatability,
 }
 
-/// When a second search comes to the rows of the answer, and locks no more than the first.
+/// When a second search finds the rows of the result again, and locks no more rows than the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum FoundAgain {
+enum Repeatability {
     Always,
     WithGapLocks,
-    Perhaps,
+    Uncertain,
 }
 
-impl Uncopied {
-    /// `None` if it runs on copies, or has their refusal.
-    fn route(&self, cx: &RouteContext<'_>, may_copy: bool) -> Option<Operator> {
+impl DirectLockPlan {
+    /// Returns `None` if the statement must run as a gather, or fail with the gather's refusal.
+    fn route(&self, cx: &RouteContext<'_>, may_gather: bool) -> Option<Operator> {
         let has_select_limit = cx.session.select_limit.is_some();
-        let is_exact = match self.found_again {
-            FoundAgain::Always => !has_select_limit,
-            FoundAgain::WithGapLocks => !has_select_limit && !cx.session.locks_no_gaps,
-            FoundAgain::Perhaps => false,
+        let is_exact = match self.repeatability {
+            Repeatability::Always => !has_select_limit,
+            Repeatability::WithGapLocks => !has_select_limit && !cx.session.no_gap_locks,
+            Repeatability::Uncertain => false,
         };
-        let everywhere = || Operator::LockEverywhere(cx.catalog.shards.keys().copied().collect());
-        if is_exact && self.is_alone {
+        let everywhere = || Operator::LockAllShards(cx.catalog.shards.keys().copied().collect());
+        if is_exact && self.is_reference_only {
             return Some(everywhere());
         }
         let shards = match self.on_shards.route(cx) {
-            Ok(Operator::One(shard)) if is_exact || !may_copy => Some([shard][..].into()),
-            Ok(Operator::Scatter(shards)) if !may_copy => Some(shards),
+            Ok(Operator::One(shard)) if is_exact || !may_gather => Some([shard][..].into()),
+            Ok(Operator::Scatter(shards)) if !may_gather => Some(shards),
             _ => None,
         };
         if let Some((keys, shards)) = self.by_keys.as_ref().zip(shards) {
             return Some(Operator::LockByKeys(Box::new(keys.route(shards, &cx.args))));
         }
         let has_choice = self.has_limit || has_select_limit;
-        (self.is_alone && !may_copy && !has_choice).then(everywhere)
+        (self.is_reference_only && !may_gather && !has_choice).then(everywhere)
     }
 }
 
-impl Forward {
-    /// The operator of such a read, if it needs no copies this time.
-    pub(super) fn without_copies(
+impl QueryPlan {
+    /// The operator for a FOR UPDATE on reference tables, if this execution needs no gather.
+    pub(super) fn direct_lock_operator(
         &self,
         cx: &RouteContext<'_>,
     ) -> Option<Result<Operator, Refusal>> {
-        let together = self.together.as_ref()?;
-        let may_copy = together.gather.is_ok() && !cx.session.has_no_copies;
-        let uncopied = together.uncopied.as_ref()?;
+        let cross_shard = self.cross_shard.as_ref()?;
+        let may_gather = cross_shard.gather.is_ok() && !cx.session.gather_unavailable;
+        let direct_locks = cross_shard.direct_locks.as_ref()?;
         if cx.session.cursor {
             return Some(Err(ReadError::Cursor.into()));
         }
-        let operator = uncopied.route(cx, may_copy)?;
-        Some(check_write(self.traits, cx.session).map(|()| operator))
+        let operator = direct_locks.route(cx, may_gather)?;
+        Some(check_write(self.flags, cx.session).map(|()| operator))
     }
 }

@@ -1,32 +1,32 @@
-//! Statements that read or change rows: from the tables they name to where they go.
+//! Plans queries and DML: chooses the target shards from the tables that a statement references.
 
 use crate::Refusal;
 use crate::analyze::block::BlockKind;
 use crate::analyze::calls::Call;
-use crate::analyze::information_schema::SchemaNeed;
+use crate::analyze::information_schema::SchemaLookup;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::{Analysis, dml};
-use crate::names::{Common, Named};
-use crate::plan::forward::{Nevers, Together};
+use crate::names::{CommonPlacement, ReferencedTables};
+use crate::plan::forward::{ImpossibleConditions, CrossShardPlan};
 use crate::plan::merge::Merge;
 use crate::plan::staged::writes_reference;
-use crate::plan::{Access, Forward, Keyed, Local, Plan, Read, Target, insert, no_shards};
+use crate::plan::{Access, QueryPlan, KeyedTable, Local, Plan, Planner, Target, insert, no_shards};
 use crate::stored_function::StoredCalls;
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use catalog::{Placement, ShardId, TableName};
 use errors::{Cause, ErrorClass, Obstacle, ReadError};
 use sql::lexer::Token;
-use sql::parse::{Doubt, ParseError};
+use sql::parse::{ParseHazard, ParseError};
 use sql::{LexMode, Statement, TokenRange};
 
-/// The tokens of a statement that the parser can read: without variables that rows go into, and locks.
+/// The tokens that the parser can read: the statement without a trailing INTO @variables and locking clause.
 pub(super) fn body<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     let body = without_variables(text, tokens);
     let body = without_locking_clause(text, body);
     without_variables(text, body)
 }
 
-/// Where the locking clause at the end of a query stands; empty if there is none.
+/// The token range of the locking clause at the end of a query; empty if there is none.
 pub(super) fn locking_clause(text: &[u8], tokens: &[Token]) -> TokenRange {
     let with = without_variables(text, tokens);
     let is_end = |t: &Token| t.kind == sql::TokenKind::Op(sql::Op::Semicolon);
@@ -35,12 +35,12 @@ pub(super) fn locking_clause(text: &[u8], tokens: &[Token]) -> TokenRange {
     TokenRange::new(start as u32, (start + words) as u32)
 }
 
-impl Read<'_> {
-    /// Plans a statement that reads or changes rows, or that any shard may answer.
+impl Planner<'_> {
+    /// Plans a statement that reads or modifies rows, or that can run on any shard.
     pub(super) fn rows(self, statement: &Statement) -> Result<Plan, Refusal> {
         let names = self.names;
         if let Some(t) = &names.pending {
-            // Some shards may have it already; nobody may see half a table.
+            // Some shards may already have the table, but a partly created table must not be visible.
             return Err(Refusal::no_such_table(&t.database, &t.table));
         }
         if let Some(t) = &names.unknown {
@@ -53,10 +53,10 @@ impl Read<'_> {
         if self.is_compound(statement) {
             crate::routine::check(self.text, self.tokens)?;
         }
-        let common = names.common();
+        let common = names.common_placement();
         let body = body(self.text, self.tokens);
         let tree = self
-            .needs_tree(statement, &common)
+            .needs_parse(statement, &common)
             .then(|| sql::parse::parse(self.text, body, self.grammar(body)));
         let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
         let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
@@ -67,19 +67,19 @@ impl Read<'_> {
         }
         let plan = match (statement, common) {
             (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
-            (_, Common::OneShard(s)) if self.goes_whole(statement) => {
+            (_, CommonPlacement::OneShard(s)) if self.routes_unparsed(statement) => {
                 self.forward(statement, Target::Fixed(s))
             }
-            // No table of the catalog: the database's shard answers, errors included.
-            (_, Common::Nothing) => self.forward(statement, Target::Fixed(self.home(statement)?)),
-            (_, Common::Reference) if is_read(statement, self.traits) => {
-                self.forward(statement, self.any_copy())
+            // No catalog table: the database's default shard runs it and reports any error.
+            (_, CommonPlacement::NoTables) => self.forward(statement, Target::Fixed(self.shard_without_tables(statement)?)),
+            (_, CommonPlacement::Reference) if is_read(statement, self.flags) => {
+                self.forward(statement, self.reference_target())
             }
             (Statement::Load(load), _) => self.staged_load(load)?,
-            (Statement::Explain(_) | Statement::Do, common @ Common::Apart(..)) => {
+            (Statement::Explain(_) | Statement::Do, common @ CommonPlacement::DifferentShards(..)) => {
                 self.other(statement, &common)?
             }
-            (_, Common::Apart(a, b)) if !parseable(statement) => {
+            (_, CommonPlacement::DifferentShards(a, b)) if !parseable(statement) => {
                 return Err(different_shards(&a, &b));
             }
             (Statement::Query | Statement::Update | Statement::Delete, common) => {
@@ -89,30 +89,31 @@ impl Read<'_> {
                     (None, _) => Err(other_statement(statement, &common)),
                 };
                 let plan = match statement {
-                    Statement::Query => self.or_gathered(statement, analysis.as_ref(), planned)?,
+                    Statement::Query => self.with_cross_shard_plan(statement, analysis.as_ref(), planned)?,
                     _ => self.or_staged(analysis.as_ref(), planned)?,
                 };
-                self.with_named_rows(plan, analysis.as_ref())
+                self.with_lookup(plan, analysis.as_ref())
             }
             (_, common) => self.other(statement, &common)?,
         };
         self.checked(statement, plan, analysis.as_ref())
     }
 
-    /// Under sql_mode ORACLE it looks like a column, and each shard would count its own rows.
-    fn check_bare_rownum(self, statement: &Statement, common: &Common) -> Result<(), Refusal> {
+    /// Refuses ROWNUM in cross-shard DML. Under sql_mode ORACLE it looks like a column, and each shard would
+    /// count its own rows.
+    fn check_bare_rownum(self, statement: &Statement, common: &CommonPlacement) -> Result<(), Refusal> {
         let changes = matches!(
             statement,
             Statement::Insert(_) | Statement::Update | Statement::Delete
         );
-        let is_spread = !matches!(common, Common::Nothing | Common::OneShard(_));
-        match self.ctx.mode.foreign_grammar && changes && is_spread && self.has_word(b"ROWNUM") {
-            true => Err(self.unparsed(&ParseError::Syntax("ROWNUM in a change".into()))),
+        let is_cross_shard_view = !matches!(common, CommonPlacement::NoTables | CommonPlacement::OneShard(_));
+        match self.ctx.mode.oracle_grammar && changes && is_cross_shard_view && self.has_word(b"ROWNUM") {
+            true => Err(self.unparsed(&ParseError::Syntax("ROWNUM in a DML statement".into()))),
             false => Ok(()),
         }
     }
 
-    /// A plan with what the statement asks of servers beside its tables.
+    /// Adjusts a plan for reference locks, information_schema and named locks, and makes the final checks.
     fn checked(
         self,
         statement: &Statement,
@@ -120,28 +121,28 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
     ) -> Result<Plan, Refusal> {
         let plan = self.with_reference_locks(statement, plan, analysis)?;
-        let plan = match self.asks_schema(statement) {
-            true => self.with_schema(plan, analysis)?,
+        let plan = match self.reads_information_schema(statement) {
+            true => self.with_information_schema(plan, analysis)?,
             false => plan,
         };
-        let plan = match self.traits.named_locks {
-            true => self.with_locks(plan, analysis)?,
+        let plan = match self.flags.named_locks {
+            true => self.with_named_locks(plan, analysis)?,
             false => plan,
         };
         match &plan {
-            Plan::Forward(f) if f.traits.quoted_session_value => {
+            Plan::Query(f) if f.flags.quoted_session_value => {
                 Err(ReadError::QuotedFunction.into())
             }
-            Plan::Forward(f) if f.traits.into_file => Err(ReadError::IntoFile.into()),
+            Plan::Query(f) if f.flags.into_file => Err(ReadError::IntoFile.into()),
             _ => Ok(plan),
         }
     }
 
-    /// A statement on tables of several shards that is none of rows: only EXPLAIN and DO have a plan.
-    fn other(self, statement: &Statement, common: &Common) -> Result<Plan, Refusal> {
+    /// Plans a cross-shard statement that is neither a query nor DML. Only EXPLAIN and DO are supported.
+    fn other(self, statement: &Statement, common: &CommonPlacement) -> Result<Plan, Refusal> {
         match (statement, common) {
-            (Statement::Explain(at), Common::Sharded(_) | Common::Apart(..))
-                if !self.traits.analyzes_change =>
+            (Statement::Explain(at), CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..))
+                if !self.flags.analyzes_dml =>
             {
                 Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at))))
             }
@@ -153,9 +154,9 @@ impl Read<'_> {
         }
     }
 
-    /// Where a statement without tables runs. A procedure or a sequence is on the default shard of its own
-    /// database, which need not be the session's.
-    fn home(self, statement: &Statement) -> Result<ShardId, Refusal> {
+    /// The shard for a statement without tables. A procedure or sequence is on the default shard of its own
+    /// database, which may differ from the session's.
+    fn shard_without_tables(self, statement: &Statement) -> Result<ShardId, Refusal> {
         if *statement != Statement::Call {
             return self
                 .shard_of_sequences()
@@ -170,11 +171,11 @@ impl Read<'_> {
         shard.ok_or_else(no_shards)
     }
 
-    /// Where reference tables are read. Locks are taken where writers take theirs first.
-    fn any_copy(self) -> Target {
-        let keeper = self.ctx.catalog.lock_keeper();
+    /// The target for reading reference tables. Locking reads go to the shard on which writers lock first.
+    fn reference_target(self) -> Target {
+        let keeper = self.ctx.catalog.named_lock_shard();
         keeper
-            .filter(|_| self.traits.locking)
+            .filter(|_| self.flags.locking)
             .map_or(Target::Any, Target::Fixed)
     }
 
@@ -183,26 +184,27 @@ impl Read<'_> {
     }
 
     fn forward(self, statement: &Statement, target: Target) -> Plan {
-        Plan::Forward(Forward {
-            access: access_of(statement, self.traits),
+        Plan::Query(QueryPlan {
+            access: access_of(statement, self.flags),
             target,
-            traits: self.traits,
+            flags: self.flags,
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
-            named_rows: None,
-            together: None,
+            lookup: None,
+            cross_shard: None,
         })
     }
 
-    /// A query on tables of several shards: by their keys, in parts, or on copies.
-    fn or_gathered(
+    /// Adds the cross-shard strategies to a query's plan: merge, partial aggregation, scalar subqueries,
+    /// gather.
+    fn with_cross_shard_plan(
         self,
         statement: &Statement,
         analysis: Option<&Analysis<'_>>,
         planned: Result<Plan, Refusal>,
     ) -> Result<Plan, Refusal> {
         match planned {
-            Ok(Plan::Forward(f)) => {
+            Ok(Plan::Query(f)) => {
                 let (keyed, why) = match &f.target {
                     Target::Keyed {
                         tables,
@@ -211,103 +213,103 @@ impl Read<'_> {
                     } => (tables.clone(), why.to_string()),
                     Target::Keyed {
                         tables,
-                        home: Some(_),
+                        unsharded_on: Some(_),
                         ..
-                    } => (tables.clone(), Obstacle::SingleTable.to_string()),
-                    _ => return Ok(Plan::Forward(f)),
+                    } => (tables.clone(), Obstacle::UnshardedTable.to_string()),
+                    _ => return Ok(Plan::Query(f)),
                 };
-                let apart = matches!(&f.target, Target::Keyed { home: None, .. });
-                let merge = analysis.filter(|_| apart).and_then(|a| self.merge(a));
+                let is_sharded_only = matches!(&f.target, Target::Keyed { unsharded_on: None, .. });
+                let merge = analysis.filter(|_| is_sharded_only).and_then(|a| self.merge(a));
                 let reduced = analysis.filter(|_| merge.as_ref().is_none_or(Merge::has_formats));
                 let gather = self.gather(keyed, analysis, why);
-                let partial = reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), apart));
-                let together = Some(Box::new(Together {
+                let partial = reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), is_sharded_only));
+                let cross_shard = Some(Box::new(CrossShardPlan {
                     gather,
                     merge,
                     partial,
                     resolve: reduced.and_then(|a| self.resolve(a)),
                     staged: None,
-                    uncopied: None,
+                    direct_locks: None,
                 }));
-                Ok(Plan::Forward(Forward { together, ..f }))
+                Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
             }
-            // What the server does not know is its error to give; what only the parser does not know, or
-            // what needs shards apart, can run on copies.
+            // Errors that a server would raise are passed on. Statements that only our parser rejects, or
+            // that combine tables of different shards, can run as a gather.
             Err(refusal) if refusal.class() == ErrorClass::Unsupported => {
                 let gather = self.gather(Vec::new(), analysis, refusal.to_string());
-                // Copies are the only way for such a view, so what forbids them is the reason.
-                let of_view = matches!(refusal.cause(), Cause::Read(ReadError::WholeView { .. }));
+                // Such a view can only be gathered, so report why the gather is impossible.
+                let of_view = matches!(refusal.cause(), Cause::Read(ReadError::CrossShardView { .. }));
                 let gather = gather.map_err(|own| if of_view { own } else { refusal })?;
-                let Plan::Forward(f) = self.forward(statement, Target::Gathered) else {
+                let Plan::Query(f) = self.forward(statement, Target::Gathered) else {
                     return Err(no_shards());
                 };
-                Ok(Plan::Forward(f.gathered(gather)))
+                Ok(Plan::Query(f.gathered(gather)))
             }
             other => other,
         }
     }
 
-    /// GET_LOCK and the like exclude other sessions only if all of them ask the same server, whatever
-    /// their database is.
-    fn with_locks(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+    /// Routes statements with GET_LOCK and related functions. Named locks exclude other sessions only if all
+    /// sessions use the same server, regardless of their database.
+    fn with_named_locks(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
         if crate::lock_holder::compared_ids(self.text, self.tokens).is_none() {
-            return Err(ReadError::UsedLock.into());
+            return Err(ReadError::IsUsedLock.into());
         }
-        let keeper = self.ctx.catalog.lock_keeper();
+        let keeper = self.ctx.catalog.named_lock_shard();
         let keeper = keeper.ok_or_else(no_shards)?;
         match plan {
-            Plan::Forward(f) if matches!(f.target, Target::Fixed(s) if s == keeper) => {
-                Ok(Plan::Forward(f))
+            Plan::Query(f) if matches!(f.target, Target::Fixed(s) if s == keeper) => {
+                Ok(Plan::Query(f))
             }
-            Plan::Forward(f)
+            Plan::Query(f)
                 if matches!(f.target, Target::Any)
                     || f.tables.is_empty() && matches!(f.target, Target::Fixed(_)) =>
             {
                 let target = Target::Fixed(keeper);
-                Ok(Plan::Forward(Forward { target, ..f }))
+                Ok(Plan::Query(QueryPlan { target, ..f }))
             }
-            // Its rows come to the connection that has the session's locks.
-            Plan::Forward(f) if f.access == Access::Read => {
-                let traits = Traits {
+            // Gather the rows on the connection that holds the session's locks.
+            Plan::Query(f) if f.access == Access::Read => {
+                let flags = StatementFlags {
                     named_locks: false,
-                    ..self.traits
+                    ..self.flags
                 };
-                let why = "one shard keeps all named locks".to_string();
-                let mut gather = Read { traits, ..self }.gather(Vec::new(), analysis, why)?;
+                let why = "all named locks are held on one shard".to_string();
+                let mut gather = Planner { flags, ..self }.gather(Vec::new(), analysis, why)?;
                 gather.place = Some(keeper);
-                Ok(Plan::Forward(f.gathered(gather)))
+                Ok(Plan::Query(f.gathered(gather)))
             }
             _ => Err(ReadError::NamedLock.into()),
         }
     }
 
-    /// A plan for a statement that also asks information_schema.
-    fn with_schema(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
-        let Some(need) = SchemaNeed::of(self.ctx.database, analysis) else {
+    /// Adjusts the plan of a statement that also reads information_schema.
+    fn with_information_schema(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+        let Some(need) = SchemaLookup::of(self.ctx.database, analysis) else {
             return Ok(plan);
         };
         match plan {
-            Plan::Forward(f) => {
+            Plan::Query(f) => {
                 let target = match f.target {
                     Target::Fixed(s) => {
                         let fixed = !f.tables.is_empty() || f.access == Access::Write;
                         Target::Schema(need.within(fixed.then_some(s)))
                     }
                     Target::Any => Target::Schema(need),
-                    _ => return Err(ReadError::SchemaBesideShards.into()),
+                    _ => return Err(ReadError::InformationSchemaJoin.into()),
                 };
-                Ok(Plan::Forward(Forward { target, ..f }))
+                Ok(Plan::Query(QueryPlan { target, ..f }))
             }
-            _ => Err(ReadError::SchemaBesideShards.into()),
+            _ => Err(ReadError::InformationSchemaJoin.into()),
         }
     }
 }
 
-/// What is known of the keys of the sharded tables.
-pub(super) fn keyed(a: &Analysis<'_>) -> Vec<Keyed> {
+/// The key conditions of all sharded tables.
+pub(super) fn keyed(a: &Analysis<'_>) -> Vec<KeyedTable> {
     a.sharded()
         .into_iter()
-        .filter_map(|i| Keyed::of(a, i))
+        .filter_map(|i| KeyedTable::of(a, i))
         .collect()
 }
 
@@ -316,32 +318,32 @@ fn different_shards(left: &TableName, right: &TableName) -> Refusal {
     ReadError::DifferentShards { left, right }.into()
 }
 
-fn is_read(s: &Statement, traits: Traits) -> bool {
+fn is_read(s: &Statement, flags: StatementFlags) -> bool {
     let reads = matches!(s, Statement::Query | Statement::Explain(_) | Statement::Do);
-    reads && !traits.analyzes_change
+    reads && !flags.analyzes_dml
 }
 
 fn parseable(s: &Statement) -> bool {
     matches!(s, Statement::Query | Statement::Update | Statement::Delete)
 }
 
-fn access_of(statement: &Statement, traits: Traits) -> Access {
+fn access_of(statement: &Statement, flags: StatementFlags) -> Access {
     match statement {
-        Statement::Query if traits.locking => Access::LockingRead,
-        s if is_read(s, traits) => Access::Read,
+        Statement::Query if flags.locking => Access::LockingRead,
+        s if is_read(s, flags) => Access::Read,
         _ => Access::Write,
     }
 }
 
-fn other_statement(statement: &Statement, common: &Common) -> Refusal {
+fn other_statement(statement: &Statement, common: &CommonPlacement) -> Refusal {
     let table = match common {
-        Common::Sharded(t) | Common::Apart(t, _) => format!("the table {t}"),
+        CommonPlacement::Sharded(t) | CommonPlacement::DifferentShards(t, _) => format!("table {t}"),
         _ => "a reference table".to_string(),
     };
     let what = match statement {
         Statement::Call => "CALL",
         Statement::Explain(_) => {
-            return ReadError::ExplainSeveral { table }.into();
+            return ReadError::CrossShardExplain { table }.into();
         }
         Statement::LockTables => "LOCK TABLES",
         Statement::Handler => "HANDLER",
@@ -349,10 +351,10 @@ fn other_statement(statement: &Statement, common: &Common) -> Refusal {
         Statement::Insert(None) => "this form of INSERT",
         _ => "this statement",
     };
-    ReadError::NotOnOneShard { what, table }.into()
+    ReadError::RequiresSingleShard { what, table }.into()
 }
 
-impl Named {
+impl ReferencedTables {
     fn has_reference(&self) -> bool {
         self.tables
             .iter()
@@ -360,14 +362,14 @@ impl Named {
     }
 }
 
-/// Token slice without a locking clause that the parser does not know.
+/// Strips a trailing locking clause, which the parser does not support.
 fn without_locking_clause<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     let at = tokens
         .iter()
         .rposition(|t| is_word(text, *t, b"FOR") || is_word(text, *t, b"LOCK"));
     let Some(i) = at else { return tokens };
     let next = |w: &[u8]| tokens.get(i + 1).is_some_and(|t| is_word(text, *t, w));
-    // Nothing of the statement proper may stand behind it.
+    // The clause must be at the very end of the statement.
     let closed = !tokens[i..]
         .iter()
         .any(|t| t.kind == sql::TokenKind::Op(sql::Op::RParen));
@@ -377,7 +379,7 @@ fn without_locking_clause<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     }
 }
 
-/// Token slice without an INTO @a, @b at its end, which the parser does not know.
+/// Strips a trailing `INTO @a, @b`, which the parser does not support.
 fn without_variables<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     let op = |t: &Token, op| t.kind == sql::TokenKind::Op(op);
     let end = tokens
@@ -394,37 +396,37 @@ fn without_variables<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     }
 }
 
-impl Read<'_> {
-    /// True if a statement on tables of one shard goes there in whatever syntax.
-    fn goes_whole(self, statement: &Statement) -> bool {
-        !self.names.has_reference() || is_read(statement, self.traits)
+impl Planner<'_> {
+    /// True if a statement whose tables are all on one shard can be sent there unparsed.
+    fn routes_unparsed(self, statement: &Statement) -> bool {
+        !self.names.has_reference() || is_read(statement, self.flags)
     }
 
-    /// Nothing is concluded from a text of sql_mode ORACLE, which would leave a locking read no way to its
-    /// rows: a plain one is read as in any mode.
+    /// The mode to parse with. The analysis infers nothing under sql_mode ORACLE, which would leave a locking
+    /// read unroutable, so a plain SELECT is parsed as in any other mode.
     fn grammar(self, body: &[Token]) -> LexMode {
         let mut mode = self.ctx.mode;
-        if mode.foreign_grammar && self.traits.locking {
-            mode.foreign_grammar = !sql::parse::is_plain_select(self.text, body);
+        if mode.oracle_grammar && self.flags.locking {
+            mode.oracle_grammar = !sql::parse::is_plain_select(self.text, body);
         }
         mode
     }
 
-    /// True if names alone do not tell where a statement goes.
-    fn needs_tree(self, statement: &Statement, common: &Common) -> bool {
+    /// True if the table names alone do not determine the target, so that the statement must be parsed.
+    fn needs_parse(self, statement: &Statement, common: &CommonPlacement) -> bool {
         let by_names = match common {
-            Common::OneShard(_) => self.goes_whole(statement),
-            Common::Reference => is_read(statement, self.traits),
-            Common::Nothing => true,
-            Common::Apart(..) | Common::Sharded(_) => false,
+            CommonPlacement::OneShard(_) => self.routes_unparsed(statement),
+            CommonPlacement::Reference => is_read(statement, self.flags),
+            CommonPlacement::NoTables => true,
+            CommonPlacement::DifferentShards(..) | CommonPlacement::Sharded(_) => false,
         };
-        let may_be_copied = self.traits.named_locks && !self.names.tables.is_empty()
+        let may_gather = self.flags.named_locks && !self.names.tables.is_empty()
             || self.locked_reference(None).is_some();
-        self.asks_schema(statement) || parseable(statement) && (!by_names || may_be_copied)
+        self.reads_information_schema(statement) || parseable(statement) && (!by_names || may_gather)
     }
 
-    /// True if the statement may read information_schema. A DO does so in a subquery alone.
-    fn asks_schema(self, statement: &Statement) -> bool {
+    /// True if the statement may read information_schema. A DO can only do so in a subquery.
+    fn reads_information_schema(self, statement: &Statement) -> bool {
         let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
         self.names.information_schema
             && match statement {
@@ -436,10 +438,10 @@ impl Read<'_> {
 
     /// True for SQL_CALC_FOUND_ROWS on MySQL, where each shard would warn that it is deprecated.
     fn counts_on_one_server(self) -> bool {
-        self.traits.calc_found_rows && !self.ctx.flavor.mariadb
+        self.flags.calc_found_rows && !self.ctx.flavor.mariadb
     }
 
-    /// A statement that the parser does not know.
+    /// The refusal for a statement that the parser cannot read.
     fn unparsed(self, e: &ParseError) -> Refusal {
         let first = self.names.tables.first();
         let table = first.map_or_else(String::new, |t| t.name.to_string());
@@ -461,82 +463,82 @@ impl Read<'_> {
         if let Some(r) = a.refusal.take() {
             return Err(r);
         }
-        if self.traits.stored_calls == StoredCalls::ByRow {
-            a.calls.iter_mut().for_each(Call::take_for_function_of_row);
+        if self.flags.stored_calls == StoredCalls::PerRow {
+            a.calls.iter_mut().for_each(Call::assume_scalar_function);
         }
-        if let Some(view) = &self.names.whole_view {
+        if let Some(view) = &self.names.gathered_view {
             let view = view.to_string();
-            return Err(ReadError::WholeView { view }.into());
+            return Err(ReadError::CrossShardView { view }.into());
         }
         if a.system && !a.sharded().is_empty() {
             return Err(ReadError::SystemSchema.into());
         }
         let ranks = a.calls.iter().any(|c| c.is_full_text());
         if ranks && !a.sharded().is_empty() {
-            return Err(ReadError::Relevance.into());
+            return Err(ReadError::FullTextRelevance.into());
         }
         match a.blocks.first().map(|b| b.kind) {
             Some(BlockKind::Update(u)) => dml::check_update(a, u)?,
             Some(BlockKind::Delete(d)) => dml::check_delete(a, d)?,
             _ => {
                 a.check_shape();
-                if self.traits.writes_user_variables || self.counts_on_one_server() {
-                    a.note_obstacle(Obstacle::SessionState);
+                if self.flags.writes_user_variables || self.counts_on_one_server() {
+                    a.record_obstacle(Obstacle::SessionState);
                 }
-                if matches!(a.doubt, Some(Doubt::Assignment | Doubt::Grammar)) {
-                    a.note_obstacle(Obstacle::UnreadSyntax);
+                if matches!(a.doubt, Some(ParseHazard::Assignment | ParseHazard::Grammar)) {
+                    a.record_obstacle(Obstacle::AmbiguousSyntax);
                 }
             }
         }
-        if self.traits.of_server {
-            a.note_obstacle(Obstacle::ServerValue);
+        if self.flags.server_specific {
+            a.record_obstacle(Obstacle::ServerValue);
         }
         a.check_colocation();
-        let traits = self.traits;
-        let of_session = traits.of_session()
-            || traits.of_server
+        let flags = self.flags;
+        let uses_session = flags.uses_session_values()
+            || flags.server_specific
             || self.counts_on_one_server()
-            || traits.writes_user_variables
-            || traits.sets_last_insert_id
-            || traits.into_file;
-        if !of_session {
-            a.check_by_key();
+            || flags.writes_user_variables
+            || flags.sets_last_insert_id
+            || flags.into_file;
+        if !uses_session {
+            a.check_shard_local();
         }
         self.finish(statement, a)
     }
 
     fn finish(self, statement: &Statement, a: &Analysis<'_>) -> Result<Plan, Refusal> {
-        let traits = self.traits;
-        let mut home: Option<(ShardId, TableName)> = None;
+        let flags = self.flags;
+        let mut unsharded_on: Option<(ShardId, TableName)> = None;
         for table in a.instances.iter().filter_map(TableInstance::table) {
             if let Placement::Single(s) | Placement::View(s) = &table.placement {
-                match &home {
+                match &unsharded_on {
                     Some((other, name)) if other != s => {
                         return Err(different_shards(name, &table.name));
                     }
-                    _ => home = Some((*s, table.name.clone())),
+                    _ => unsharded_on = Some((*s, table.name.clone())),
                 }
             }
         }
-        let home = home.map(|h| h.0);
+        let unsharded_on = unsharded_on.map(|h| h.0);
         let sharded: Vec<TableInstanceId> = a.sharded();
-        let write_reference = access_of(statement, traits) == Access::Write && writes_reference(a);
+        let write_reference = access_of(statement, flags) == Access::Write && writes_reference(a);
         let target = if sharded.is_empty() {
-            match home {
-                _ if write_reference => Target::Everywhere,
+            match unsharded_on {
+                _ if write_reference => Target::AllShards,
                 Some(s) => Target::Fixed(s),
-                None => self.any_copy(),
+                None => self.reference_target(),
             }
         } else {
             Target::Keyed {
                 tables: keyed(a),
-                home,
+                unsharded_on,
                 obstacle: a.obstacle.clone(),
-                never: Nevers::of(a, traits),
+                impossible: ImpossibleConditions::of(a, flags),
             }
         };
         if write_reference {
-            dml::check_reference_write(a, traits)?;
+            dml::check_reference_write(a, flags)?;
         }
         Ok(self.forward(statement, target))
     }

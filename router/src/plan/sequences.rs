@@ -1,7 +1,8 @@
-//! A sequence is on the default shard of its database alone. A statement without tables goes there; new rows
-//! with its values are computed there, in a stand-in, and go on to their shards.
+//! Routes statements that use sequences. A sequence exists only on the default shard of its database. A
+//! statement without tables runs there; new rows that use its values are computed there in a temporary table
+//! and then sent to their shards.
 
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::plan::ddl::steps::shards_of;
 use crate::traits::{sequence_uses, uses_sequences};
 use catalog::{ShardId, Table};
@@ -9,10 +10,10 @@ use sql::cursor::Cursor;
 use sql::insert::Insert;
 use sql::{Op, Token};
 
-impl Read<'_> {
-    /// The shard with all sequences of the statement; `None` if it uses none, or no shard has them all.
+impl Planner<'_> {
+    /// The shard that has all sequences of the statement; `None` if it uses none, or no shard has them all.
     pub(super) fn shard_of_sequences(self) -> Option<ShardId> {
-        if !self.ctx.flavor.mariadb || !self.traits.sequences {
+        if !self.ctx.flavor.mariadb || !self.flags.sequences {
             return None;
         }
         let uses = sequence_uses(self.text, self.tokens);
@@ -21,20 +22,20 @@ impl Read<'_> {
         shards.all(|shard| shard == Some(first)).then_some(first)
     }
 
-    /// The same for an INSERT that uses them in its rows alone: what follows these is computed elsewhere.
-    pub(super) fn rows_drawn_on(self, insert: &Insert) -> Option<ShardId> {
+    /// The shard of an INSERT's sequences, if only its rows use them. Later clauses are evaluated elsewhere.
+    pub(super) fn insert_sequence_shard(self, insert: &Insert) -> Option<ShardId> {
         let shard = self.shard_of_sequences()?;
         let tail = self.tokens.get(insert.tail as usize..)?;
         (!uses_sequences(self.text, tail)).then_some(shard)
     }
 
-    /// True if a row may belong on another shard than that of the sequences which give its values.
-    pub(super) fn draws_elsewhere(self, insert: &Insert, table: &Table) -> bool {
-        let shard = self.rows_drawn_on(insert);
+    /// True if a new row may belong on a different shard than the sequences that supply its values.
+    pub(super) fn uses_remote_sequence(self, insert: &Insert, table: &Table) -> bool {
+        let shard = self.insert_sequence_shard(insert);
         shard.is_some_and(|shard| shards_of(self.ctx.catalog, table) != [shard])
     }
 
-    /// `tokens` begin with a use of one.
+    /// The shard of the sequence whose use starts at `tokens[0]`.
     fn shard_of_sequence(self, tokens: &[Token]) -> Option<ShardId> {
         let mut c = Cursor::new(self.text, tokens, self.ctx.mode);
         let is_known = c.eat_all(&["NEXT", "VALUE", "FOR"])

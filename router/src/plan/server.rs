@@ -1,16 +1,16 @@
-//! Statements that are the administration of one server, and are refused with the way out.
+//! Refusals for statements that administer a single server. Each error names an alternative.
 
 use crate::Refusal;
 use errors::AdminError;
 
 pub(super) fn administration(what: &str) -> Refusal {
     let what = what.to_string();
-    AdminError::OneServer { what }.into()
+    AdminError::ServerAdministration { what }.into()
 }
 
 pub(super) fn state_of_one(what: &str) -> Refusal {
     let what = what.to_string();
-    AdminError::StateOfOne { what }.into()
+    AdminError::ServerState { what }.into()
 }
 
 pub(super) fn set_global() -> Refusal {

@@ -1,47 +1,48 @@
-//! SET and SET STATEMENT: what is refused by the names of its variables. Values are a server's to judge.
+//! Plans SET and SET STATEMENT. Variables are refused by name only; a server validates the values.
 
-use super::{Local, Plan, Read, server};
+use super::{Local, Plan, Planner, server};
 use crate::Refusal;
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use errors::{PrepareError, SettingError};
 use sql::ident::name_of;
 use sql::set::{Set, SetTarget};
 use sql::{Op, Token, TokenKind};
 
-/// Variables that the proxy cannot let a session change, and why.
+/// Variables that a session may not set, each with the reason.
 const REFUSED: [(&str, &str); 9] = [
-    ("pseudo_thread_id", "it names a connection of the server"),
+    ("pseudo_thread_id", "it identifies a server connection"),
     (
         "pseudo_slave_mode",
-        "it changes what statements mean on one shard",
+        "it changes the meaning of statements on one shard",
     ),
     (
         "sql_log_bin",
         "rows would be missing from the binary log of a shard",
     ),
-    ("server_id", "it belongs to the server"),
-    ("gtid_seq_no", "it belongs to the server"),
-    ("gtid_domain_id", "it belongs to the server"),
+    ("server_id", "it is specific to each server"),
+    ("gtid_seq_no", "it is specific to each server"),
+    ("gtid_domain_id", "it is specific to each server"),
     (
         "insert_id",
         "ids of sharded tables come from the metadata service",
     ),
     ("skip_replication", "rows would be missing on replicas"),
-    ("proxy_user", "it belongs to the server"),
+    ("proxy_user", "it is specific to each server"),
 ];
-/// What text means must be the same here and there.
-const CHANGE_READING: [&str; 3] = ["sql_mode", "character_set_client", "collation_connection"];
-/// They would stay on a connection that others use, or end transactions past the proxy.
-const KEPT_BY_CONNECTIONS: [&str; 4] = [
+/// Variables that affect parsing. The proxy and the shard must read a statement in the same way.
+const AFFECT_PARSING: [&str; 3] = ["sql_mode", "character_set_client", "collation_connection"];
+/// Variables whose effects would remain on a shared connection, or end transactions without the proxy
+/// knowing.
+const AFFECT_CONNECTION: [&str; 4] = [
     "optimizer_trace",
     "profiling",
     "completion_type",
     "sql_auto_is_null",
 ];
-/// First words of statements whose effect on the session would be taken back with the variables.
-const OF_SESSION: [&[u8]; 3] = [b"SET", b"USE", b"EXECUTE"];
+/// First keywords of statements whose effect on the session would be reverted with the variables.
+const SESSION_STATEMENTS: [&[u8]; 3] = [b"SET", b"USE", b"EXECUTE"];
 
-impl Read<'_> {
+impl Planner<'_> {
     pub(super) fn set(self, set: &Set) -> Result<Plan, Refusal> {
         self.check_assignments(set)?;
         let local = match set {
@@ -63,17 +64,17 @@ impl Read<'_> {
         Ok(Plan::Local(Box::new(local)))
     }
 
-    /// Values of variables that the proxy keeps, or sets elsewhere, are computed apart: what they assign is
-    /// not read back.
+    /// Refuses `@x := ...` in the value of a variable that the proxy maintains or sets elsewhere. Such values
+    /// are evaluated separately, and their assignments are not read back.
     fn check_assignments(self, set: &Set) -> Result<(), SettingError> {
-        let is_own = |n: &str| {
+        let is_proxy_variable = |n: &str| {
             n == "autocommit" || n.starts_with("session_track_") || n.starts_with("shardwright_")
         };
-        let is_apart = |(i, t): (usize, &Token)| match set {
+        let is_evaluated_separately = |(i, t): (usize, &Token)| match set {
             Set::Global(_) => true,
             Set::Statement(at) => i < *at,
             Set::Session(list) => list.iter().any(|a| {
-                matches!(&a.target, SetTarget::Session(name) if is_own(name))
+                matches!(&a.target, SetTarget::Session(name) if is_proxy_variable(name))
                     && a.value.contains(&(t.start as usize))
             }),
         };
@@ -81,13 +82,13 @@ impl Read<'_> {
             let next = self.tokens.get(i + 1).map(|t| t.kind);
             t.kind == TokenKind::UserVar && next == Some(TokenKind::Op(Op::Assign))
         };
-        match self.tokens.iter().enumerate().filter(assigns).any(is_apart) {
-            true => Err(SettingError::AssignsInValue),
+        match self.tokens.iter().enumerate().filter(assigns).any(is_evaluated_separately) {
+            true => Err(SettingError::NestedAssignment),
             false => Ok(()),
         }
     }
 
-    /// Looks at SET STATEMENT ... FOR, behind which token `at` begins the statement.
+    /// Checks the variable list of SET STATEMENT ... FOR. The inner statement starts at token `at`.
     fn check_head(self, at: usize) -> Result<(), Refusal> {
         let head = self.tokens.get(..at).unwrap_or(self.tokens);
         let names: Vec<String> = head.iter().filter_map(|t| name_of(self.text, *t)).collect();
@@ -98,18 +99,18 @@ impl Read<'_> {
                 .is_some_and(|t| is_word(self.text, *t, word))
         };
         refuse_fixed(sets)?;
-        // Values are computed on a connection that is not the session's.
-        let of_head = Traits::of(self.text, head);
-        let has_effects = of_head.named_locks || of_head.last_insert_id || of_head.last_value;
-        let only = if CHANGE_READING.into_iter().any(sets) {
-            "variables that do not change how a statement is read"
-        } else if KEPT_BY_CONNECTIONS.into_iter().any(sets) {
-            "variables that concern the statement alone"
+        // The values are evaluated on a connection other than the session's.
+        let head_flags = StatementFlags::of(self.text, head);
+        let has_effects = head_flags.named_locks || head_flags.last_insert_id || head_flags.last_value;
+        let only = if AFFECT_PARSING.into_iter().any(sets) {
+            "variables that do not affect how a statement is parsed"
+        } else if AFFECT_CONNECTION.into_iter().any(sets) {
+            "variables that affect only that statement"
         } else if !self.ctx.flavor.mariadb {
             "MariaDB servers"
         } else if head.iter().any(|t| t.kind == TokenKind::Param) || has_effects {
             "variables with constant values"
-        } else if OF_SESSION.into_iter().any(begins) {
+        } else if SESSION_STATEMENTS.into_iter().any(begins) {
             "statements other than SET, USE and EXECUTE"
         } else {
             return Ok(());

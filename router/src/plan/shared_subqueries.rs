@@ -1,23 +1,23 @@
-//! Subqueries that a server reads with shared locks where they stand in SET, for the SELECT that reads them
-//! in its place.
+//! A server reads the subqueries of a SET with shared locks. This adds those locks to the SELECT that
+//! evaluates them instead.
 
 use crate::traits::is_word;
 use sql::splice::Splices;
 use sql::{Op, Token, TokenKind};
 
-/// How far what stands in a pair of parentheses has been read.
+/// The scan state inside one pair of parentheses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Inside {
-    /// No query, so far.
+    /// No SELECT so far.
     Other,
     Select,
     /// A query with FROM.
     Reads,
-    /// One with a locking clause of its own.
+    /// A query with its own locking clause.
     Locks,
 }
 
-/// The text with LOCK IN SHARE MODE in each query in parentheses that reads tables and does not lock them.
+/// Adds LOCK IN SHARE MODE to each parenthesized query that reads tables and has no locking clause.
 pub fn with_shared_subqueries(text: &[u8], tokens: &[Token]) -> Vec<u8> {
     let (mut open, mut splices) = (Vec::new(), Splices::default());
     for (at, t) in tokens.iter().enumerate() {

@@ -1,10 +1,11 @@
-//! SHOW and DESCRIBE: answered by the proxy, by the shard of a table, by any shard, or put together.
+//! Plans SHOW and DESCRIBE. They are served by the proxy, by a table's shard or by any shard, or merged from
+//! several shards.
 
 use crate::Refusal;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::unknown_call;
 use crate::plan::ddl::filling::{is_unfilled, unfilled};
-use crate::plan::{Access, Forward, List, Plan, Read, Target, by_proxy, no_shards, server};
+use crate::plan::{Access, QueryPlan, ListPlan, Plan, Planner, Target, by_proxy, no_shards, server};
 use crate::traits::is_word;
 use crate::virtual_tables::{self, VirtualListing};
 use catalog::user::VIRTUAL_DATABASE;
@@ -15,16 +16,16 @@ use sql::ident::name_of;
 use sql::show::Show;
 use sql::{Op, TokenKind};
 
-impl Read<'_> {
+impl Planner<'_> {
     pub(super) fn show(self, show: &Show) -> Result<Plan, Refusal> {
         self.check_condition()?;
-        if self.traits.writes_user_variables {
-            return Err(SettingError::AssignsInValue.into());
+        if self.flags.writes_user_variables {
+            return Err(SettingError::NestedAssignment.into());
         }
         if let Some(plan) = by_proxy::show(show) {
             return Ok(plan);
         }
-        if let Some(plan) = self.own_database(show) {
+        if let Some(plan) = self.virtual_database(show) {
             return plan;
         }
         match show {
@@ -37,59 +38,59 @@ impl Read<'_> {
                 }
                 let shard = shard_of_table(self.ctx.catalog, database, &table.name)?;
                 match self.ctx.catalog.table(database, &table.name) {
-                    Some(known) if self.is_behind_show(b"CREATE") => {
+                    Some(known) if self.second_word_is(b"CREATE") => {
                         Ok(Plan::Definition(shard, known.clone()))
                     }
                     _ => self.ask(shard),
                 }
             }
             Show::Database(database) => {
-                // Of what is open nowhere a server lists nothing.
+                // SHOW OPEN TABLES of an unknown database is empty, not an error.
                 let listed = database
                     .as_deref()
-                    .filter(|_| !self.is_behind_show(b"OPEN"));
+                    .filter(|_| !self.second_word_is(b"OPEN"));
                 listed.map_or(Ok(()), |d| self.check_database(d, None))?;
-                match self.is_behind_show(b"CREATE") {
+                match self.second_word_is(b"CREATE") {
                     true => self.ask(self.default_shard()?),
                     false => self.list(database.as_deref()),
                 }
             }
             Show::Routine(database) => {
                 let database = database.as_deref().or(self.ctx.database);
-                let home = self.ctx.catalog.default_shard(database);
+                let default_shard = self.ctx.catalog.default_shard(database);
                 Ok(Plan::Routine(
-                    home.ok_or_else(no_shards)?,
+                    default_shard.ok_or_else(no_shards)?,
                     database.map(str::to_string),
                 ))
             }
             Show::Databases => Ok(Plan::Databases(self.default_shard()?)),
-            Show::OneServer(what) => Err(server::state_of_one(what)),
-            Show::Anywhere if self.shows_session_variables() => {
+            Show::ServerState(what) => Err(server::state_of_one(what)),
+            Show::AnyShard if self.shows_session_variables() => {
                 Ok(Plan::Variables(self.default_shard()?))
             }
             _ => self.ask(self.default_shard()?),
         }
     }
 
-    /// SHOW VARIABLES with no condition that needs more of the session.
+    /// True for SHOW SESSION VARIABLES whose condition needs no other session state.
     fn shows_session_variables(self) -> bool {
         let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode);
         c.next();
         c.eat_one(&["SESSION", "LOCAL"]);
-        let t = self.traits;
+        let t = self.flags;
         let needs_more =
-            t.of_session() || t.last_insert_id || t.named_locks || t.reads_user_variables;
+            t.uses_session_values() || t.last_insert_id || t.named_locks || t.reads_user_variables;
         c.eat("VARIABLES") && !needs_more
     }
 
-    /// SHOW of the proxies' own database, which no shard has.
-    fn own_database(self, show: &Show) -> Option<Result<Plan, Refusal>> {
+    /// Plans a SHOW on the virtual database `shardwright`, which no shard has; `None` for other databases.
+    fn virtual_database(self, show: &Show) -> Option<Result<Plan, Refusal>> {
         let (database, table) = match show {
             Show::Table { table } => (&table.database, Some(&table.name)),
             Show::Database(database) => (database, None),
             _ => return None,
         };
-        let current = self.ctx.in_own.then_some(VIRTUAL_DATABASE);
+        let current = self.ctx.in_virtual_database.then_some(VIRTUAL_DATABASE);
         let database = database.as_deref().or(current)?;
         if !virtual_tables::is_own(self.ctx.catalog, database) {
             return None;
@@ -129,15 +130,16 @@ impl Read<'_> {
         })))
     }
 
-    /// The condition of a SHOW filters what one shard lists. A query in it would read that shard's rows, and
-    /// a stored function may do anything: both would pass by what is planned for statements on rows.
+    /// Refuses subqueries and stored functions in the WHERE of a SHOW, which filters one shard's output. A
+    /// subquery would see only that shard's rows and a function could do anything, both bypassing the
+    /// planner.
     fn check_condition(&self) -> Result<(), Refusal> {
         let is = |t: &sql::Token, word: &[u8]| is_word(self.text, *t, word);
         let Some(at) = self.tokens.iter().position(|t| is(t, b"WHERE")) else {
             return Ok(());
         };
         let condition = &self.tokens[at..];
-        // Value and Table are columns too: they begin a query only in front of what a query has there.
+        // `Value` and `Table` are also column names: they start a query only if query syntax follows.
         let begins = |w: &[sql::Token]| {
             let row = w[2].kind == TokenKind::Op(Op::LParen) || is(&w[2], b"ROW");
             w[0].kind == TokenKind::Op(Op::LParen)
@@ -154,13 +156,12 @@ impl Read<'_> {
         }
     }
 
-    fn is_behind_show(self, word: &[u8]) -> bool {
-        let behind = self.tokens.get(1);
-        behind.is_some_and(|t| is_word(self.text, *t, word))
+    fn second_word_is(self, word: &[u8]) -> bool {
+        let second = self.tokens.get(1);
+        second.is_some_and(|t| is_word(self.text, *t, word))
     }
 
-    /// A database that the catalog does not know is not there: a shard would only say that the proxy may not
-    /// look.
+    /// A database that is not in the catalog does not exist. A shard would report access denied instead.
     fn check_database(self, database: &str, table: Option<&str>) -> Result<(), Refusal> {
         let catalog = self.ctx.catalog;
         if catalog.databases.contains_key(database) || is_system_schema(database) {
@@ -173,39 +174,39 @@ impl Read<'_> {
     }
 
     fn ask(self, shard: ShardId) -> Result<Plan, Refusal> {
-        Ok(Plan::Forward(Forward {
+        Ok(Plan::Query(QueryPlan {
             access: Access::Describe,
             target: Target::Fixed(shard),
-            traits: self.traits,
-            // A SHOW names what it is about, but reads no rows of it.
+            flags: self.flags,
+            // A SHOW names a table but reads none of its rows.
             tables: Default::default(),
             pin: None,
-            named_rows: None,
-            together: None,
+            lookup: None,
+            cross_shard: None,
         }))
     }
 
     fn list(self, database: Option<&str>) -> Result<Plan, Refusal> {
         let catalog = self.ctx.catalog;
         let database = database.or(self.ctx.database);
-        let home = catalog.default_shard(database).ok_or_else(no_shards)?;
-        let others = others(catalog, database, home);
+        let default_shard = catalog.default_shard(database).ok_or_else(no_shards)?;
+        let others = others(catalog, database, default_shard);
         let has_sharded = |d: &&str| {
             let mut tables = catalog.tables.values();
             tables.any(|t| t.name.database == *d && t.sharding().is_some())
         };
-        let sizes_of = database.filter(|_| self.is_behind_show(b"TABLE"));
+        let sizes_of = database.filter(|_| self.second_word_is(b"TABLE"));
         let sizes_of = sizes_of.filter(has_sharded).map(str::to_string);
         let of_tables = [&b"TABLES"[..], b"TABLE", b"FULL", b"EXTENDED"];
-        let of_tables = of_tables.iter().any(|word| self.is_behind_show(word));
+        let of_tables = of_tables.iter().any(|word| self.second_word_is(word));
         let unfilled = unfilled(catalog).filter(|t| of_tables && Some(&*t.database) == database);
         let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
         let start = Cursor::new(self.text, self.tokens, self.ctx.mode);
         let of_triggers = crate::own_triggers::is_listing(start);
         match others.is_empty() && sizes_of.is_none() && unfilled.is_empty() && !of_triggers {
-            true => self.ask(home),
-            false => Ok(Plan::List(List {
-                home,
+            true => self.ask(default_shard),
+            false => Ok(Plan::List(ListPlan {
+                default_shard,
                 others,
                 sizes_of,
                 unfilled,
@@ -215,7 +216,7 @@ impl Read<'_> {
     }
 }
 
-/// A shard that has the table.
+/// A shard that has the table; the database's default shard if the catalog does not decide it.
 pub fn shard_of_table(catalog: &Catalog, database: &str, table: &str) -> Result<ShardId, Refusal> {
     let of_table = match catalog.table(database, table).map(|t| &t.placement) {
         Some(Placement::Single(s) | Placement::View(s)) => Some(*s),
@@ -226,20 +227,20 @@ pub fn shard_of_table(catalog: &Catalog, database: &str, table: &str) -> Result<
     or_default.ok_or_else(no_shards)
 }
 
-/// Shards besides `home` that have an object of the database which the home has not.
-fn others(catalog: &Catalog, db: Option<&str>, home: ShardId) -> Vec<ShardId> {
+/// The shards that have an object of the database which `default_shard` lacks.
+fn others(catalog: &Catalog, db: Option<&str>, default_shard: ShardId) -> Vec<ShardId> {
     let mut out: Vec<ShardId> = Vec::new();
     let of_database = catalog
         .tables
         .iter()
         .filter(|(n, _)| Some(&*n.database) == db);
-    for (_, table) in of_database.filter(|(_, t)| catalog.guest_of(&t.placement).is_none()) {
+    for (_, table) in of_database.filter(|(_, t)| catalog.external_server_of(&t.placement).is_none()) {
         let away = match &table.placement {
-            Placement::Single(s) | Placement::View(s) => (*s != home).then_some(*s),
+            Placement::Single(s) | Placement::View(s) => (*s != default_shard).then_some(*s),
             Placement::Sharded(s) => {
                 let shards = s.shards();
                 let first = shards.first().copied();
-                first.filter(|_| !shards.contains(&home))
+                first.filter(|_| !shards.contains(&default_shard))
             }
             Placement::Reference => None,
         };

@@ -1,5 +1,5 @@
-//! Writes that no shard can do with its own rows alone: the statement runs on copies of the rows that it may
-//! use, and what it changed there is then changed on the shards.
+//! Plans staged writes, for DML that no shard can run on its own rows alone: the statement runs on gathered
+//! temporary tables, and its changes are then applied to the shards.
 
 mod changing;
 mod foreign_actions;
@@ -11,10 +11,10 @@ mod triggers;
 mod upsert;
 mod went;
 
-pub use changing::{Changing, ROW, TargetShadow};
-pub(super) use one_search::no_search;
-pub use order::{Cascaded, ChangeOrder};
-pub use row_by_row::{RowByRow, TURN};
+pub use changing::{StagingTable, ROW_COLUMN, StagingDefinition};
+pub(in crate::plan) use one_search::searched_write_refusal;
+pub use order::{CascadeHandling, ChangeOrder};
+pub use row_by_row::{RowByRow, UPDATE_ORDER_COLUMN};
 pub use row_statement::RowStatement;
 pub use upsert::Upsert;
 pub use went::without_condition;
@@ -24,13 +24,13 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
 use crate::analyze::dml::{may_change, updates_key};
 use crate::analyze::instance::TableInstance;
-use crate::names::{Named, named};
-use crate::plan::forward::Together;
-use crate::plan::gather::opened_once::reads_changed;
-use crate::plan::gather::{GatherRoute, Selected};
-use crate::plan::insert::columns_of_query;
-use crate::plan::{Access, Forward, Keyed, Plan, Read, Target};
-use crate::traits::{Traits, is_word};
+use crate::names::{ReferencedTables, referenced_tables};
+use crate::plan::forward::CrossShardPlan;
+use crate::plan::gather::opened_once::subquery_reads_target;
+use crate::plan::gather::{GatherRoute, ResultUse};
+use crate::plan::insert::source_column_rewrites;
+use crate::plan::{Access, QueryPlan, KeyedTable, Plan, Planner, Target};
+use crate::traits::{StatementFlags, is_word};
 use catalog::SameName;
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
@@ -41,58 +41,58 @@ use sql::load::Load;
 use sqlparser::ast::Expr;
 use std::sync::Arc;
 
-/// The version that knows INVISIBLE columns, which number the copies of rows that change.
+/// The first MySQL version with INVISIBLE columns, which number the rows of a staging table.
 const INVISIBLE_ON_MYSQL: u32 = 80_023;
 
-/// What a write on copies changes, and how that reaches the shards.
+/// A staged write: the tables that it changes, and how the changes are applied to the shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Staged {
-    /// The tables that it may change.
+pub struct StagedWrite {
+    /// The tables that the statement may change.
     pub targets: Vec<Arc<Table>>,
-    /// How their rows change.
+    /// How the rows of the targets change.
     pub effect: StagedEffect,
-    /// The client gets the rows that go.
+    /// The deleted rows are returned to the client (RETURNING).
     pub returning: bool,
-    /// UPDATE IGNORE or DELETE IGNORE.
+    /// The statement is UPDATE IGNORE or DELETE IGNORE.
     pub ignores: bool,
-    /// Of an UPDATE or DELETE.
+    /// The order in which an UPDATE or DELETE is applied.
     pub order: ChangeOrder,
-    /// It is an INSERT that changes rows as an UPDATE does, besides adding others.
+    /// Set for an INSERT that updates existing rows as well as adding new ones.
     pub upsert: Option<Upsert>,
-    /// It is an UPDATE of a table with triggers.
+    /// Set for an UPDATE of a table with triggers.
     pub row_by_row: Option<RowByRow>,
 }
 
-/// How the rows of a target change.
+/// How a staged write changes the rows of a target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StagedEffect {
-    /// They get other values, or go.
+    /// Rows are updated or deleted.
     Changed,
-    /// New ones come.
+    /// Rows are inserted.
     Added(Added),
 }
 
-/// How new rows are put into their table.
+/// How staged rows are inserted into their table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Added {
-    /// REPLACE.
+    /// The statement is a REPLACE.
     pub replace: bool,
-    /// IGNORE.
+    /// The statement has IGNORE.
     pub ignore: bool,
-    /// ON DUPLICATE KEY UPDATE with what follows it.
+    /// The tokens from ON DUPLICATE KEY UPDATE to the end.
     pub on_duplicate: Option<TokenRange>,
-    /// Columns of the query in it, each with what the shards get in its place.
+    /// References to the SELECT's columns in that clause, each with its replacement for the shards.
     pub of_query: Vec<(TokenRange, String)>,
-    /// RETURNING with what follows it; never with IGNORE or the former.
+    /// The tokens from RETURNING to the end; never set together with `ignore` or `on_duplicate`.
     pub returning: Option<TokenRange>,
-    /// Parameters of the statement in front of these.
+    /// The number of parameters before these clauses.
     pub params_before: u16,
-    /// A row says DEFAULT for its AUTO_INCREMENT value.
+    /// A row specifies DEFAULT for the AUTO_INCREMENT column.
     pub has_default_id: bool,
 }
 
-impl Staged {
-    /// True if the write may change a table.
+impl StagedWrite {
+    /// True if the write may change `table`.
     pub fn changes(&self, table: &TableName) -> bool {
         self.targets.iter().any(|t| t.name == *table)
     }
@@ -101,7 +101,7 @@ impl Staged {
         self.changes(table) && self.effect == StagedEffect::Changed
     }
 
-    /// The clause that the rows of a table are copied with: it locks them as a server does on its way.
+    /// The locking clause for fetching `table`, which takes the same locks as a single server would.
     pub fn lock_of(&self, table: &TableName) -> &'static [u8] {
         match self.changes_rows_of(table) {
             true => b"FOR UPDATE",
@@ -110,26 +110,26 @@ impl Staged {
     }
 }
 
-/// A write on copies for one execution.
+/// A staged write with the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StageRoute {
-    /// What is copied, and where the statement runs.
-    pub copies: GatherRoute,
-    /// What becomes of it.
-    pub staged: Staged,
+    /// The gather that fills the temporary tables.
+    pub gather: GatherRoute,
+    /// How the changes are applied.
+    pub staged: StagedWrite,
 }
 
 impl StageRoute {
-    /// The same with all rows of the tables that change: any of them may be in the way of another.
+    /// This route, fetching all rows of the target tables: any row may conflict with a changed one.
     pub fn with_whole_targets(&self) -> Self {
         let mut whole = self.clone();
-        whole.copies.leading = None;
-        for copied in &mut whole.copies.tables {
+        whole.gather.leading = None;
+        for copied in &mut whole.gather.tables {
             let mut targets = self.staged.targets.iter();
             let Some(table) = targets.find(|t| t.name == copied.table.name) else {
                 continue;
             };
-            copied.take_all_rows();
+            copied.fetch_all_rows();
             if let Some(sharding) = table.sharding() {
                 copied.shards = sharding.shards().into();
             }
@@ -137,9 +137,9 @@ impl StageRoute {
         whole
     }
 
-    /// A shard that has all tables of the statement, to prepare it on.
+    /// A shard that has all the statement's tables, so that it can be prepared there.
     pub(super) fn shard_to_prepare_on(&self, catalog: &Catalog) -> Option<ShardId> {
-        let copied = self.copies.tables.iter().map(|c| &c.table.name);
+        let copied = self.gather.tables.iter().map(|c| &c.table.name);
         let names: Vec<&TableName> = copied
             .chain(self.staged.targets.iter().map(|t| &t.name))
             .collect();
@@ -151,19 +151,19 @@ impl StageRoute {
                 Placement::Sharded(s) => s.shards().contains(shard),
             })
         };
-        // Its sequences are where it runs.
-        let mut shards = [&self.copies.scratch]
+        // The statement's sequences are on the gather shard.
+        let mut shards = [&self.gather.gather_shard]
             .into_iter()
             .chain(catalog.shards.keys());
         shards
             .find(|s| names.iter().all(|n| has(s, n)))
             .copied()
-            .or(Some(self.copies.scratch))
+            .or(Some(self.gather.gather_shard))
     }
 }
 
-impl Read<'_> {
-    /// An UPDATE or DELETE: by each shard for itself, or on copies.
+impl Planner<'_> {
+    /// Adds a staged write to the plan of an UPDATE or DELETE that the shards cannot always run locally.
     pub(super) fn or_staged(
         self,
         analysis: Option<&Analysis<'_>>,
@@ -173,21 +173,21 @@ impl Read<'_> {
         let moves =
             analysis.is_some_and(|a| updates_key(a) || changes_reference(a) || locks_elsewhere(a));
         let (forward, keyed, why) = match planned {
-            Ok(Plan::Forward(f)) => {
+            Ok(Plan::Query(f)) => {
                 let (keyed, alone) = match &f.target {
                     Target::Keyed {
                         tables,
-                        home,
+                        unsharded_on,
                         obstacle,
                         ..
-                    } => (tables.clone(), home.is_none() && obstacle.is_none()),
+                    } => (tables.clone(), unsharded_on.is_none() && obstacle.is_none()),
                     _ => (Vec::new(), true),
                 };
                 if alone && !moves {
-                    return Ok(Plan::Forward(self.with_one_search(f, analysis)));
+                    return Ok(Plan::Query(self.with_staged_search(f, analysis)));
                 }
                 let why = match (&f.target, moves) {
-                    (_, true) => "it may change or lock rows on other shards too".to_string(),
+                    (_, true) => "it may change or lock rows on other shards".to_string(),
                     (
                         Target::Keyed {
                             obstacle: Some(why),
@@ -195,37 +195,37 @@ impl Read<'_> {
                         },
                         _,
                     ) => why.to_string(),
-                    _ => Obstacle::SingleTable.to_string(),
+                    _ => Obstacle::UnshardedTable.to_string(),
                 };
                 (Ok(f), keyed, why)
             }
-            Err(refusal) if is_about_shards(&refusal) => {
+            Err(refusal) if is_cross_shard_refusal(&refusal) => {
                 let why = refusal.to_string();
                 (Err(refusal), Vec::new(), why)
             }
             other => return other,
         };
         let checked = self.check_change(analysis, &why);
-        let together = checked.and_then(|s| self.staged(self, keyed, analysis, why, s));
-        match (together, forward) {
-            // Whatever its shards are, the row may have to leave them.
-            (Ok(together), Ok(f)) if moves => Ok(Plan::Forward(Forward {
-                together: Some(Box::new(together)),
+        let cross_shard = checked.and_then(|s| self.staged(self, keyed, analysis, why, s));
+        match (cross_shard, forward) {
+            // The row may have to move, whichever shards the conditions select.
+            (Ok(cross_shard), Ok(f)) if moves => Ok(Plan::Query(QueryPlan {
+                cross_shard: Some(Box::new(cross_shard)),
                 target: Target::Gathered,
                 ..f
             })),
-            (Ok(together), Ok(f)) => Ok(Plan::Forward(Forward {
-                together: Some(Box::new(together)),
+            (Ok(cross_shard), Ok(f)) => Ok(Plan::Query(QueryPlan {
+                cross_shard: Some(Box::new(cross_shard)),
                 ..f
             })),
-            (Ok(together), Err(_)) => Ok(self.only_staged(together)),
+            (Ok(cross_shard), Err(_)) => Ok(self.only_staged(cross_shard)),
             (Err(why), Ok(_)) if moves => Err(why),
-            (Err(why), Ok(f)) => Ok(Plan::Forward(Forward {
-                together: Some(Box::new(Together::refused(why))),
+            (Err(why), Ok(f)) => Ok(Plan::Query(QueryPlan {
+                cross_shard: Some(Box::new(CrossShardPlan::refused(why))),
                 ..f
             })),
-            // Copies are the only way for such a view, so what forbids them is the reason.
-            (Err(why), Err(_)) if self.names.whole_view.is_some() => Err(why),
+            // Such a view can only be gathered, so report what prevents the gather.
+            (Err(why), Err(_)) if self.names.gathered_view.is_some() => Err(why),
             (Err(_), Err(refusal)) => Err(refusal),
         }
     }
@@ -241,10 +241,10 @@ impl Read<'_> {
         self.tokens.iter().any(|t| is_word(self.text, *t, word))
     }
 
-    /// What an UPDATE or DELETE changes, if copies can show that.
-    fn check_change(self, analysis: Option<&Analysis<'_>>, why: &str) -> Result<Staged, Refusal> {
+    /// Plans the changes of an UPDATE or DELETE, or refuses it if staging cannot reproduce them.
+    fn check_change(self, analysis: Option<&Analysis<'_>>, why: &str) -> Result<StagedWrite, Refusal> {
         let mut targets = self.targets(analysis);
-        let staged = Staged {
+        let staged = StagedWrite {
             order: self.change_order(analysis, &mut targets),
             row_by_row: analysis.and_then(RowByRow::of),
             targets,
@@ -266,7 +266,7 @@ impl Read<'_> {
                 return Err(WriteError::StagedWithoutKey { table }.into());
             }
             check_generated(table, |column| {
-                assignments.iter().any(|a| gives(a, &column.name))
+                assignments.iter().any(|a| assigns_value(a, &column.name))
             })?;
         }
         self.check_views(analysis, &staged.targets, why)?;
@@ -279,39 +279,39 @@ impl Read<'_> {
         Err(InsertError::Returning { table }.into())
     }
 
-    /// What MySQL would refuse, copies must not answer.
+    /// Refuses statements that MySQL would reject, but that would succeed on temporary tables.
     fn check_reads(
         self,
-        staged: Staged,
+        staged: StagedWrite,
         analysis: Option<&Analysis<'_>>,
         why: &str,
-    ) -> Result<Staged, Refusal> {
+    ) -> Result<StagedWrite, Refusal> {
         if self.ctx.flavor.mariadb {
             return Ok(staged);
         }
         let targets: Vec<&TableName> = staged.targets.iter().map(|t| &t.name).collect();
-        if analysis.is_some_and(|a| reads_changed(a, &targets)) {
-            let block = "a subquery reads a table that changes, for which MySQL has error 1093";
+        if analysis.is_some_and(|a| subquery_reads_target(a, &targets)) {
+            let block = "a subquery reads the target table, which MySQL rejects with error 1093";
             let (why, block) = (why.to_string(), block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        self.check_opened_once(None, why)?;
+        self.check_reopen(None, why)?;
         Ok(staged)
     }
 
-    /// An INSERT or REPLACE whose rows are known only when it has run.
+    /// Plans an INSERT or REPLACE whose rows are known only after it has run.
     pub(super) fn staged_insert(
         self,
         insert: &Insert,
         table: &Arc<Table>,
     ) -> Result<Plan, Refusal> {
-        match self.has_subquery_on_duplicate(insert) && self.asks_beside_copies(insert, table) {
+        match self.has_subquery_on_duplicate(insert) && self.can_stage_subqueries(insert, table) {
             true => self.staged_upsert(insert, table, "ON DUPLICATE KEY UPDATE has a subquery"),
             false => self.staged_new_rows(insert, table),
         }
     }
 
-    /// The copies give the new rows, and the shards find their duplicates.
+    /// The staging table yields the new rows, and the shards detect their duplicates.
     fn staged_new_rows(self, insert: &Insert, table: &Arc<Table>) -> Result<Plan, Refusal> {
         self.check_returning(insert, table)?;
         super::insert::check_on_duplicate(self, table, insert)?;
@@ -330,15 +330,15 @@ impl Read<'_> {
         };
         let source = self.tokens.get(from as usize..insert.tail as usize);
         let source = source.unwrap_or_default();
-        let names = named(self.ctx.catalog, self.ctx.database, self.text, source);
+        let names = referenced_tables(self.ctx.catalog, self.ctx.database, self.text, source);
         let rest = self.tokens.get(from as usize..).unwrap_or_default();
-        let drawn_on = self.rows_drawn_on(insert);
-        let mut inner = Read {
+        let seq_shard = self.insert_sequence_shard(insert);
+        let mut inner = Planner {
             tokens: rest,
             names: &names,
             ..self
         };
-        inner.traits.sequences &= drawn_on.is_none();
+        inner.flags.sequences &= seq_shard.is_none();
         let parse = || sql::parse::parse(self.text, self.tokens, self.ctx.mode).ok();
         let parsed = has_query.then(parse).flatten();
         let analysis = parsed
@@ -346,13 +346,13 @@ impl Read<'_> {
             .map(|p| Analysis::of(self.ctx, self.text, self.tokens, p));
         let refusal = analysis.as_ref().and_then(|a| a.refusal.as_ref());
         if let Some(refusal) = refusal.filter(|r| r.class() != ErrorClass::Unsupported) {
-            // A table that is nowhere, or a temporary one, which the copies do not have.
+            // The table is unknown, or is a session's temporary table, which a gather cannot see.
             return Err(refusal.clone());
         }
         let analysis = analysis.as_ref().filter(|a| a.refusal.is_none());
-        let of_query = columns_of_query(self, (insert, table), (&names, analysis))?;
+        let of_query = source_column_rewrites(self, (insert, table), (&names, analysis))?;
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
-        let staged = Staged {
+        let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Added(Added {
                 replace: insert.replace,
@@ -371,26 +371,26 @@ impl Read<'_> {
         };
         let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
         let why = match insert.source {
-            InsertSource::Select(_) => "it inserts what a query reads",
-            _ => "a server has to compute the values that it inserts",
+            InsertSource::Select(_) => "it inserts the result of a query",
+            _ => "a server must evaluate the inserted values",
         };
-        self.check_opened_once(Some(&table.name), why)?;
-        let mut together = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
-        if let (Some(shard), Ok(gather)) = (drawn_on, &mut together.gather) {
-            gather.draw_on(shard);
+        self.check_reopen(Some(&table.name), why)?;
+        let mut cross_shard = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
+        if let (Some(shard), Ok(gather)) = (seq_shard, &mut cross_shard.gather) {
+            gather.run_on_sequence_shard(shard);
         }
-        Ok(self.only_staged(together))
+        Ok(self.only_staged(cross_shard))
     }
 
-    /// Rows come back from the stand-in: all must be stored as they are there, with ids of the proxy.
+    /// RETURNING reads the staging table, so all its rows must be stored unchanged, with ids from the proxy.
     fn check_returning(self, insert: &Insert, table: &Table) -> Result<(), Refusal> {
         let tail = self.tokens.get(insert.tail as usize..).unwrap_or_default();
         let has_own_ids = matches!(table.placement, Placement::Single(_))
             && table.definition.columns.iter().any(|c| c.auto_increment);
         let is_known = !(insert.ignore || insert.on_duplicate.is_some() || has_own_ids);
         let is_of_row = !tail.iter().any(|t| is_word(self.text, *t, b"SELECT"))
-            && !Traits::of(self.text, tail).of_session()
-            && !self.traits.sets_last_insert_id;
+            && !StatementFlags::of(self.text, tail).uses_session_values()
+            && !self.flags.sets_last_insert_id;
         if !insert.returning || is_known && is_of_row {
             return Ok(());
         }
@@ -398,7 +398,7 @@ impl Read<'_> {
         Err(InsertError::Returning { table }.into())
     }
 
-    /// LOAD DATA LOCAL: a server reads the file into a stand-in, and the rows go on from there.
+    /// Plans LOAD DATA LOCAL: a server loads the file into a staging table, whose rows are then distributed.
     pub(super) fn staged_load(self, load: &Load) -> Result<Plan, Refusal> {
         let database = load.table.database.as_deref().or(self.ctx.database);
         let database = database.ok_or_else(Refusal::no_database)?;
@@ -409,15 +409,15 @@ impl Read<'_> {
             let table = table.name.to_string();
             return Err(WriteError::LoadData { table }.into());
         }
-        // Behind SET stand expressions; a list of columns in front of it calls nothing.
+        // Only the SET clause has expressions; the column list before it calls no functions.
         let set = (0..self.tokens.len()).rfind(|i| is(*i, b"SET") && !is(i - 1, b"CHARACTER"));
-        let names = Named::default();
-        let computed = Read {
+        let names = ReferencedTables::default();
+        let computed = Planner {
             tokens: &self.tokens[set.unwrap_or(self.tokens.len())..],
             names: &names,
             ..self
         };
-        let staged = Staged {
+        let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Added(Added {
                 replace: load.replace,
@@ -434,21 +434,21 @@ impl Read<'_> {
             upsert: None,
             row_by_row: None,
         };
-        let why = "its rows go to several shards".to_string();
-        let together = self.staged(computed, Vec::new(), None, why, staged)?;
-        Ok(self.only_staged(together))
+        let why = "its rows go to multiple shards".to_string();
+        let cross_shard = self.staged(computed, Vec::new(), None, why, staged)?;
+        Ok(self.only_staged(cross_shard))
     }
 
-    /// ON DUPLICATE KEY UPDATE runs on the shards, where only the row and its new values are known.
+    /// ON DUPLICATE KEY UPDATE runs on the shards, where only the row and its new values are available.
     fn check_tail(self, insert: &Insert, table: &Table) -> Result<(), Refusal> {
         if insert.on_duplicate.is_none() {
             return Ok(());
         }
-        if self.traits.of_session() {
+        if self.flags.uses_session_values() {
             return Err(InsertError::InsertSessionFunction.into());
         }
-        if self.traits.non_deterministic && table.sharding().is_none() {
-            return Err(InsertError::ReferenceInsertDiffers.into());
+        if self.flags.non_deterministic && table.sharding().is_none() {
+            return Err(InsertError::NondeterministicReferenceInsert.into());
         }
         if self.has_subquery_on_duplicate(insert) {
             let table = table.name.to_string();
@@ -457,62 +457,62 @@ impl Read<'_> {
         Ok(())
     }
 
-    /// What is copied (the tables that `source` names), and what becomes of it.
+    /// Plans the gather of the tables that `source` references, and combines it with `staged`.
     fn staged(
         self,
-        source: Read<'_>,
-        keyed: Vec<Keyed>,
+        source: Planner<'_>,
+        keyed: Vec<KeyedTable>,
         analysis: Option<&Analysis<'_>>,
         why: String,
-        staged: Staged,
-    ) -> Result<Together, Refusal> {
-        if self.traits.of_server {
-            return Err(WriteError::ReferenceDiffers.into());
+        staged: StagedWrite,
+    ) -> Result<CrossShardPlan, Refusal> {
+        if self.flags.server_specific {
+            return Err(WriteError::NondeterministicReferenceWrite.into());
         }
         let flavor = self.ctx.flavor;
         if !flavor.mariadb && flavor.version < INVISIBLE_ON_MYSQL {
-            let block = "on copies of rows, changes need MySQL 8.0.23".to_string();
+            let block = "staged writes require MySQL 8.0.23 or later".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         if self.partition_clauses() > source.partition_clauses() {
             let block =
-                "copies have no partitions, and it has PARTITION behind the table that it fills";
+                "temporary tables have no partitions, and its target table has a PARTITION clause";
             let block = block.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_triggers(source, &staged)?;
-        // The analysis counts the tokens of the whole statement.
+        // The analysis refers to the tokens of the whole statement.
         let names = source.names;
-        Read { names, ..self }.check_view_values(analysis, Selected::Stored, &why)?;
-        let mut gather = source.copies(keyed, analysis, why)?;
+        Planner { names, ..self }.check_view_values(analysis, ResultUse::Stored, &why)?;
+        let mut gather = source.plan_gather(keyed, analysis, why)?;
         let changed = gather.tables.iter_mut();
         changed
             .filter(|t| staged.changes(&t.name))
-            .for_each(|t| t.keep_all());
+            .for_each(|t| t.fetch_all_columns());
         let is_changed = |table: &TableName| staged.changes_rows_of(table);
-        if let Err(block) = self.lock_copied_for_write(&mut gather, analysis, is_changed) {
+        if let Err(block) = self.assign_write_locks(&mut gather, analysis, is_changed) {
             let (why, block) = (gather.why, block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        Ok(Together {
+        Ok(CrossShardPlan {
             staged: Some(staged),
-            ..Together::by(Ok(gather))
+            ..CrossShardPlan::by(Ok(gather))
         })
     }
 
-    fn only_staged(self, together: Together) -> Plan {
-        Plan::Forward(Forward {
+    fn only_staged(self, cross_shard: CrossShardPlan) -> Plan {
+        Plan::Query(QueryPlan {
             access: Access::Write,
             target: Target::Gathered,
-            traits: self.traits,
+            flags: self.flags,
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
-            named_rows: None,
-            together: Some(Box::new(together)),
+            lookup: None,
+            cross_shard: Some(Box::new(cross_shard)),
         })
     }
 
-    /// Tables whose rows an UPDATE or DELETE may change; all that it names if that is not certain.
+    /// The tables that an UPDATE or DELETE may change; all referenced tables if that is uncertain.
     fn targets(self, analysis: Option<&Analysis<'_>>) -> Vec<Arc<Table>> {
         let is_change = |b: &&Block<'_>| !matches!(b.kind, BlockKind::Select(_));
         let block = analysis.and_then(|a| Some((a, a.blocks.first().filter(is_change)?)));
@@ -535,7 +535,7 @@ impl Read<'_> {
     }
 }
 
-/// On the copies a server takes any value for a column that it computes.
+/// Refuses explicit values for generated columns, which a staging table would accept.
 fn check_generated(table: &Table, is_given: impl Fn(&Column) -> bool) -> Result<(), Refusal> {
     let mut computed = table
         .definition
@@ -552,14 +552,14 @@ fn check_generated(table: &Table, is_given: impl Fn(&Column) -> bool) -> Result<
     }
 }
 
-/// True if a column of this name gets anything but DEFAULT.
-fn gives(a: &ColumnAssignment<'_>, column: &str) -> bool {
+/// True if the assignment sets `column` to anything but DEFAULT.
+fn assigns_value(a: &ColumnAssignment<'_>, column: &str) -> bool {
     let is_it = a.column.last().is_some_and(|n| n.value.is_name(column));
     is_it && !matches!(a.value.expr, Expr::Identifier(i) if i.value.eq_ignore_ascii_case("DEFAULT"))
 }
 
-/// True for refusals that end where all rows are in one place.
-fn is_about_shards(refusal: &Refusal) -> bool {
+/// True for refusals that no longer apply once all rows are on one shard.
+fn is_cross_shard_refusal(refusal: &Refusal) -> bool {
     let own = matches!(
         refusal.cause(),
         Cause::Write(WriteError::IdUpdated { .. } | WriteError::TupleAssignment)
@@ -567,7 +567,7 @@ fn is_about_shards(refusal: &Refusal) -> bool {
     refusal.class() == ErrorClass::Unsupported && !own
 }
 
-/// True if a statement that changes rows may change those of a reference table.
+/// True if a write may change rows of a reference table.
 pub(super) fn writes_reference(a: &Analysis<'_>) -> bool {
     let is_reference = |i: &&TableInstance| i.placement() == Some(&Placement::Reference);
     let Some(block) = a.blocks.first() else {
@@ -580,7 +580,7 @@ pub(super) fn writes_reference(a: &Analysis<'_>) -> bool {
     own.filter(is_reference).any(|i| may_change(block, i))
 }
 
-/// True if a change reaches reference tables beside others: these are on one shard, the former on all.
+/// True if a write changes a reference table, whose rows are on all shards, and also uses other tables.
 fn changes_reference(a: &Analysis<'_>) -> bool {
     writes_reference(a) && a.any_placement(|p| *p != Placement::Reference)
 }

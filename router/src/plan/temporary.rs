@@ -1,7 +1,7 @@
-//! A statement with a table that the catalog does not know, beside rows of several shards. Plans are shared
-//! by sessions, and only a session's connection knows whether it has a temporary table of that name.
+//! Plans cross-shard statements that reference a table which is not in the catalog. Sessions share plans, and
+//! only a session's connection knows whether it has a temporary table of that name.
 
-use super::{Plan, Read};
+use super::{Plan, Planner};
 use crate::Refusal;
 use crate::traits::is_word;
 use catalog::TableName;
@@ -9,24 +9,26 @@ use errors::{Cause, NameError};
 use sql::Statement;
 use sql::insert::InsertSource;
 
-/// How such a statement runs if the table is a temporary one.
+/// How to run the statement if the unknown table is a temporary table.
 #[derive(Debug, Clone)]
 pub struct TemporaryPlan {
-    /// The table.
+    /// The unknown table.
     pub table: TableName,
-    /// What a session without it gets.
+    /// The error for a session that has no such temporary table.
     pub refusal: Refusal,
-    /// Values may take the place of an `IN (SELECT ...)` on it: the rest means the same in another text.
+    /// An `IN (SELECT ...)` on the table may be replaced by a value list without changing the meaning of the
+    /// rest.
     pub takes_values: bool,
-    /// An UPDATE or DELETE without RETURNING.
-    pub gives_no_rows: bool,
-    /// The token from which it reads rows that can be copied to the session's connection; `None` if it locks
-    /// or changes other tables.
+    /// True for an UPDATE or DELETE without RETURNING.
+    pub returns_no_rows: bool,
+    /// The token index from which the statement only reads, so that rows can be gathered on the session's
+    /// connection. `None` if it locks or modifies other tables.
     pub query: Option<usize>,
 }
 
-impl Read<'_> {
-    /// The plan of a statement that has none by the catalog.
+impl Planner<'_> {
+    /// The plan for a refused statement: `Plan::Temporary` if the cause is an unknown table, else the
+    /// refusal.
     pub(super) fn refused(self, refusal: Refusal, statement: &Statement) -> Plan {
         let Cause::Names(NameError::NoSuchTable { database, table }) = refusal.cause() else {
             return Plan::Refuse(refusal);
@@ -35,12 +37,12 @@ impl Read<'_> {
             return Plan::Refuse(refusal);
         }
         let has = |w: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, w));
-        let of_session = self.traits.of_session() || self.traits.last_insert_id;
+        let uses_session = self.flags.uses_session_values() || self.flags.last_insert_id;
         Plan::Temporary(Box::new(TemporaryPlan {
             table: TableName::new(database, table),
-            // Behind WITH a name may be that of another query of the statement.
-            takes_values: !of_session && !has(b"WITH"),
-            gives_no_rows: matches!(statement, Statement::Update | Statement::Delete)
+            // With a WITH clause, the name may refer to a CTE.
+            takes_values: !uses_session && !has(b"WITH"),
+            returns_no_rows: matches!(statement, Statement::Update | Statement::Delete)
                 && !has(b"RETURNING"),
             query: self.only_reads_from(statement),
             refusal,
@@ -49,7 +51,7 @@ impl Read<'_> {
 
     fn only_reads_from(self, statement: &Statement) -> Option<usize> {
         match statement {
-            Statement::Query => (!self.traits.locking).then_some(0),
+            Statement::Query => (!self.flags.locking).then_some(0),
             Statement::Insert(Some(insert)) => {
                 let database = insert.table.database.as_deref().or(self.ctx.database);
                 let known = self

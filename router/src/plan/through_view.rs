@@ -1,16 +1,16 @@
-//! INSERT, UPDATE and DELETE through a view of one table with rows on several shards.
+//! Plans INSERT, UPDATE and DELETE through a view of one sharded or reference table.
 
-use super::forward::Together;
-use super::{Forward, Plan, Read, Target, insert};
+use super::forward::CrossShardPlan;
+use super::{QueryPlan, Plan, Planner, Target, insert};
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::plan::staged::no_search;
-use crate::views::updatable::{NEEDS_COPIES, USES_OTHERS, UpdatableView, refusal};
+use crate::plan::staged::searched_write_refusal;
+use crate::views::updatable::{NEEDS_STAGING, USES_OTHERS, UpdatableView, refusal};
 use errors::ErrorClass;
 use sql::Statement;
 use sql::insert::Insert;
 
-impl Read<'_> {
+impl Planner<'_> {
     pub(super) fn through_view(
         self,
         view: &UpdatableView,
@@ -18,14 +18,14 @@ impl Read<'_> {
         analysis: Option<&mut Analysis<'_>>,
     ) -> Result<Plan, Refusal> {
         match (statement, analysis) {
-            _ if self.traits.stored_code => Err(refusal(&view.view, USES_OTHERS)),
+            _ if self.flags.stored_code => Err(refusal(&view.view, USES_OTHERS)),
             (Statement::Insert(Some(insert)), _) => self.insert_through(view, insert),
             (Statement::Update | Statement::Delete, Some(a)) => {
                 self.change_through(view, statement, a)
             }
             _ => Err(refusal(
                 &view.view,
-                "it is LOAD DATA, or its syntax is not understood",
+                "the statement is LOAD DATA, or cannot be parsed",
             )),
         }
     }
@@ -36,7 +36,7 @@ impl Read<'_> {
         if target.is_none_or(|t| t.id != view.view.id) {
             return Err(refusal(&view.view, USES_OTHERS));
         }
-        let plan = insert::on_several(self, &view.as_table(insert)?, insert)?;
+        let plan = insert::plan_distributed(self, &view.as_table(insert)?, insert)?;
         view.check_insert(match &plan {
             Plan::Insert(plan) => Some(plan),
             _ => None,
@@ -51,21 +51,21 @@ impl Read<'_> {
         a: &mut Analysis<'_>,
     ) -> Result<Plan, Refusal> {
         view.check_change(a)?;
-        let needs_copies = || refusal(&view.view, NEEDS_COPIES);
+        let needs_staging = || refusal(&view.view, NEEDS_STAGING);
         let f = match self.analyzed(statement, a) {
-            Ok(Plan::Forward(f)) => f,
+            Ok(Plan::Query(f)) => f,
             Err(e) if e.class() != ErrorClass::Unsupported => return Err(e),
-            _ => return Err(needs_copies()),
+            _ => return Err(needs_staging()),
         };
-        // With ORDER BY, LIMIT and the like it runs where its values lead to one shard.
+        // With ORDER BY, LIMIT and similar, the statement runs only if it is routed to a single shard.
         let refusal = match &f.target {
-            Target::Keyed { obstacle, .. } if obstacle.is_some() => Some(needs_copies()),
-            Target::Everywhere if !view.changes_one_row(self.text, self.tokens) => {
-                Some(no_search(&view.view))
+            Target::Keyed { obstacle, .. } if obstacle.is_some() => Some(needs_staging()),
+            Target::AllShards if !view.changes_one_row(self.text, self.tokens) => {
+                Some(searched_write_refusal(&view.view))
             }
             _ => None,
         };
-        let together = refusal.map(|r| Box::new(Together::refused(r)));
-        Ok(Plan::Forward(Forward { together, ..f }))
+        let cross_shard = refusal.map(|r| Box::new(CrossShardPlan::refused(r)));
+        Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
     }
 }

@@ -1,31 +1,31 @@
-//! A column or alias may have the name of a view over several shards. Such a statement does not read the
-//! view, and is planned as if there were none.
+//! A column or alias may have the same name as a cross-shard view. Such a statement does not read the view,
+//! and is planned as if the view did not exist.
 
 use super::PlanContext;
 use super::rows::body;
 use crate::analyze::Analysis;
-use crate::names::Named;
+use crate::names::ReferencedTables;
 use crate::traits::is_word;
 use crate::views;
 use catalog::Table;
 use sql::{Statement, Token};
 
-/// The names without views that certainly are no tables of the statement; `None` if it is as it was.
+/// Returns `names` without the views that the statement certainly does not use; `None` to keep `names`.
 pub(super) fn without(
     ctx: PlanContext<'_>,
     (text, tokens): (&[u8], &[Token]),
     statement: &Statement,
-    names: &Named,
-) -> Option<Named> {
-    let is_spread = |t: &Table| views::is_spread(ctx.catalog, t);
-    if !names.tables.iter().any(|t| is_spread(t)) {
+    names: &ReferencedTables,
+) -> Option<ReferencedTables> {
+    let is_cross_shard_view = |t: &Table| views::is_cross_shard_view(ctx.catalog, t);
+    if !names.tables.iter().any(|t| is_cross_shard_view(t)) {
         return None;
     }
     let begins_query = |t: &Token| is_word(text, *t, b"SELECT") || is_word(text, *t, b"TABLE");
     match statement {
         Statement::Insert(Some(insert)) if !tokens.iter().any(begins_query) => {
-            let is_filled = |t: &Table| t.name.table.eq_ignore_ascii_case(&insert.table.name);
-            Some(names.only(ctx.catalog, |t| !is_spread(t) || is_filled(t)))
+            let is_target = |t: &Table| t.name.table.eq_ignore_ascii_case(&insert.table.name);
+            Some(names.only(ctx.catalog, |t| !is_cross_shard_view(t) || is_target(t)))
         }
         Statement::Query | Statement::Update | Statement::Delete => {
             let body = body(text, tokens);
@@ -36,7 +36,7 @@ pub(super) fn without(
                 used.any(|u| u.id == t.id)
             };
             let is_certain = a.is_understood && a.doubt.is_none() && a.refusal.is_none();
-            is_certain.then(|| names.only(ctx.catalog, |t| !is_spread(t) || is_used(t)))
+            is_certain.then(|| names.only(ctx.catalog, |t| !is_cross_shard_view(t) || is_used(t)))
         }
         _ => None,
     }

@@ -1,16 +1,16 @@
-//! Options of tables, and kinds of functions, that reach files or other servers.
+//! Table options and function kinds that access files or other servers, and so require the admin privilege.
 
-use super::{FILES, Reader};
+use super::{FILES, PrivilegeCollector};
 use crate::plan::PlanContext;
 use crate::traits::is_word;
 use sql::cursor::Cursor;
 use sql::lexer::{Op, Token, TokenKind};
 
-const ENGINES: &str = "a storage engine that reaches files or other servers";
-const OTHER_SERVERS: &str = "connections to other servers and libraries on a server's machine";
+const ENGINES: &str = "a storage engine that accesses files or other servers";
+const OTHER_SERVERS: &str = "connections to other servers, or libraries on a shard's host";
 
-/// Storage engines whose tables are files that somebody names, or tables of other servers.
-const OUTSIDE_ENGINES: [&str; 6] = [
+/// Storage engines whose tables are user-specified files or tables on other servers.
+const EXTERNAL_ENGINES: [&str; 6] = [
     "FEDERATED",
     "FEDERATEDX",
     "CONNECT",
@@ -19,8 +19,8 @@ const OUTSIDE_ENGINES: [&str; 6] = [
     "SPHINX",
 ];
 
-impl Reader<'_> {
-    /// Options of a table that reach files or other servers.
+impl PrivilegeCollector<'_> {
+    /// Requires the admin privilege for table options that access files or other servers.
     pub(super) fn table_options(&mut self) {
         let is = |i: usize, words: &[&str]| {
             let t = self.tokens.get(i);
@@ -36,7 +36,7 @@ impl Reader<'_> {
             if is(i, &["DATA", "INDEX"]) && is(i + 1, &["DIRECTORY"]) {
                 needed = Some(FILES);
             } else if is(i, &["ENGINE", "TYPE"])
-                && value(i).is_some_and(|v| reaches_out(self.text, self.ctx, v))
+                && value(i).is_some_and(|v| is_external_engine(self.text, self.ctx, v))
             {
                 needed = Some(ENGINES);
             } else if is(i, &["CONNECTION"]) && value(i).is_some_and(|v| v.kind == TokenKind::Str)
@@ -52,9 +52,9 @@ impl Reader<'_> {
     }
 }
 
-/// True if a token names such an engine, quoted or not.
-fn reaches_out(text: &[u8], ctx: PlanContext<'_>, engine: Token) -> bool {
+/// True if the token, quoted or not, names one of `EXTERNAL_ENGINES`.
+fn is_external_engine(text: &[u8], ctx: PlanContext<'_>, engine: Token) -> bool {
     let mut c = Cursor::new(text, std::slice::from_ref(&engine), ctx.mode);
     let name = c.name_or_string();
-    name.is_some_and(|n| OUTSIDE_ENGINES.iter().any(|e| n.eq_ignore_ascii_case(e)))
+    name.is_some_and(|n| EXTERNAL_ENGINES.iter().any(|e| n.eq_ignore_ascii_case(e)))
 }

@@ -1,21 +1,21 @@
-//! The tables that an UPDATE or DELETE changes, as its text names them.
+//! Finds the tables that an UPDATE or DELETE modifies, from its tokens.
 
 use sql::cursor::Cursor;
 use sql::{ObjectName, Op};
 
 const MODIFIERS: [&str; 3] = ["LOW_PRIORITY", "QUICK", "IGNORE"];
-/// Words behind the tables of a statement.
+/// Keywords that end the table list.
 const ENDS: [&str; 6] = ["SET", "WHERE", "ORDER", "LIMIT", "RETURNING", "USING"];
-/// Words between a table and the next one.
+/// Keywords that separate two tables.
 const JOINS: [&str; 2] = ["JOIN", "STRAIGHT_JOIN"];
 
-/// A table and the name that it goes by.
+/// A table reference with its alias.
 struct Reference {
     table: ObjectName,
     alias: Option<String>,
 }
 
-/// The tables that change; `None` if that is not certain.
+/// The modified tables; `None` if they cannot be determined.
 pub(super) fn of(mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
     let updates = c.eat("UPDATE");
     if !updates && !c.eat("DELETE") {
@@ -47,15 +47,15 @@ pub(super) fn of(mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
         }
     };
     let tables = references(&mut c)?;
-    names.iter().map(|n| meant(n, &tables)).collect()
+    names.iter().map(|n| resolve_table(n, &tables)).collect()
 }
 
-/// The tables up to the next clause, those in parentheses left out.
+/// Reads the table references up to the next clause, skipping derived tables.
 fn references(c: &mut Cursor<'_>) -> Option<Vec<Reference>> {
     let mut out = Vec::new();
     loop {
         if c.is_op(Op::LParen) {
-            // A query, whose rows do not change; else tables, which may.
+            // Only a derived table, which cannot be modified, may be skipped; grouped tables could be.
             let queries = ["SELECT", "WITH", "VALUES"];
             queries.iter().find(|w| c.is_word_at(1, w))?;
             c.skip_group()?;
@@ -66,7 +66,7 @@ fn references(c: &mut Cursor<'_>) -> Option<Vec<Reference>> {
             let alias = if is_alias { c.name() } else { None };
             out.push(Reference { table, alias });
         }
-        // To the next table.
+        // Skip to the next table.
         loop {
             if c.at_end() || ENDS.iter().any(|w| c.is_word(w)) && !begins_columns(c) {
                 return Some(out);
@@ -82,7 +82,7 @@ fn references(c: &mut Cursor<'_>) -> Option<Vec<Reference>> {
     }
 }
 
-/// USING (column) of a join.
+/// True at the `USING (column)` of a join.
 fn begins_columns(c: &Cursor<'_>) -> bool {
     let next = c.peek_at(1).map(|t| t.kind);
     c.is_word("USING") && next == Some(sql::TokenKind::Op(Op::LParen))
@@ -109,7 +109,7 @@ fn begins_more(c: &Cursor<'_>) -> bool {
         || words.iter().chain(&ENDS).any(|w| c.is_word(w))
 }
 
-/// `a, b.*, d.c` of a DELETE.
+/// Reads the target list of a multi-table DELETE: `a, b.*, d.c`.
 fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
     let mut out = Vec::new();
     loop {
@@ -124,7 +124,7 @@ fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
     }
 }
 
-/// The tables whose columns SET assigns, if it says so of each.
+/// The tables whose columns SET assigns; `None` unless every column is qualified.
 fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>> {
     let mut out: Vec<ObjectName> = Vec::new();
     loop {
@@ -143,7 +143,7 @@ fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>>
             },
             _ => return None,
         };
-        let table = meant(&name, tables)?;
+        let table = resolve_table(&name, tables)?;
         if !out.contains(&table) {
             out.push(table);
         }
@@ -162,8 +162,8 @@ fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>>
     }
 }
 
-/// The table that a name means among these.
-fn meant(name: &ObjectName, tables: &[Reference]) -> Option<ObjectName> {
+/// Resolves `name` among `tables`; `None` if it is unknown or ambiguous.
+fn resolve_table(name: &ObjectName, tables: &[Reference]) -> Option<ObjectName> {
     let is = |r: &&Reference| match &name.database {
         Some(_) => r.table == *name,
         None => r.alias.as_ref().unwrap_or(&r.table.name) == &name.name,

@@ -1,7 +1,7 @@
-//! What each right lets through, by statements.
+//! Tests which statements each privilege allows.
 
 use super::*;
-use catalog::{Catalog, Rights, Verifiers};
+use catalog::{Catalog, PrivilegeSet, Verifiers};
 use sql::{Flavor, LexMode, Lexed};
 
 fn catalog() -> Catalog {
@@ -26,25 +26,25 @@ fn catalog() -> Catalog {
 
 fn may(grants: &[(&str, &str)], sql: &str) -> bool {
     let mut user = User::new(Verifiers(vec![]));
-    for (database, rights) in grants {
-        user.grant(database, rights.parse::<Rights>().unwrap());
+    for (database, privileges) in grants {
+        user.grant(database, privileges.parse::<PrivilegeSet>().unwrap());
     }
     let (text, mode) = (sql.as_bytes(), LexMode::default());
     let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
     let catalog = catalog();
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: &catalog,
         database: Some("shop"),
         mode,
         flavor: Flavor::default(),
     };
-    let planned = crate::Planned::of(ctx, text, &lexed);
+    let planned = crate::PlannedStatement::of(ctx, text, &lexed);
     planned.privileges.missing(&user).is_none()
 }
 
 #[test]
-fn reading_and_writing() {
+fn read_privilege_allows_only_reads() {
     let read = [("shop", "read")];
     for sql in [
         "select * from shop_t",
@@ -97,12 +97,12 @@ fn reading_and_writing() {
         "use mysql",
         "select * from information_schema.processlist",
         "select * from information_schema.innodb_trx",
-        // A server takes these letters for I and K.
+        // A server folds these letters to I and K.
         "select * from information_schema.processl\u{130}st",
         "select * from information_schema.innodb_loc\u{212a}s",
         "select f(1)",
         "select shop.update(1)",
-        // With a space these are stored functions.
+        // With a space before the parenthesis, these are stored functions.
         "select max (1)",
         "select 1 in (now (1), 2)",
         "select columns(1), escape(2)",
@@ -132,16 +132,16 @@ fn reading_and_writing() {
 }
 
 #[test]
-fn rows_from_one_database_into_another() {
+fn cross_database_dml() {
     let grants = [("shop", "write"), ("bank", "read")];
     assert!(may(&grants, "insert into shop_t select * from bank.bank_t"));
     assert!(!may(&grants, "insert into bank.bank_t select 1"));
     assert!(!may(&grants, "update shop_t, bank.bank_t set bank_t.a = 1"));
 }
 
-/// Writing is no reading: what comes back, or goes to where the user can read, needs both.
+/// Write does not imply read: returning data, or copying it to where the user can read it, requires both.
 #[test]
-fn writing_alone() {
+fn write_does_not_imply_read() {
     let write = [("shop", "write"), ("bank", "read,write,ddl")];
     for sql in [
         "update shop.shop_t x set x.a = 1, x.b = 'b'",
@@ -158,7 +158,7 @@ fn writing_alone() {
     assert!(!may(&[("shop", "read,write")], with));
     for sql in [
         "select * from shop_t for update",
-        // As on a server: which rows there are, and errors about values, tell what they have.
+        // As on a server: affected rows and errors about values reveal data.
         "update shop_t set a = 1 where b = 2",
         "update shop_t set a = b",
         "delete from shop_t where a = 1",
@@ -174,7 +174,7 @@ fn writing_alone() {
     ] {
         assert!(!may(&write, sql), "{sql}");
     }
-    // What is only read needs no more than that.
+    // Tables that are only read require only the read privilege.
     let both = [("shop", "read,write"), ("bank", "read")];
     for sql in [
         "update shop_t s join bank.bank_t b on b.a = s.a set s.a = b.b, s.c = 1",
@@ -197,7 +197,7 @@ fn writing_alone() {
 }
 
 #[test]
-fn structure() {
+fn ddl_privilege() {
     let ddl = [("shop", "ddl")];
     assert!(may(&ddl, "create table n (a int)"));
     assert!(may(&ddl, "truncate table shop_t"));
@@ -243,20 +243,20 @@ fn sql_cache_is_a_function_on_mysql() {
     }
 }
 
-/// Its names would miss the catalog, and the rights in their databases with it.
+/// Its identifiers would not match the catalog, so the privileges on their databases would go unchecked.
 #[test]
-fn a_statement_that_was_read_for_other_servers_is_refused() {
+fn statement_lexed_with_stale_name_case_is_refused() {
     let mut catalog = catalog();
     catalog.lower_case_names = true;
     let (text, mode) = (b"SELECT * FROM BANK.BANK_T", LexMode::default());
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: &catalog,
         database: None,
         mode,
         flavor: Flavor::default().with_lower_case_names(true),
     };
-    let plan = |flavor| crate::Planned::of(ctx, text, &Lexed::new(text, mode, flavor).unwrap());
+    let plan = |flavor| crate::PlannedStatement::of(ctx, text, &Lexed::new(text, mode, flavor).unwrap());
     assert_eq!(plan(ctx.flavor).privileges.only_reading(), Some("bank"));
     let stale = plan(Flavor::default());
     assert!(matches!(&stale.plan, crate::Plan::Refuse(why) if why.code().number == 1615));

@@ -1,4 +1,4 @@
-//! Reads that need much, and reads that need little.
+//! Tests of point lookup detection and of the session state that reads depend on.
 
 use super::*;
 use catalog::definition::{Column, UniqueKey};
@@ -63,23 +63,23 @@ fn people() -> TableDefinition {
     }
 }
 
-fn needs(sql: &str) -> ReadNeeds {
+fn needs(sql: &str) -> ReadDependencies {
     needs_of(sql, Flavor::default())
 }
 
-fn needs_of(sql: &str, flavor: Flavor) -> ReadNeeds {
+fn needs_of(sql: &str, flavor: Flavor) -> ReadDependencies {
     let catalog = catalog();
     let mode = LexMode::default();
     let lexed = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let statement = classify(sql.as_bytes(), &lexed, mode);
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: &catalog,
         database: Some("shop"),
         mode,
         flavor,
     };
-    ReadNeeds::of(ctx, sql.as_bytes(), &lexed.tokens, &statement)
+    ReadDependencies::of(ctx, sql.as_bytes(), &lexed.tokens, &statement)
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_whole_unique_key_finds_one_row() {
 }
 
 #[test]
-fn settings_matter_where_something_hidden_may_run() {
+fn routines_views_and_variables_depend_on_all_settings() {
     for sql in [
         "SELECT total FROM orders WHERE id IN (5, 6)",
         "SELECT COUNT(*), MAX(total) FROM orders a JOIN orders b USING (id)",
@@ -138,7 +138,7 @@ fn settings_matter_where_something_hidden_may_run() {
 }
 
 #[test]
-fn the_database_matters_where_a_name_has_none() {
+fn unqualified_names_depend_on_the_database() {
     assert!(!needs("SELECT total FROM shop.orders WHERE total > 5").database);
     assert!(!needs("SELECT o.total FROM shop.orders AS o").database);
     for sql in [
@@ -154,7 +154,7 @@ fn the_database_matters_where_a_name_has_none() {
 }
 
 #[test]
-fn the_keys_of_a_table_are_known_and_how_large_its_rows_are() {
+fn point_lookups_need_a_unique_key_and_a_small_row() {
     for sql in [
         "SELECT id, email FROM people WHERE part = 2 AND id = 5",
         "SELECT p.id FROM people p WHERE p.email = 'a@b' AND p.code = 'x'",
@@ -165,9 +165,9 @@ fn the_keys_of_a_table_are_known_and_how_large_its_rows_are() {
     for sql in [
         "SELECT id FROM people WHERE id = 5",
         "SELECT id FROM people WHERE part = 5 AND code = 'abc'",
-        // Every row's text is converted.
+        // The string column is converted to a number in every row.
         "SELECT id FROM people WHERE email = 5",
-        // As long as they like.
+        // The row size is unbounded.
         "SELECT * FROM people WHERE email = 'a@b'",
         "SELECT id, notes FROM people WHERE email = 'a@b'",
         "SELECT REPEAT(code, 100000) FROM people WHERE email = 'a@b'",
@@ -178,7 +178,7 @@ fn the_keys_of_a_table_are_known_and_how_large_its_rows_are() {
 }
 
 #[test]
-fn the_condition_of_a_subquery_names_no_row_that_changes() {
+fn subquery_conditions_do_not_identify_the_changed_row() {
     let catalog = catalog();
     let table = catalog.table("shop", "people").unwrap();
     let names_row = |sql: &str| {

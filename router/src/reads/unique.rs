@@ -1,4 +1,4 @@
-//! Reads that find one row by a whole unique key, and how large that row can be.
+//! Detects point lookups by a whole unique key and bounds the size of the returned row.
 
 use super::{OneTable, equalities};
 use catalog::SameName;
@@ -7,18 +7,18 @@ use catalog::definition::Column;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 
-/// Largest row that counts as small.
+/// The largest row, in bytes, that counts as small.
 const ROW_BYTES_MAX: usize = 16 * 1024;
-/// Bytes that a character takes at most.
+/// The maximum number of bytes per character.
 const CHARACTER_BYTES: usize = 4;
-/// Bytes of a value that is no text, as text.
+/// The maximum length of a non-string value in text form, in bytes.
 const VALUE_BYTES: usize = 80;
 
-/// True if the read finds at most one row, by an index, and a small one.
+/// True if the read finds at most one row by an index, and that row is small.
 pub(super) fn finds_one_small_row(table: &Table, read: &OneTable<'_>, text: &[u8]) -> bool {
     let equal = equalities(text, read.condition);
-    if !table.definition.is_whole() {
-        // An AUTO_INCREMENT column is the first of a key, and the rows' ids come from one place.
+    if !table.definition.has_column_types() {
+        // An AUTO_INCREMENT column leads an index, and its IDs come from a single generator.
         let generated = table.auto_increment.as_ref();
         return generated.is_some_and(|a| is_given(table, &equal, &a.column));
     }
@@ -26,7 +26,7 @@ pub(super) fn finds_one_small_row(table: &Table, read: &OneTable<'_>, text: &[u8
         && row_bytes(table, read.list, text).is_some_and(|n| n <= ROW_BYTES_MAX)
 }
 
-/// True if columns with their values make up a unique key.
+/// True if the equalities cover a whole unique key.
 pub(super) fn has_whole_key(table: &Table, equal: &[(String, Token)]) -> bool {
     table.definition.unique_keys.iter().any(|k| {
         let whole = k.partial.is_empty() && !k.columns.is_empty();
@@ -39,7 +39,7 @@ fn is_given(table: &Table, equal: &[(String, Token)], column: &str) -> bool {
     value.is_some_and(|(_, value)| uses_index(table.definition.column(column), *value))
 }
 
-/// A text that is compared with a number is converted in every row.
+/// False for a string column compared with a number, which is converted in every row.
 fn uses_index(column: Option<&Column>, value: Token) -> bool {
     let number = matches!(
         value.kind,
@@ -48,9 +48,9 @@ fn uses_index(column: Option<&Column>, value: Token) -> bool {
     !(number && column.is_some_and(|c| !c.collation.is_empty()))
 }
 
-/// Bytes that a row of the select list takes at most; `None` if nobody can tell.
+/// The maximum size of a result row in bytes; `None` if it is unbounded or unknown.
 fn row_bytes(table: &Table, list: &[Token], text: &[u8]) -> Option<usize> {
-    // Calls, and values that differ from run to run.
+    // Function calls, and values whose length differs between executions.
     let may_grow = |t: &Token| {
         let long = matches!(t.kind, TokenKind::Str | TokenKind::Hex | TokenKind::Param);
         long || t.kind == TokenKind::Op(Op::LParen)
@@ -77,7 +77,7 @@ fn value_bytes(column: &Column) -> Option<usize> {
         "char" | "varchar" => length().map(|n| n * CHARACTER_BYTES),
         "binary" | "varbinary" => length(),
         "tinytext" | "tinyblob" => Some(255 * CHARACTER_BYTES),
-        // One of them, or all.
+        // The value is one member or all of them.
         "enum" | "set" => Some(column.data_type.len() * CHARACTER_BYTES),
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float"
         | "double" | "bit" | "date" | "datetime" | "timestamp" | "time" | "year" | "uuid"

@@ -1,81 +1,84 @@
-//! What a column of a view is beyond its type. A server that merges a view into a statement computes with the
-//! column's expression; a copy has a value of the type alone.
+//! Information that is lost when a view column is copied into a temporary table. A server that merges a view
+//! into a statement computes with the column's expression; a temporary table holds only a value of the
+//! declared type.
 
 use super::{analyzed, divides, is_materialized};
 use crate::analyze::Analysis;
-use crate::analyze::block::{Meaning, Piece};
+use crate::analyze::block::{Binding, AnalyzedExpr};
 use crate::plan::PlanContext;
 use catalog::definition::Column;
 use catalog::{SameName, Table};
 use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
-/// What a copy of a column lacks.
+/// What a view column loses in a temporary table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lost {
-    /// Digits of a DECIMAL quotient. They are never shown.
+pub(crate) enum TypeLoss {
+    /// The hidden digits of a DECIMAL quotient, which are never displayed.
     Quotient,
-    /// Digits of a computed DOUBLE(M, D). The binary protocol shows them, and they are sorted by.
+    /// The hidden digits of a computed DOUBLE(M, D). They appear in the binary protocol and affect sorting.
     Fraction,
-    /// That it is true or false, not 1 or 0. Only JSON knows the difference.
-    Truth,
-    /// That its bytes are a number too, as those of 0x41 are.
+    /// That the value is a boolean rather than 1 or 0. Only JSON distinguishes these.
+    Boolean,
+    /// That the bytes are also a number, as those of 0x41 are.
     Number,
 }
 
-impl Lost {
-    /// For the text of a refusal.
+impl TypeLoss {
+    /// The reason to put into a refusal.
     pub(crate) fn reason(self) -> &'static str {
         match self {
-            Lost::Quotient => {
-                "it computes with a quotient of a view, which has more digits than copies of it"
+            TypeLoss::Quotient => {
+                "it computes with a quotient of a view, which would lose digits in a temporary table"
             }
-            Lost::Fraction => {
-                "a view computes a DOUBLE with fixed decimals, which has more digits than copies of it"
+            TypeLoss::Fraction => {
+                "a view computes a DOUBLE with fixed decimals, which would lose digits in a temporary table"
             }
-            Lost::Truth => "it has JSON and a condition of a view, whose copies are numbers",
-            Lost::Number => {
-                "it computes with a hexadecimal literal of a view, whose copies are bytes"
+            TypeLoss::Boolean => "it uses JSON with a boolean column of a view, which would become a number \
+                in a temporary table",
+            TypeLoss::Number => {
+                "it computes with a hexadecimal literal of a view, which would become a binary string in a \
+                 temporary table"
             }
         }
     }
 
-    /// What a column of this type can lack.
-    pub(crate) fn by_type(column: &Column) -> Option<Lost> {
+    /// The loss that is possible for a column of this type.
+    pub(crate) fn by_type(column: &Column) -> Option<TypeLoss> {
         let begins = |types: &[&str]| types.iter().any(|t| column.data_type.starts_with(t));
         [
-            (&["decimal"][..], Lost::Quotient),
-            (&["double(", "float("], Lost::Fraction),
-            (&["int", "tinyint", "bigint"], Lost::Truth),
-            (&["varbinary", "binary"], Lost::Number),
+            (&["decimal"][..], TypeLoss::Quotient),
+            (&["double(", "float("], TypeLoss::Fraction),
+            (&["int", "tinyint", "bigint"], TypeLoss::Boolean),
+            (&["varbinary", "binary"], TypeLoss::Number),
         ]
         .into_iter()
         .find_map(|(types, lost)| begins(types).then_some(lost))
     }
 
-    /// True if copies of the column at this place of a view, whose type can lack this, do.
+    /// True if this loss, which the column's type allows, does affect the view column with index `column`.
     pub(crate) fn is_lost(self, ctx: PlanContext<'_>, view: &Table, column: usize) -> bool {
         let Some(query) = &view.definition.view else {
             return false;
         };
-        if self == Lost::Quotient && !divides(ctx.catalog, view) {
+        if self == TypeLoss::Quotient && !divides(ctx.catalog, view) {
             return false;
         }
         let judged = analyzed(ctx, &view.definition, |a| {
             let item = a.blocks.first()?.value(column)?;
             Some(self.is_lost_of(ctx, a, item))
         });
-        if self == Lost::Quotient {
+        if self == TypeLoss::Quotient {
             return judged.unwrap_or(true);
         }
-        // The rows of a UNION are computed first, as those of groups are: they have the types alone.
-        let unknown = || self == Lost::Fraction && !query.contains(" union ");
+        // A UNION is materialized, like a GROUP BY, so its columns have only their declared types.
+        let unknown = || self == TypeLoss::Fraction && !query.contains(" union ");
         judged.unwrap_or_else(unknown) && !is_materialized(ctx, view)
     }
 
-    fn is_lost_of(self, ctx: PlanContext<'_>, a: &Analysis<'_>, item: &Piece<'_>) -> bool {
+    fn is_lost_of(self, ctx: PlanContext<'_>, a: &Analysis<'_>, item: &AnalyzedExpr<'_>) -> bool {
         if let Some(column) = item.plain_column() {
-            let behind = || {
-                let Meaning::Instance(i) = column.meaning else {
+            let base_column = || {
+                let Binding::Instance(i) = column.binding else {
                     return None;
                 };
                 let (table, name) = (a.instances[i].table()?, &column.name.last()?.value);
@@ -83,17 +86,17 @@ impl Lost {
                 let at = columns.position(|c| c.name.is_name(name))?;
                 Some(self.is_lost(ctx, table, at))
             };
-            return behind().unwrap_or(self != Lost::Number);
+            return base_column().unwrap_or(self != TypeLoss::Number);
         }
         let mut expr = item.expr;
         while let Expr::Nested(inner) = expr {
             expr = inner;
         }
         match self {
-            Lost::Quotient => true,
-            Lost::Fraction => !calls(expr, &["round", "truncate", "floor", "ceiling"]),
-            Lost::Truth => may_be_truth(expr),
-            Lost::Number => {
+            TypeLoss::Quotient => true,
+            TypeLoss::Fraction => !calls(expr, &["round", "truncate", "floor", "ceiling"]),
+            TypeLoss::Boolean => may_be_boolean(expr),
+            TypeLoss::Number => {
                 matches!(expr, Expr::Value(v) if matches!(v.value, Value::HexStringLiteral(_)))
             }
         }
@@ -111,8 +114,8 @@ fn calls(expr: &Expr, names: &[&str]) -> bool {
     }
 }
 
-/// False for what is known to be a number.
-fn may_be_truth(expr: &Expr) -> bool {
+/// False if the expression is known to be numeric.
+fn may_be_boolean(expr: &Expr) -> bool {
     use BinaryOperator as B;
     match expr {
         Expr::BinaryOp { op, .. } => !matches!(

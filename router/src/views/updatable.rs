@@ -1,13 +1,13 @@
-//! Changes through a view that shows one table with rows on several shards.
+//! DML through a view of one sharded or reference table.
 //!
-//! Each shard gets the statement with the view's name, so its server judges rights, CHECK OPTION and whether
-//! the view can be changed at all. That is exact as long as no row has to leave its shard, and none is
-//! changed by way of copies. All else is refused.
+//! Each shard receives the statement with the view's name, so its server checks privileges, CHECK OPTION and
+//! whether the view is updatable. This is exact as long as no row moves to another shard and no staged write
+//! is needed. Everything else is refused.
 
 use super::analyzed;
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{BlockKind, ItemKind, Meaning};
+use crate::analyze::block::{BlockKind, ItemKind, Binding};
 use crate::analyze::dml::changed_columns;
 use crate::plan::{InsertPlan, PlanContext};
 use catalog::definition::{Column, UniqueKey};
@@ -16,28 +16,28 @@ use errors::WriteError;
 use sql::insert::Insert;
 use std::sync::Arc;
 
-/// A view of one table.
+/// An updatable view of one table.
 #[derive(Debug)]
 pub(crate) struct UpdatableView {
     pub view: Arc<Table>,
-    /// The table whose rows change.
+    /// The base table.
     pub table: Arc<Table>,
-    /// For each column of the view, that of the table which it shows as it is.
+    /// For each view column, the base table column that it exposes unchanged, if any.
     shown: Vec<Option<Column>>,
 }
 
-/// The refusal of a change through a view.
+/// Builds the refusal of DML through a view.
 pub(crate) fn refusal(view: &Table, why: &'static str) -> Refusal {
     let view = view.name.to_string();
     WriteError::ThroughView { view, why }.into()
 }
 
-/// Reasons that several places have.
-pub(crate) const NEEDS_COPIES: &str = "the statement needs rows of several shards together";
-pub(crate) const USES_OTHERS: &str = "the statement uses further tables, subqueries or stored code";
+/// Reasons that are used in several places.
+pub(crate) const NEEDS_STAGING: &str = "the statement combines rows of several shards";
+pub(crate) const USES_OTHERS: &str = "the statement uses other tables, subqueries or stored code";
 
 impl UpdatableView {
-    /// For a view over tables with rows on several shards.
+    /// Analyzes a cross-shard view; returns a refusal if DML through it is not supported.
     pub(super) fn of(ctx: PlanContext<'_>, view: &Arc<Table>) -> Result<Self, Refusal> {
         let found = analyzed(ctx, &view.definition, |a| Self::by_query(view, a));
         let is_alike = |v: &Self| match (&v.view.placement, &v.table.placement) {
@@ -47,13 +47,13 @@ impl UpdatableView {
         };
         let found = found.filter(is_alike);
         let found =
-            found.ok_or_else(|| refusal(view, "it does not show single rows of one table"))?;
+            found.ok_or_else(|| refusal(view, "it does not map one-to-one to the rows of one table"))?;
         if found.table.name.database != view.name.database {
-            // Rights are per database, and the proxy checks those of the names in the statement.
-            return Err(refusal(view, "its table is in another database"));
+            // Privileges are per database, and the proxy checks only the names in the statement.
+            return Err(refusal(view, "its base table is in another database"));
         }
         if !found.table.definition.triggers.is_empty() {
-            return Err(refusal(view, "its table has triggers"));
+            return Err(refusal(view, "its base table has triggers"));
         }
         Ok(found)
     }
@@ -64,11 +64,11 @@ impl UpdatableView {
         };
         let table = instance.table().filter(|t| !t.is_view())?;
         let shown = block.items.iter().map(|item| {
-            let ItemKind::Value(piece) = &item.kind else {
+            let ItemKind::Value(expression) = &item.kind else {
                 return None;
             };
-            let column = piece.plain_column();
-            let column = column.filter(|c| c.meaning == Meaning::Instance(0))?;
+            let column = expression.plain_column();
+            let column = column.filter(|c| c.binding == Binding::Instance(0))?;
             table.definition.column(&column.name.last()?.value).cloned()
         });
         Some(Self {
@@ -78,20 +78,20 @@ impl UpdatableView {
         })
     }
 
-    /// Names of the view's columns, each with the table's column.
+    /// The view's column names, each with its base table column.
     fn columns(&self) -> impl Iterator<Item = (&String, Option<&Column>)> {
         let names = self.view.definition.columns.iter().map(|c| &c.name);
         names.zip(self.shown.iter().map(Option::as_ref))
     }
 
-    /// What the view calls a column of the table.
+    /// The view's name for a base table column.
     fn name_of(&self, column: &str) -> Option<String> {
         let mut columns = self.columns();
         let found = columns.find(|(_, c)| c.is_some_and(|c| c.name.is_name(column)));
         found.map(|(name, _)| name.clone())
     }
 
-    /// Refuses an UPDATE or DELETE that has more than this view, or may move rows.
+    /// Refuses an UPDATE or DELETE that uses more than this view, or may move rows between shards.
     pub(crate) fn check_change(&self, a: &Analysis<'_>) -> Result<(), Refusal> {
         let is_alone =
             matches!(&a.instances[..], [i] if i.table().is_some_and(|t| t.id == self.view.id));
@@ -110,9 +110,9 @@ impl UpdatableView {
                     .is_some_and(|id| id.is_name(&c.name))
         };
         for name in assigned {
-            // A name that the view does not have is the server's to refuse.
+            // The server reports columns that the view does not have.
             let why = match self.columns().find(|(own, _)| own.is_name(&name)) {
-                // With COLLATE a server takes it for the column itself.
+                // With COLLATE, a server treats it as the base column itself.
                 Some((_, None)) => "it assigns a column that the view computes",
                 Some((_, Some(c))) if is_fixed(c) => "it assigns the sharding key or an id",
                 _ => continue,
@@ -122,7 +122,8 @@ impl UpdatableView {
         Ok(())
     }
 
-    /// The view as the table that an INSERT is planned for: with the defaults and the ids of the real one.
+    /// Presents the view as a table for planning an INSERT, with the defaults and AUTO_INCREMENT of the base
+    /// table.
     pub(crate) fn as_table(&self, insert: &Insert) -> Result<Arc<Table>, Refusal> {
         let refused = |why| refusal(&self.view, why);
         let columns = self.columns().map(|(name, column)| {
@@ -134,8 +135,8 @@ impl UpdatableView {
             })
         });
         let columns = columns.collect::<Option<Vec<_>>>();
-        let columns = columns.ok_or_else(|| refused("it computes a column, or shows one twice"))?;
-        let hidden = || refused("it does not show the sharding key or the AUTO_INCREMENT column");
+        let columns = columns.ok_or_else(|| refused("it has a computed column, or exposes a column twice"))?;
+        let hidden = || refused("it does not expose the sharding key or the AUTO_INCREMENT column");
         let keys = self.table.sharding().zip(self.view.sharding());
         let mut keys = keys
             .iter()
@@ -145,9 +146,9 @@ impl UpdatableView {
         }
         let auto_increment = match &self.table.auto_increment {
             None => None,
-            // The row that got the id is looked up afterwards, and the view may not show it.
+            // The row that received the id is looked up afterwards, and the view may hide it.
             Some(_) if insert.ignore || insert.on_duplicate.is_some() => {
-                let why = "it has IGNORE or ON DUPLICATE KEY UPDATE beside AUTO_INCREMENT";
+                let why = "it uses IGNORE or ON DUPLICATE KEY UPDATE on a table with AUTO_INCREMENT";
                 return Err(refused(why));
             }
             Some(id) => Some(AutoIncrement {
@@ -174,7 +175,7 @@ impl UpdatableView {
         }))
     }
 
-    /// True if an UPDATE or DELETE through it finds its row by a unique key of the table.
+    /// True if an UPDATE or DELETE through the view selects its row by a unique key of the base table.
     pub(crate) fn changes_one_row(&self, text: &[u8], tokens: &[sql::lexer::Token]) -> bool {
         let keys = self.table.definition.unique_keys.iter();
         let has_own_name = |c: &String| self.name_of(c).is_some_and(|n| n.is_name(c));
@@ -182,13 +183,13 @@ impl UpdatableView {
             && crate::reads::changes_one_row(&self.table, text, tokens)
     }
 
-    /// Refuses an INSERT whose rows may go by way of copies.
+    /// Refuses an INSERT that may need a staged write.
     pub(crate) fn check_insert(&self, plan: Option<&InsertPlan>) -> Result<(), Refusal> {
         if plan.is_some_and(|p| p.is_empty_row(0)) {
-            // MariaDB refuses it through a view, but would not see it once an id is put in.
+            // MariaDB rejects an empty row through a view, but would not notice once an id is added.
             return Err(refusal(&self.view, "it has a row without values"));
         }
-        match plan.is_some_and(InsertPlan::needs_no_copies) {
+        match plan.is_some_and(InsertPlan::needs_no_staging) {
             true => Ok(()),
             false => Err(refusal(
                 &self.view,

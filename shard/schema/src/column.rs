@@ -1,25 +1,25 @@
-//! A column of information_schema, in words that do not depend on which server it is.
+//! Reads columns from information_schema into a form that is the same for MySQL and MariaDB.
 
 use crate::read::Row;
 use catalog::definition::{Column, Generated};
 use sql::Flavor;
 use sql::ident::quote_string;
 
-/// How a server writes the default of a column.
+/// How a server reports column defaults in information_schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Defaults {
-    /// MariaDB: always an expression, NULL among them.
+pub(crate) enum DefaultFormat {
+    /// MariaDB: always an SQL expression, including NULL.
     Expressions,
-    /// MySQL: the value without quotes, unless EXTRA says that it is an expression.
+    /// MySQL: the unquoted value, unless EXTRA marks it as an expression.
     Values,
 }
 
-/// The fields of information_schema.COLUMNS that [`from_row`] reads, in its order.
+/// The fields of information_schema.COLUMNS that [`from_row`] expects, in order.
 pub(crate) const FIELDS: &str = "COLUMN_NAME, COLUMN_TYPE, COLLATION_NAME, IS_NULLABLE, COLUMN_DEFAULT, \
                                  EXTRA, GENERATION_EXPRESSION";
 
-/// A column from a row whose fields begin at `at`.
-pub(crate) fn from_row(row: &Row, at: usize, defaults: Defaults) -> Column {
+/// Builds a column from a row whose [`FIELDS`] start at index `at`.
+pub(crate) fn from_row(row: &Row, at: usize, defaults: DefaultFormat) -> Column {
     let extra = Extra::of(&row.text(at + 5));
     let data_type = row.text(at + 1);
     let generated = extra.stored.map(|stored| Generated {
@@ -45,15 +45,15 @@ pub(crate) fn from_row(row: &Row, at: usize, defaults: Defaults) -> Column {
     }
 }
 
-/// What the field EXTRA says, with words of MariaDB and of MySQL.
+/// The parsed EXTRA field, in either the MariaDB or the MySQL spelling.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Extra {
     auto_increment: bool,
     invisible: bool,
-    /// Of a generated column: STORED or VIRTUAL.
+    /// For a generated column, true if STORED and false if VIRTUAL.
     stored: Option<bool>,
     on_update: Option<String>,
-    /// MySQL: the default is an expression, else a value without its quotes.
+    /// MySQL: the default is an expression rather than an unquoted value.
     default_is_expression: bool,
 }
 
@@ -69,7 +69,7 @@ impl Extra {
             auto_increment: has("auto_increment"),
             invisible: has("invisible"),
             stored: match () {
-                // MariaDB before 10.2 said PERSISTENT.
+                // MariaDB before 10.2 reported PERSISTENT.
                 () if has("stored generated") || has("persistent") => Some(true),
                 () if has("virtual generated") || lower == "virtual" => Some(false),
                 () => None,
@@ -80,8 +80,8 @@ impl Extra {
     }
 }
 
-/// Types whose values stand in quotes.
-const QUOTED: [&str; 12] = [
+/// Types whose literals are quoted.
+const QUOTED_TYPES: [&str; 12] = [
     "char",
     "varchar",
     "tinytext",
@@ -96,21 +96,21 @@ const QUOTED: [&str; 12] = [
     "timestamp",
 ];
 
-impl Defaults {
-    /// How a server of this version gives defaults.
-    pub(crate) fn of_version(version: &str) -> Defaults {
+impl DefaultFormat {
+    /// Returns the format that a server of this version uses.
+    pub(crate) fn of_version(version: &str) -> DefaultFormat {
         let flavor = Flavor::from_version(version);
         match flavor.mariadb && flavor.version >= 100_207 {
-            true => Defaults::Expressions,
-            false => Defaults::Values,
+            true => DefaultFormat::Expressions,
+            false => DefaultFormat::Values,
         }
     }
 
     fn expression(self, text: String, data_type: &str, is_expression: bool) -> Option<String> {
         let base = data_type.split(['(', ' ']).next().unwrap_or_default();
         match self {
-            Defaults::Expressions if text == "NULL" => None,
-            Defaults::Values if !is_expression && QUOTED.contains(&base) => {
+            DefaultFormat::Expressions if text == "NULL" => None,
+            DefaultFormat::Values if !is_expression && QUOTED_TYPES.contains(&base) => {
                 Some(quote_string(&text, false))
             }
             _ => Some(text),
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_extra_says() {
+    fn parses_extra_field() {
         let plain = Extra::default();
         assert_eq!(Extra::of(""), plain);
         assert!(Extra::of("auto_increment").auto_increment);
@@ -132,17 +132,17 @@ mod tests {
         assert_eq!(Extra::of("VIRTUAL GENERATED").stored, Some(false));
         let mysql = Extra::of("DEFAULT_GENERATED on update CURRENT_TIMESTAMP(3)");
         assert!(mysql.default_is_expression);
-        assert_eq!(mysql.stored, None, "a default is no generated column");
+        assert_eq!(mysql.stored, None, "a default expression does not make a generated column");
         assert_eq!(mysql.on_update.as_deref(), Some("CURRENT_TIMESTAMP(3)"));
     }
 
     #[test]
-    fn defaults_are_expressions_whoever_gives_them() {
-        let of = |d: Defaults, text: &str, data_type: &str, expression| {
+    fn defaults_are_normalized_to_expressions() {
+        let of = |d: DefaultFormat, text: &str, data_type: &str, expression| {
             d.expression(text.to_string(), data_type, expression)
         };
-        let maria = Defaults::of_version("5.5.5-10.11.6-MariaDB");
-        let mysql = Defaults::of_version("8.0.36");
+        let maria = DefaultFormat::of_version("5.5.5-10.11.6-MariaDB");
+        let mysql = DefaultFormat::of_version("8.0.36");
         for (maria_text, mysql_text, data_type, expression) in [
             ("'it''s'", "it's", "varchar(20)", false),
             ("'a,b'", "a,b", "set('a','b')", false),

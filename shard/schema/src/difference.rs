@@ -1,20 +1,20 @@
-//! In which ways a table is not what another place has, in words for people.
+//! Compares two table definitions and describes their differences for users.
 
 use catalog::SameName;
 use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 
-/// Differences that are named; more are counted.
-const NAMED_MAX: usize = 5;
+/// Maximum number of differences listed; the rest are only counted.
+const LISTED_MAX: usize = 5;
 
-/// What differs between a table here and the one that `other` (a shard's name, or `the catalog`) has;
-/// `None` if they are the same.
+/// Describes how `here` differs from `there`; `None` if they are equal. `other` names the source of `there`
+/// in the text: a shard name or `the catalog`.
 pub fn difference(here: &TableDefinition, there: &TableDefinition, other: &str) -> Option<String> {
     let mut out = compare("column", columns(here), columns(there), other);
     if out.is_empty() && !same_order(here, there) {
         let theirs: Vec<_> = there.columns.iter().map(|c| c.name.as_str()).collect();
         let theirs = theirs.join(", ");
         out.push(format!(
-            "its columns have another order than {other} has: {theirs}"
+            "column order differs, {other} has: {theirs}"
         ));
     }
     let (a, b) = (unique_keys(here), unique_keys(there));
@@ -23,17 +23,17 @@ pub fn difference(here: &TableDefinition, there: &TableDefinition, other: &str) 
     out.extend(compare("foreign key", a, b, other));
     out.extend(compare("trigger", triggers(here), triggers(there), other));
     let (a, b) = (bodies(here, there), bodies(there, here));
-    out.extend(compare("text of trigger", a, b, other));
+    out.extend(compare("body of trigger", a, b, other));
     out.extend(compare("query", query(here), query(there), other));
-    let more = out.len().saturating_sub(NAMED_MAX);
-    out.truncate(NAMED_MAX);
+    let more = out.len().saturating_sub(LISTED_MAX);
+    out.truncate(LISTED_MAX);
     if more > 0 {
         out.push(format!("and {more} more"));
     }
     (!out.is_empty()).then(|| out.join("; "))
 }
 
-/// Names, each with what it stands for.
+/// Named elements of a table, each with its definition as a string.
 type Named<'a> = Vec<(&'a str, String)>;
 
 fn find<'n>(list: &'n Named<'_>, name: &str) -> Option<&'n str> {
@@ -41,23 +41,23 @@ fn find<'n>(list: &'n Named<'_>, name: &str) -> Option<&'n str> {
     found.map(|(_, text)| text.as_str())
 }
 
-fn compare(what: &str, here: Named<'_>, there: Named<'_>, other: &str) -> Vec<String> {
+fn compare(kind: &str, here: Named<'_>, there: Named<'_>, other: &str) -> Vec<String> {
     let mut out = Vec::new();
     for (name, theirs) in &there {
         match find(&here, name) {
-            None => out.push(format!("it has no {what} {name}, which {other} has")),
+            None => out.push(format!("missing {kind} {name} (present in {other})")),
             Some(own) if own != theirs => {
-                out.push(format!("{what} {name} is {own}, {other} has {theirs}"));
+                out.push(format!("{kind} {name} is {own}, {other} has {theirs}"));
             }
             Some(_) => {}
         }
     }
     let extra = here.iter().filter(|(n, _)| find(&there, n).is_none());
-    out.extend(extra.map(|(n, _)| format!("it has a {what} {n}, which {other} has not")));
+    out.extend(extra.map(|(n, _)| format!("extra {kind} {n} (not in {other})")));
     out
 }
 
-/// That of a view.
+/// The query of a view; empty for a table.
 fn query(t: &TableDefinition) -> Named<'_> {
     let query = t.view.iter().map(|text| ("of the view", text.clone()));
     query.collect()
@@ -134,19 +134,19 @@ fn triggers(table: &TableDefinition) -> Named<'_> {
     list.map(|t| (t.name.as_str(), t.event.clone())).collect()
 }
 
-/// What triggers do, where both places have read it.
+/// Trigger bodies, for the triggers that are analyzed in both definitions.
 fn bodies<'t>(of: &'t TableDefinition, other: &TableDefinition) -> Named<'t> {
     let known = |name: &str| {
         let mut triggers = other.triggers.iter();
-        triggers.any(|t| t.name == name && t.of_row.is_some())
+        triggers.any(|t| t.name == name && t.analysis.is_some())
     };
     let body = |t: &'t Trigger| {
-        let of_row = t.of_row.as_ref()?;
-        // What it gives may depend on which runs first, and on how its texts are read.
-        let (order, mode, collation) = (of_row.order, &of_row.sql_mode, &of_row.collation);
+        let analysis = t.analysis.as_ref()?;
+        // The effect also depends on the firing order and on how string literals are interpreted.
+        let (order, mode, collation) = (analysis.order, &analysis.sql_mode, &analysis.collation);
         let text = format!(
             "{} (number {order}, sql_mode '{mode}', {collation})",
-            of_row.body
+            analysis.body
         );
         Some((t.name.as_str(), text))
     };
@@ -157,7 +157,7 @@ fn bodies<'t>(of: &'t TableDefinition, other: &TableDefinition) -> Named<'t> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::definition::{Action, Generated, OfRow};
+    use catalog::definition::{Action, Generated, TriggerAnalysis};
 
     fn column(name: &str, data_type: &str) -> Column {
         Column {
@@ -175,7 +175,7 @@ mod tests {
         }
     }
 
-    /// What the table after `change` has that `s1` has not.
+    /// Applies `change` to the table and returns its differences from the original on `s1`.
     fn after(change: impl FnOnce(&mut TableDefinition)) -> String {
         let mut here = table();
         change(&mut here);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_compared_by_name_and_in_all_that_they_are() {
+    fn columns_are_matched_by_name_and_compared_in_every_attribute() {
         assert_eq!(after(|_| {}), "");
         assert_eq!(
             after(|t| t.columns[0].name = "A".into()),
@@ -192,11 +192,11 @@ mod tests {
         );
         assert_eq!(
             after(|t| drop(t.columns.pop())),
-            "it has no column b, which s1 has"
+            "missing column b (present in s1)"
         );
         assert_eq!(
             after(|t| t.columns.push(column("c", "int"))),
-            "it has a column c, which s1 has not"
+            "extra column c (not in s1)"
         );
         assert_eq!(
             after(|t| t.columns[0].data_type = "bigint(20)".into()),
@@ -204,7 +204,7 @@ mod tests {
         );
         assert_eq!(
             after(|t| t.columns.swap(0, 1)),
-            "its columns have another order than s1 has: a, b"
+            "column order differs, s1 has: a, b"
         );
         let all = after(|t| {
             let c = &mut t.columns[1];
@@ -237,7 +237,7 @@ mod tests {
         };
         assert_eq!(
             after(|t| t.unique_keys.push(unique)),
-            "it has a unique key u, which s1 has not"
+            "extra unique key u (not in s1)"
         );
         let foreign = ForeignKey {
             name: "f".into(),
@@ -261,28 +261,28 @@ mod tests {
         let trigger = Trigger {
             name: "t".into(),
             event: "BEFORE INSERT".into(),
-            is_harmless: true,
-            of_row: None,
+            preserves_session: true,
+            analysis: None,
         };
         assert_eq!(
             after(|t| t.triggers.push(trigger.clone())),
-            "it has a trigger t, which s1 has not"
+            "extra trigger t (not in s1)"
         );
         let [one, two, older] = ["SET NEW.a = 1", "SET NEW.a = 2", ""].map(|body| {
-            let of_row = OfRow {
+            let analysis = TriggerAnalysis {
                 body: body.into(),
-                ..OfRow::default()
+                ..TriggerAnalysis::default()
             };
             let mut table = table();
             table.triggers.push(Trigger {
-                of_row: (!body.is_empty()).then_some(of_row),
+                analysis: (!body.is_empty()).then_some(analysis),
                 ..trigger.clone()
             });
             table
         });
         assert_eq!(
             difference(&one, &two, "s1").unwrap(),
-            "text of trigger t is SET NEW.a = 1 (number 0, sql_mode '', ), s1 has SET NEW.a = 2 (number 0, \
+            "body of trigger t is SET NEW.a = 1 (number 0, sql_mode '', ), s1 has SET NEW.a = 2 (number 0, \
              sql_mode '', )"
         );
         assert_eq!(difference(&one, &older, "the catalog"), None);
@@ -292,7 +292,7 @@ mod tests {
             }
         });
         assert!(
-            many.ends_with("column c4, which s1 has not; and 3 more"),
+            many.ends_with("column c4 (not in s1); and 3 more"),
             "{many}"
         );
     }

@@ -1,6 +1,8 @@
-//! Definitions from which the same table can be made again. SHOW CREATE TABLE has a `?` for each letter
-//! beyond utf8mb3 in values of ENUM and SET, in defaults (MariaDB) and in expressions (MySQL), and MariaDB
-//! shows the bytes of a binary default raw. What is not shown is asked for, and written in hexadecimal.
+//! Exact table definitions, from which an identical table can be created.
+//!
+//! SHOW CREATE TABLE prints `?` for each character outside utf8mb3 in ENUM and SET members, in defaults
+//! (MariaDB) and in expressions (MySQL), and MariaDB prints binary defaults as raw bytes. This module queries
+//! the real values and writes them as hexadecimal literals.
 
 use crate::shadow::Definition;
 use crate::shown::{is_permanent_table, is_temporary_table};
@@ -13,13 +15,14 @@ use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 use std::ops::Range;
 
-/// A temporary table with one column of another, beside that one.
-const PROBE: &str = "__shardwright_shown";
+/// Name of the temporary table that copies one column of a table, in the same database.
+const PROBE_TABLE: &str = "__shardwright_shown";
 
-/// False if a definition says all: usually, and then no server needs to be asked.
+/// Returns false if the SHOW CREATE TABLE output is certainly exact. This is the usual case, and needs no
+/// further queries.
 pub fn may_be_inexact(create: &str) -> bool {
-    let signs = ['?', char::REPLACEMENT_CHARACTER];
-    if !create.contains(signs) {
+    let placeholders = ['?', char::REPLACEMENT_CHARACTER];
+    if !create.contains(placeholders) {
         return false;
     }
     let Ok(lexed) = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default()) else {
@@ -27,20 +30,21 @@ pub fn may_be_inexact(create: &str) -> bool {
     };
     let (text, tokens) = (create, &lexed.tokens[..]);
     let d = Definition { text, tokens };
-    // A server stores comments as it shows them.
+    // Comments are stored exactly as they are shown.
     let is_comment = |at: usize| (at.saturating_sub(2)..at).any(|w| d.is_word(w, "COMMENT"));
     let mut texts = (0..tokens.len()).filter(|at| tokens[*at].kind == TokenKind::Str);
-    texts.any(|at| !is_comment(at) && d.slice(at..at + 1).contains(signs))
+    texts.any(|at| !is_comment(at) && d.slice(at..at + 1).contains(placeholders))
 }
 
-/// Sets up a connection that does nothing but ask for definitions, and waits `wait_s` for a locked table.
-pub async fn set_up(conn: &mut ServerConn, wait_s: u32) -> Result<(), ShardError> {
+/// Configures a connection that is used only to read definitions. It waits up to `wait_s` seconds for a
+/// locked table.
+pub async fn configure_connection(conn: &mut ServerConn, wait_s: u32) -> Result<(), ShardError> {
     let set = format!("SET NAMES utf8mb4, sql_mode = '', lock_wait_timeout = {wait_s}");
     conn.run(&set).await.map(drop)
 }
 
-/// The CREATE statement of a table, or of a temporary one that hides it, with names in backticks. The
-/// connection may have to make a temporary table for it.
+/// Returns the exact CREATE statement of a table, or of the temporary table that hides it, with names in
+/// backticks. The connection may need the privilege to create a temporary table.
 pub async fn definition(conn: &mut ServerConn, name: &TableName) -> Result<String, ShardError> {
     let table = name.quoted();
     let shown = with_backticks(conn.table_definition(&table).await?);
@@ -51,19 +55,19 @@ pub async fn definition(conn: &mut ServerConn, name: &TableName) -> Result<Strin
     let before = read::rows(conn, "SELECT @@character_set_results").await?;
     let before = before.first().and_then(|r| r.get(0));
     conn.run("SET character_set_results = binary").await?;
-    let answer = conn.run(&format!("SHOW CREATE TABLE {table}")).await;
+    let response = conn.run(&format!("SHOW CREATE TABLE {table}")).await;
     let before = before.as_deref().unwrap_or("NULL");
     conn.run(&format!("SET character_set_results = {before}"))
         .await?;
-    let (_, rows) = answer?.rows().map_err(|e| conn.broken(e))?;
+    let (_, rows) = response?.rows().map_err(|e| conn.broken(e))?;
     let raw = rows.into_iter().flatten().nth(1).flatten();
-    let text = raw.and_then(|raw| as_text(&raw));
-    let text = text.ok_or_else(|| conn.broken(format!("the definition of {name} is no text")))?;
-    with_values(conn, name, &with_backticks(text)).await
+    let text = raw.and_then(|raw| decode_definition(&raw));
+    let text = text.ok_or_else(|| conn.broken(format!("the definition of {name} is not valid UTF-8")))?;
+    with_exact_literals(conn, name, &with_backticks(text)).await
 }
 
-/// With literals in hexadecimal that are not UTF-8.
-fn as_text(raw: &[u8]) -> Option<String> {
+/// Decodes a definition, rewriting literals that are not valid UTF-8 as hexadecimal.
+fn decode_definition(raw: &[u8]) -> Option<String> {
     let mode = LexMode {
         ansi_quotes: true,
         ..LexMode::default()
@@ -81,45 +85,47 @@ fn as_text(raw: &[u8]) -> Option<String> {
     String::from_utf8(splices.apply(raw)).ok()
 }
 
-/// A CREATE statement with columns of a table or view, with the values and defaults that they have there.
-pub async fn with_values(
+/// Replaces the possibly inexact ENUM and SET members and defaults in `create` with the real values from the
+/// columns of the table or view `name`.
+pub async fn with_exact_literals(
     conn: &mut ServerConn,
     name: &TableName,
     create: &str,
 ) -> Result<String, ShardError> {
-    let unread = format!("the definition of {name} could not be read");
+    let unreadable = format!("the definition of {name} could not be read");
     let lexed = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default());
-    let lexed = lexed.map_err(|_| conn.broken(&unread))?;
+    let lexed = lexed.map_err(|_| conn.broken(&unreadable))?;
     let (text, tokens) = (create, &lexed.tokens[..]);
     let d = Definition { text, tokens };
-    let (items, _) = d.items().ok_or_else(|| conn.broken(&unread))?;
+    let (items, _) = d.items().ok_or_else(|| conn.broken(&unreadable))?;
     let mut splices = Splices::default();
     for item in items.into_iter().filter(|i| d.is_column(i)) {
-        let (column, doubts) = (d.name(item.start), doubts(&d, item));
-        let Some(column) = column.filter(|_| !doubts.is_empty()) else {
+        let (column, suspect_literals) = (d.name(item.start), suspect_literals(&d, item));
+        let Some(column) = column.filter(|_| !suspect_literals.is_empty()) else {
             continue;
         };
-        let values = values(conn, (name, &column), &doubts).await?;
-        if values.len() != doubts.len() {
-            return Err(conn.broken(&unread));
+        let values = values(conn, (name, &column), &suspect_literals).await?;
+        if values.len() != suspect_literals.len() {
+            return Err(conn.broken(&unreadable));
         }
-        for ((at, _), digits) in doubts.iter().zip(values) {
+        for ((at, _), digits) in suspect_literals.iter().zip(values) {
             splices.replace(tokens[*at].range(), format!("x'{digits}'"));
         }
     }
     Ok(String::from_utf8_lossy(&splices.apply(create.as_bytes())).into_owned())
 }
 
-/// Literals of a column that may stand for others: each token, with what stores its value in an INSERT.
-fn doubts(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, String)> {
+/// Finds the literals of a column that may be inexact. Returns each token index with the expression that
+/// stores the real value in an INSERT.
+fn suspect_literals(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, String)> {
     let is = |word| d.is_word(item.start + 1, word);
     let is_literal = |at: &usize| matches!(d.tokens[*at].kind, TokenKind::Str | TokenKind::Hex);
-    let has_sign = |at: usize| d.slice(at..at + 1).contains('?');
+    let has_placeholder = |at: usize| d.slice(at..at + 1).contains('?');
     let mut out = Vec::new();
     if is("ENUM") || is("SET") {
         let is_inside = |at: &usize| d.tokens[*at].kind != TokenKind::Op(Op::RParen);
         let members = item.clone().take_while(is_inside).filter(is_literal);
-        for (n, at) in members.enumerate().filter(|(_, at)| has_sign(*at)) {
+        for (n, at) in members.enumerate().filter(|(_, at)| has_placeholder(*at)) {
             let number = match is("SET") {
                 true => 1u64.checked_shl(n as u32).unwrap_or(0),
                 false => n as u64 + 1,
@@ -127,40 +133,41 @@ fn doubts(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, String)> {
             out.push((at, number.to_string()));
         }
     } else if !is("CHAR") && !is("VARCHAR") {
-        // The default of a long text is an expression, and shown as one.
+        // The default of a TEXT column is an expression and is shown as one.
         return out;
     }
     let default = item.skip(1).find(|at| d.is_word(at - 1, "DEFAULT"));
-    let default = default.filter(|at| is_literal(at) && (has_sign(*at) || !out.is_empty()));
+    let default = default.filter(|at| is_literal(at) && (has_placeholder(*at) || !out.is_empty()));
     out.extend(default.map(|at| (at, "DEFAULT".to_string())));
     out
 }
 
-/// The bytes that a column stores for these, in hexadecimal. Only a copy of the column can be asked.
+/// Returns the bytes that the column stores for each expression, in hexadecimal. They can only be obtained by
+/// inserting into a copy of the column.
 async fn values(
     conn: &mut ServerConn,
     (name, column): (&TableName, &str),
-    doubts: &[(usize, String)],
+    suspect_literals: &[(usize, String)],
 ) -> Result<Vec<String>, ShardError> {
-    let [probe, table] = [PROBE, &name.table].map(|t| quote_qualified(&name.database, t));
+    let [probe, table] = [PROBE_TABLE, &name.table].map(|t| quote_qualified(&name.database, t));
     let column = quote_name(column);
-    // Servers may insist on a primary key.
+    // The server may require a primary key.
     let select = format!("SELECT 0 AS n, {column} AS v FROM {table} LIMIT 0");
     let create = format!("CREATE TEMPORARY TABLE {probe} (PRIMARY KEY (n)) {select}");
     conn.run(&create).await?;
-    let rows = doubts.iter().map(|(at, value)| format!("({at}, {value})"));
+    let rows = suspect_literals.iter().map(|(at, value)| format!("({at}, {value})"));
     let rows = Vec::from_iter(rows).join(", ");
-    let asked = async {
+    let result = async {
         conn.run(&format!("INSERT INTO {probe} (n, v) VALUES {rows}"))
             .await?;
-        // With a limit of its own: the session's may be lower.
-        let limit = doubts.len();
+        // The explicit LIMIT overrides the session's, which may be lower.
+        let limit = suspect_literals.len();
         let select = format!("SELECT HEX(CAST(v AS BINARY)) FROM {probe} ORDER BY n LIMIT {limit}");
         read::rows(conn, &select).await
     };
-    let asked = asked.await;
+    let result = result.await;
     conn.run(&format!("DROP TEMPORARY TABLE {probe}")).await?;
-    Ok(asked?.iter().map(|row| row.text(0)).collect())
+    Ok(result?.iter().map(|row| row.text(0)).collect())
 }
 
 #[cfg(test)]
@@ -168,17 +175,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_in_a_comment_costs_nothing() {
+    fn question_mark_in_a_comment_is_exact() {
         let plain = "CREATE TABLE `t?` (`a` int COMMENT 'why?') COMMENT='why?'";
         assert!(!may_be_inexact(plain));
         assert!(may_be_inexact(&plain.replace("int", "enum('?')")));
     }
 
     #[test]
-    fn raw_bytes_become_digits() {
+    fn raw_bytes_become_hex_literals() {
         let raw =
             b"CREATE TABLE `t` (`b` binary(3) DEFAULT '\xff\\0''', `c` char(1) DEFAULT '\xc3\xa9')";
         let text = "CREATE TABLE `t` (`b` binary(3) DEFAULT  x'FF0027', `c` char(1) DEFAULT 'é')";
-        assert_eq!(as_text(raw).as_deref(), Some(text));
+        assert_eq!(decode_definition(raw).as_deref(), Some(text));
     }
 }

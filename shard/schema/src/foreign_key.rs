@@ -1,4 +1,4 @@
-//! Whether a foreign key finds its rows on the shard where it looks for them.
+//! Checks that a foreign key can be enforced within one shard, and strips foreign keys from definitions.
 
 use crate::shadow::Definition;
 use catalog::SameName;
@@ -7,8 +7,8 @@ use catalog::{Catalog, Placement, Sharding, TableName};
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
 
-/// True if every row that a foreign key of this table refers to is on the shard of the row itself, so that
-/// the shard can check it. A table that the catalog does not know is nowhere.
+/// Returns true if every parent row is on the same shard as its child row, so that the shard can enforce the
+/// foreign key. Returns false if the parent table is not in the catalog.
 pub fn stays_on_one_shard(
     catalog: &Catalog,
     name: &TableName,
@@ -34,23 +34,23 @@ pub fn stays_on_one_shard(
     }
 }
 
-/// Why a foreign key that does not stay on one shard cannot be.
-pub fn crossing(name: &TableName, target: &impl std::fmt::Display) -> String {
+/// The error message for a foreign key that would cross shards.
+pub fn cross_shard_message(name: &TableName, target: &impl std::fmt::Display) -> String {
     format!(
-        "the foreign key of {name} to {target} would cross shards: both tables must be sharded alike and the \
-         foreign key must contain the sharding key, or {target} must be a reference table"
+        "the foreign key of {name} to {target} would cross shards: both tables must have the same sharding \
+         rule and the foreign key must contain the sharding key, or {target} must be a reference table"
     )
 }
 
-/// The definition of a table as SHOW CREATE TABLE has it, without its foreign keys.
-pub fn without(create: &str) -> Option<String> {
+/// Removes the foreign keys from SHOW CREATE TABLE output; `None` if it cannot be parsed.
+pub fn without_foreign_keys(create: &str) -> Option<String> {
     let lexed = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default());
     let lexed = lexed.ok()?;
     let d = Definition {
         text: create,
         tokens: &lexed.tokens,
     };
-    let is_one = |item: &Range<usize>| {
+    let is_foreign_key = |item: &Range<usize>| {
         let at = match d.is_word(item.start, "CONSTRAINT") {
             true => item.start + 2,
             false => item.start,
@@ -59,8 +59,8 @@ pub fn without(create: &str) -> Option<String> {
     };
     let (mut out, mut from) = (String::new(), 0);
     let (items, _) = d.items()?;
-    for item in items.into_iter().filter(is_one) {
-        // With the comma before it: a column comes first.
+    for item in items.into_iter().filter(is_foreign_key) {
+        // Also remove the preceding comma. There always is one, because a column comes first.
         let comma = lexed.tokens.get(item.start.checked_sub(1)?)?;
         out.push_str(create.get(from..comma.start as usize)?);
         from = lexed.tokens.get(item.end.checked_sub(1)?)?.end as usize;
@@ -69,7 +69,7 @@ pub fn without(create: &str) -> Option<String> {
     Some(out)
 }
 
-/// True if each column of the sharding key refers to the one of the other table.
+/// Returns true if each sharding key column references the corresponding key column of the parent table.
 fn is_aligned(own: &Sharding, other: &Sharding, key: &ForeignKey) -> bool {
     own.key.iter().zip(&other.key).all(|(a, b)| {
         let mut pairs = key.columns.iter().zip(&key.referred);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn definitions_lose_foreign_keys_alone() {
+    fn only_foreign_keys_are_removed() {
         let (with, lost) = (
             "CREATE TABLE `c` (\n  `id` int(11) COMMENT 'a, FOREIGN KEY',\n  PRIMARY KEY (`id`)",
             ",\n  CONSTRAINT `f,)` FOREIGN KEY (`a`, `b`) REFERENCES `o` (`x`, `y`) ON DELETE CASCADE",
@@ -134,14 +134,14 @@ mod tests {
         let end = ",\n  CONSTRAINT `g` CHECK (`id` > 0)\n) ENGINE=InnoDB";
         for keys in [lost.to_string(), format!("{lost}{lost}"), String::new()] {
             let text = format!("{with}{keys}{end}");
-            assert_eq!(without(&text), Some(format!("{with}{end}")));
+            assert_eq!(without_foreign_keys(&text), Some(format!("{with}{end}")));
             let text = format!("{with}{keys}\n)");
-            assert_eq!(without(&text), Some(format!("{with}\n)")));
+            assert_eq!(without_foreign_keys(&text), Some(format!("{with}\n)")));
         }
     }
 
     #[test]
-    fn rows_that_refer_to_each_other_are_on_one_shard() {
+    fn parent_and_child_rows_must_be_colocated() {
         let own = sharded("user_id", &[1, 2]);
         assert!(stays(&own, &["n", "USER_ID"], "users", &["n", "id"]));
         assert!(
@@ -154,7 +154,7 @@ mod tests {
         );
         assert!(
             !stays(&own, &["user_id"], "other", &["id"]),
-            "placed otherwise"
+            "different placement"
         );
         assert!(stays(&own, &["n"], "city", &["id"]));
         assert!(!stays(&own, &["n"], "one", &["id"]));
@@ -164,7 +164,7 @@ mod tests {
         assert!(!stays(&single(2), &["n"], "one", &["id"]));
         assert!(!stays(&Placement::Reference, &["n"], "one", &["id"]));
         assert!(stays(&Placement::Reference, &["n"], "city", &["id"]));
-        assert!(stays(&own, &["user_id"], "t", &["user_id"]), "of itself");
+        assert!(stays(&own, &["user_id"], "t", &["user_id"]), "self-reference");
         assert!(!stays(&own, &["parent"], "t", &["user_id"]));
     }
 }

@@ -1,10 +1,10 @@
-//! The indexes of a table that a statement can name. The catalog knows the unique ones alone.
+//! Lists the indexes of a table that a statement can name. The catalog stores only the unique ones.
 
 use crate::shadow::Definition;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 use std::ops::Range;
 
-/// The name and the first column of each, from what SHOW CREATE TABLE says.
+/// Returns the name and first column of each usable index in SHOW CREATE TABLE output.
 pub fn indexes(create: &str, flavor: Flavor) -> Vec<(String, String)> {
     let Ok(lexed) = Lexed::new(create.as_bytes(), LexMode::default(), flavor) else {
         return Vec::new();
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn those_that_begin_with_a_column_and_are_in_use() {
+    fn lists_visible_indexes_that_start_with_a_column() {
         let create = "CREATE TABLE `t` (`id` int, `a` text, `b` int, PRIMARY KEY (`id`,`b`), \
             UNIQUE KEY `u` (`a`(9)), KEY `k` (`b` DESC,`id`), KEY `off` (`b`) IGNORED, \
             KEY `f` (((`b` + 1))), FULLTEXT KEY `w` (`a`)) ENGINE=InnoDB";

@@ -1,4 +1,4 @@
-//! What a table's definition allows: a sharding key of its columns, unique keys beside it, ids from outside.
+//! Validates sharding keys, unique keys and AUTO_INCREMENT columns against a table definition.
 
 use crate::weights::charset_of;
 use catalog::SameName;
@@ -7,16 +7,16 @@ use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
 use errors::RuleObstacle;
 use shard::verbs::rehearsal::ShownColumn;
 
-/// Most columns of a sharding key.
+/// Maximum number of columns in a sharding key.
 const KEY_COLUMNS_MAX: usize = 8;
-/// Most digits of a DECIMAL whose values fit in 128 bits, scaled.
+/// Maximum DECIMAL precision whose scaled values fit in 128 bits.
 const DECIMAL_DIGITS_MAX: u8 = 36;
-/// Largest id in a column that is no integer: doubles are exact up to here.
+/// Largest generated ID for a DOUBLE column: all integers up to this value are exact.
 const EXACT_DOUBLE: u64 = 1 << 53;
-/// The same for FLOAT.
+/// Largest generated ID for a FLOAT column.
 const EXACT_FLOAT: u64 = 1 << 24;
 
-/// The type of a column in its parts: `decimal(10,2) unsigned` is decimal, 10 and 2, unsigned.
+/// A parsed column type: `decimal(10,2) unsigned` has base `decimal`, arguments 10 and 2, and is unsigned.
 struct TypeParts<'a> {
     base: &'a str,
     first: Option<u32>,
@@ -28,8 +28,8 @@ impl<'a> TypeParts<'a> {
     fn of(column: &'a Column) -> TypeParts<'a> {
         let text = column.data_type.as_str();
         let (base, rest) = text.split_at(text.find(['(', ' ']).unwrap_or(text.len()));
-        let (inside, behind) = match rest.strip_prefix('(').and_then(|r| r.split_once(')')) {
-            Some((inside, behind)) => (inside, behind),
+        let (inside, suffix) = match rest.strip_prefix('(').and_then(|r| r.split_once(')')) {
+            Some((inside, suffix)) => (inside, suffix),
             None => ("", rest),
         };
         let mut numbers = inside.split(',').map(|n| n.trim().parse().ok());
@@ -37,7 +37,7 @@ impl<'a> TypeParts<'a> {
             base,
             first: numbers.next().flatten(),
             second: numbers.next().flatten(),
-            unsigned: behind.split(' ').any(|w| w == "unsigned"),
+            unsigned: suffix.split(' ').any(|w| w == "unsigned"),
         }
     }
 
@@ -57,7 +57,7 @@ impl<'a> TypeParts<'a> {
     }
 }
 
-/// The AUTO_INCREMENT column.
+/// Returns the table's AUTO_INCREMENT column and the largest ID that fits in it.
 pub fn auto_increment(table: &TableDefinition) -> Option<AutoIncrement> {
     let c = table.columns.iter().find(|c| c.auto_increment)?;
     let parts = TypeParts::of(c);
@@ -72,7 +72,7 @@ pub fn auto_increment(table: &TableDefinition) -> Option<AutoIncrement> {
     })
 }
 
-/// The sharding key with its types, or why it cannot be one.
+/// Resolves the named columns to a typed sharding key, or returns why they cannot form one.
 pub fn sharding_key(
     table: &TableDefinition,
     columns: &[String],
@@ -88,7 +88,7 @@ pub fn sharding_key(
             return Err(RuleObstacle::NoColumn { column });
         };
         if out.iter().any(|k| k.name == c.name) {
-            return Err(RuleObstacle::Twice { column });
+            return Err(RuleObstacle::DuplicateColumn { column });
         }
         out.push(KeyColumn {
             name: c.name.clone(),
@@ -98,8 +98,8 @@ pub fn sharding_key(
     Ok(out)
 }
 
-/// A unique key that does not contain the sharding key cannot be kept unique over shards, unless it contains
-/// ids that all come from one sequence: `ids` is the column of which that is known.
+/// Checks that every unique key can be enforced across shards. It must contain either the sharding key or
+/// `ids`, the column whose values are all known to come from one sequence.
 pub fn check_unique_keys(
     table: &TableDefinition,
     key: &[KeyColumn],
@@ -124,22 +124,23 @@ pub fn check_unique_keys(
     Ok(())
 }
 
-/// The type of a key column that was `old` and becomes `new`; `None` unless each value stays as it is, and a
-/// row gets the same value as before where a statement gives none: proxies place rows by the old definition
-/// until the last shard has the new one.
-pub fn redefined(key: &KeyColumn, old: &ShownColumn, new: &ShownColumn) -> Option<KeyType> {
+/// Returns the new key type of a sharding key column that is altered from `old` to `new`.
+///
+/// Returns `None` unless existing values are unchanged and an omitted value gets the same default as before:
+/// proxies route rows by the old definition until the last shard has the new one.
+pub fn altered_key_type(key: &KeyColumn, old: &ShownColumn, new: &ShownColumn) -> Option<KeyType> {
     let column = Column {
         data_type: new.data_type.clone(),
         collation: new.collation.clone(),
         ..Column::default()
     };
     let kind = key_type(&column).ok().filter(|k| k.covers(&key.kind))?;
-    let is_filled_alike = old.default == new.default && old.extra == new.extra;
-    (is_filled_alike && (new.nullable || !old.nullable)).then_some(kind)
+    let has_same_default = old.default == new.default && old.extra == new.extra;
+    (has_same_default && (new.nullable || !old.nullable)).then_some(kind)
 }
 
-/// True if an integer column has room for all values that it could have before.
-pub fn keeps_integers(old: &ShownColumn, new: &ShownColumn) -> bool {
+/// Returns true if both columns are integers and the new range includes the old one.
+pub fn preserves_integer_range(old: &ShownColumn, new: &ShownColumn) -> bool {
     let bounds = |shown: &ShownColumn| {
         let column = Column {
             data_type: shown.data_type.clone(),
@@ -151,8 +152,8 @@ pub fn keeps_integers(old: &ShownColumn, new: &ShownColumn) -> bool {
     both.is_some_and(|(old, new)| new.0 <= old.0 && old.1 <= new.1)
 }
 
-/// A sharding with those types of its key that have become wider in a table.
-pub fn widened(mut sharding: Sharding, table: &TableDefinition) -> Sharding {
+/// Updates the key types of `sharding` for the key columns that are wider in `table`.
+pub fn widen_key_types(mut sharding: Sharding, table: &TableDefinition) -> Sharding {
     for key in &mut sharding.key {
         let now = table.column(&key.name).and_then(|c| key_type(c).ok());
         if let Some(kind) = now.filter(|k| k.covers(&key.kind)) {
@@ -191,12 +192,12 @@ fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {
         ("uuid", _) => Ok(KeyType::Uuid),
         ("char" | "varchar", Some(chars)) => {
             let collation = c.collation.clone();
-            // These lack or move characters of ASCII, or have one code for two letters.
-            let is_odd = matches!(charset_of(&collation), Some("swe7" | "sjis" | "cp932"));
-            let Some(mut rule) = TextRule::of_collation(&collation).filter(|_| !is_odd) else {
+            // These character sets lack or remap ASCII characters, or have one code for two characters.
+            let is_unsupported = matches!(charset_of(&collation), Some("swe7" | "sjis" | "cp932"));
+            let Some(mut rule) = TextRule::of_collation(&collation).filter(|_| !is_unsupported) else {
                 return Err(RuleObstacle::Collation { column, collation });
             };
-            // Whatever the collation says of spaces at the end, CHAR gives none back.
+            // CHAR strips trailing spaces, regardless of the collation's pad attribute.
             rule.pad_space |= t.base == "char";
             Ok(KeyType::Text {
                 rule,
@@ -209,7 +210,7 @@ fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {
 }
 
 fn not_exact(c: &Column, base: &str) -> RuleObstacle {
-    RuleObstacle::NotExact {
+    RuleObstacle::InexactType {
         column: c.name.clone(),
         data_type: base.to_string(),
     }
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn types_as_servers_print_them() {
+    fn key_types_are_parsed_from_column_types() {
         let int = |min, max| Ok(KeyType::Integer { min, max });
         assert_eq!(kind("tinyint(4)"), int(-128, 127));
         assert_eq!(kind("int"), int(-(1 << 31), (1 << 31) - 1));
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_computes_is_no_key_and_a_column_with_a_default_expression_is() {
+    fn generated_and_on_update_columns_are_rejected_but_default_expressions_are_not() {
         let generated = Some(Generated {
             expression: "1".into(),
             stored: true,
@@ -310,7 +311,7 @@ mod tests {
             ..TableDefinition::default()
         };
         let key = sharding_key(&table, &["ID".into()]).unwrap();
-        assert_eq!(key[0].name, "id", "as the table writes it");
+        assert_eq!(key[0].name, "id", "spelled as in the table");
         let unique = |columns: &[&str], partial: &[&str]| UniqueKey {
             name: "u".into(),
             columns: columns.iter().map(|c| c.to_string()).collect(),

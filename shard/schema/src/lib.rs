@@ -1,6 +1,6 @@
-//! Tables as their servers define them, and what a sharding rule makes of such a definition.
+//! Reads table definitions from servers and checks them against sharding rules.
 //!
-//! Layer 1. DDL, imports and the drift check read definitions here and nowhere else.
+//! Layer 1. DDL, imports and the drift check read definitions only through this crate.
 
 mod column;
 pub mod difference;
@@ -27,4 +27,4 @@ pub mod written;
 pub use difference::difference;
 pub use quoting::{for_mode, with_backticks};
 pub use read::{TableInfo, TableInfos};
-pub use redefine::{is_current, redefined};
+pub use redefine::{is_current, definition_update};

@@ -1,13 +1,14 @@
-//! Quotes in SHOW CREATE TABLE and sql_mode: names follow ANSI_QUOTES, texts have backslash escapes always.
+//! Adapts the quoting in SHOW CREATE TABLE output to an sql_mode. The server quotes names according to
+//! ANSI_QUOTES, but always writes strings with backslash escapes.
 
 use sql::ident::{name_of, quote_name, quote_string};
 use sql::literal::unescape;
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, TokenKind};
 
-/// The same definition with names in backticks.
+/// Rewrites a definition so that names are in backticks.
 pub fn with_backticks(create: String) -> String {
-    // The first name tells.
+    // The first quoted name shows which style is used.
     let first = create.chars().find(|c| ['"', '`'].contains(c));
     if first != Some('"') {
         return create;
@@ -32,7 +33,7 @@ pub fn with_backticks(create: String) -> String {
     String::from_utf8_lossy(&splices.apply(create.as_bytes())).into_owned()
 }
 
-/// A definition with names in backticks, as a session with this mode has to write it.
+/// Rewrites the string literals of a backtick-quoted definition for a session with the given mode.
 pub fn for_mode(definition: &str, mode: LexMode) -> String {
     let (text, shown) = (definition.as_bytes(), LexMode::default());
     if !mode.no_backslash_escapes {
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_alone_change() {
+    fn only_names_are_requoted() {
         let ansi =
             "CREATE TABLE \"t\" (\n  \"a\"\"`b\" varchar(9) DEFAULT '\"x\"' COMMENT 'say \"y\"'\n)";
         let plain =

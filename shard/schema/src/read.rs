@@ -1,6 +1,6 @@
-//! Asks a server how it defines its tables: one table, or all of a database in as many questions.
+//! Reads table definitions from information_schema. A whole database takes as many queries as one table.
 
-use crate::column::{self, Defaults};
+use crate::column::{self, DefaultFormat};
 use crate::trigger;
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey, TableDefinition, UniqueKey};
@@ -9,19 +9,19 @@ use sql::ident::quote_string;
 use sql::{Flavor, LexMode};
 use std::collections::BTreeMap;
 
-/// A table as one server has it.
+/// A table as defined on one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TableInfo {
-    /// What all shards must agree about.
+    /// The part of the definition that must be identical on all shards.
     pub definition: TableDefinition,
-    /// Names of the indexes that are not unique: shards may differ in them, at the price of speed.
+    /// Names of the non-unique indexes. They may differ between shards, which only affects performance.
     pub indexes: Vec<String>,
 }
 
 /// Tables and views of one database, by name.
 pub type TableInfos = BTreeMap<String, TableInfo>;
 
-/// A row of an answer; NULL stays apart from the empty text.
+/// A result row that distinguishes NULL from the empty string.
 pub(crate) struct Row(Vec<Option<Vec<u8>>>);
 
 impl Row {
@@ -35,14 +35,14 @@ impl Row {
     }
 }
 
-/// What is asked for: a database, and one table of it or all.
+/// The tables to read: one table, or all tables of a database.
 struct Scope<'a> {
     database: &'a str,
     table: Option<&'a str>,
 }
 
 impl Scope<'_> {
-    /// A condition on the columns that hold database and table.
+    /// Builds a WHERE condition, given the columns that hold the database and table names.
     fn filter(&self, database: &str, table: &str) -> String {
         let db = quote_string(self.database, false);
         let of_table = self.table.map_or(String::new(), |t| {
@@ -52,7 +52,7 @@ impl Scope<'_> {
     }
 }
 
-/// One table or view; `None` if it is not there.
+/// Reads one table or view; `None` if it does not exist.
 pub async fn table(
     conn: &mut ServerConn,
     name: &TableName,
@@ -63,11 +63,11 @@ pub async fn table(
     };
     let mut found = tables(conn, &scope).await?;
     let exact = found.remove(&name.table);
-    // A server may keep names in lower case only.
+    // The server may store names in lower case.
     Ok(exact.or_else(|| found.into_values().next()))
 }
 
-/// Every table and view of a database.
+/// Reads every table and view of a database.
 pub async fn database(conn: &mut ServerConn, name: &str) -> Result<TableInfos, ShardError> {
     let scope = Scope {
         database: name,
@@ -76,8 +76,8 @@ pub async fn database(conn: &mut ServerConn, name: &str) -> Result<TableInfos, S
     tables(conn, &scope).await
 }
 
-/// Names of the foreign keys of other tables, of whatever database, that refer to a table.
-pub async fn referring(conn: &mut ServerConn, name: &TableName) -> Result<Vec<String>, ShardError> {
+/// Returns the names of the foreign keys by which other tables, in any database, reference a table.
+pub async fn referencing_foreign_keys(conn: &mut ServerConn, name: &TableName) -> Result<Vec<String>, ShardError> {
     let (db, table) = (
         quote_string(&name.database, false),
         quote_string(&name.table, false),
@@ -93,28 +93,28 @@ pub async fn referring(conn: &mut ServerConn, name: &TableName) -> Result<Vec<St
 
 /// A foreign key between two tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reference {
-    /// Its name.
+pub struct ForeignKeyReference {
+    /// Constraint name.
     pub key: String,
-    /// The table that has it.
-    pub of: TableName,
-    /// The table that it refers to.
-    pub to: TableName,
+    /// The child table.
+    pub child: TableName,
+    /// The parent table.
+    pub parent: TableName,
 }
 
-/// Every foreign key of a server.
-pub async fn references(conn: &mut ServerConn) -> Result<Vec<Reference>, ShardError> {
+/// Lists all foreign keys on a server.
+pub async fn references(conn: &mut ServerConn) -> Result<Vec<ForeignKeyReference>, ShardError> {
     let sql = "SELECT CONSTRAINT_NAME, CONSTRAINT_SCHEMA, TABLE_NAME, UNIQUE_CONSTRAINT_SCHEMA, \
                REFERENCED_TABLE_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS";
-    let one = |r: &Row| Reference {
+    let one = |r: &Row| ForeignKeyReference {
         key: r.text(0),
-        of: TableName::new(r.text(1), r.text(2)),
-        to: TableName::new(r.text(3), r.text(4)),
+        child: TableName::new(r.text(1), r.text(2)),
+        parent: TableName::new(r.text(3), r.text(4)),
     };
     Ok(rows(conn, sql).await?.iter().map(one).collect())
 }
 
-/// Names of a table's foreign keys.
+/// Returns the names of a table's own foreign keys.
 pub async fn own_foreign_keys(
     conn: &mut ServerConn,
     name: &TableName,
@@ -154,8 +154,8 @@ async fn tables(conn: &mut ServerConn, scope: &Scope<'_>) -> Result<TableInfos, 
 }
 
 pub(crate) async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Row>, ShardError> {
-    let answer = conn.run(sql).await?;
-    let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
+    let response = conn.run(sql).await?;
+    let (_, rows) = response.rows().map_err(|e| conn.broken(e))?;
     Ok(rows.into_iter().map(Row).collect())
 }
 
@@ -166,7 +166,7 @@ async fn columns(conn: &mut ServerConn, scope: &Scope<'_>) -> Result<TableInfos,
         column::FIELDS,
         scope.filter("TABLE_SCHEMA", "TABLE_NAME")
     );
-    let defaults = Defaults::of_version(&conn.version);
+    let defaults = DefaultFormat::of_version(&conn.version);
     let mut out = TableInfos::new();
     for row in rows(conn, &sql).await? {
         let info = out.entry(row.text(0)).or_default();
@@ -301,12 +301,13 @@ async fn triggers(
     );
     let flavor = Flavor::from_version(&conn.version);
     let mode_of = |sql_mode: &str| LexMode {
-        foreign_grammar: sql_mode.contains("ORACLE") || LexMode::has_bracket_quotes(sql_mode),
+        oracle_grammar: sql_mode.contains("ORACLE") || LexMode::has_bracket_quotes(sql_mode),
         ..LexMode::from_sql_mode(sql_mode)
     };
-    // Those that undo makes come and go: they are no part of a table, and take no place among its own.
+    // Undo log triggers are transient: they are not part of the definition, and do not count in the firing
+    // order.
     let all = rows(conn, &sql).await?.into_iter();
-    let (of_undo, own): (Vec<_>, Vec<_>) =
+    let (undo_triggers, own): (Vec<_>, Vec<_>) =
         all.partition(|row| row.text(1).starts_with("shardwright_undo_"));
     for row in own {
         if let Some(info) = out.get_mut(&row.text(0)) {
@@ -318,17 +319,17 @@ async fn triggers(
                 &row.text(4),
                 (flavor, mode_of(&row.text(6))),
             );
-            if let Some(of_row) = &mut read.of_row {
-                of_row.definer = row.text(5);
-                of_row.sql_mode = row.text(6);
-                of_row.collation = row.text(7);
+            if let Some(analysis) = &mut read.analysis {
+                analysis.definer = row.text(5);
+                analysis.sql_mode = row.text(6);
+                analysis.collation = row.text(7);
                 let order = |text: String| text.parse::<u32>().unwrap_or_default();
-                let place = order(row.text(8));
-                let beside = of_undo
+                let position = order(row.text(8));
+                let same_event = undo_triggers
                     .iter()
                     .filter(|t| [0, 2, 3].iter().all(|i| t.text(*i) == row.text(*i)));
-                let in_front = beside.filter(|t| order(t.text(8)) < place).count();
-                of_row.order = place.saturating_sub(in_front as u32);
+                let preceding = same_event.filter(|t| order(t.text(8)) < position).count();
+                analysis.order = position.saturating_sub(preceding as u32);
             }
             info.definition.triggers.push(read);
         }

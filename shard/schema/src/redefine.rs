@@ -1,34 +1,34 @@
-//! A table as its shards have it now, for the catalog to know.
+//! Builds a catalog update from the definitions that a table currently has on its shards.
 
-use crate::foreign_key::{crossing, stays_on_one_shard};
+use crate::foreign_key::{cross_shard_message, stays_on_one_shard};
 use crate::{difference, key, server_changes};
-use catalog::{Catalog, Placement, Redefined, Table, TableDefinition};
+use catalog::{Catalog, Placement, DefinitionUpdate, Table, TableDefinition};
 use std::sync::Arc;
 
-/// What the catalog is to know of a table from now on, or why that cannot be: the shards, given by name with
-/// what each has, disagree, or rows would not be where they belong.
-pub fn redefined(
+/// Returns the catalog update for a table, given each shard's name and definition. Fails if the shards
+/// disagree, or if the new definition would leave rows on the wrong shard.
+pub fn definition_update(
     catalog: &Catalog,
     table: &Table,
     found: &[(&str, &TableDefinition)],
-) -> Result<Redefined, String> {
+) -> Result<DefinitionUpdate, String> {
     let Some(((first, definition), others)) = found.split_first() else {
-        return Err("no shard that should have it was read".to_string());
+        return Err("none of the table's shards was read".to_string());
     };
     for (shard, other) in others {
         if let Some(what) = difference(other, definition, first) {
             return Err(format!("the shards differ; on {shard}: {what}"));
         }
     }
-    // The rows of a view are where those of its tables are.
+    // A view has no rows of its own to place.
     if let Some(s) = table.sharding().filter(|_| definition.view.is_none()) {
         let names: Vec<_> = s.key.iter().map(|k| k.name.clone()).collect();
         let now = key::sharding_key(definition, &names)?;
         let mut pairs = now.iter().zip(&s.key);
         if let Some((now, _)) = pairs.find(|(a, b)| a.kind != b.kind) {
             return Err(format!(
-                "the type of {}, which it is sharded by, has changed, and where rows belong depends on it: \
-                 change it back",
+                "the type of sharding key column {} has changed, and row placement depends on it: change it \
+                 back",
                 now.name
             ));
         }
@@ -36,10 +36,10 @@ pub fn redefined(
     }
     let mut keys = definition.foreign_keys.iter();
     if let Some(k) = keys.find(|k| !stays_on_one_shard(catalog, &table.name, &table.placement, k)) {
-        return Err(crossing(&table.name, &k.table));
+        return Err(cross_shard_message(&table.name, &k.table));
     }
     server_changes::check(catalog, &table.name, &table.placement, definition)?;
-    Ok(Redefined {
+    Ok(DefinitionUpdate {
         table: table.name.clone(),
         definition: Arc::new((*definition).clone()),
         auto_increment: match table.placement {
@@ -49,13 +49,13 @@ pub fn redefined(
     })
 }
 
-/// True if what [`redefined`] said by the catalog `before` is as good `now`: the table has not been touched,
-/// not even changed and changed back, and goes with the other tables as they are.
-pub fn is_current(new: &Redefined, before: &Catalog, now: &Catalog) -> bool {
+/// Returns true if an update that [`definition_update`] computed from the catalog `before` is still valid
+/// `now`: the table has not been modified, even if changed back, and is consistent with the other tables.
+pub fn is_current(new: &DefinitionUpdate, before: &Catalog, now: &Catalog) -> bool {
     let (Some(was), Some(is)) = (before.tables.get(&new.table), now.tables.get(&new.table)) else {
         return false;
     };
-    Arc::ptr_eq(was, is) && redefined(now, is, &[("", &new.definition)]).is_ok()
+    Arc::ptr_eq(was, is) && definition_update(now, is, &[("", &new.definition)]).is_ok()
 }
 
 #[cfg(test)]
@@ -95,27 +95,27 @@ mod tests {
     }
 
     fn refused(found: &[(&str, &TableDefinition)]) -> String {
-        redefined(&Catalog::default(), &table(), found).unwrap_err()
+        definition_update(&Catalog::default(), &table(), found).unwrap_err()
     }
 
     #[test]
-    fn what_the_shards_agree_on_is_taken_over() {
+    fn definition_is_adopted_when_shards_agree() {
         let d = definition("tinyint");
-        let r = redefined(&Catalog::default(), &table(), &[("s1", &d), ("s2", &d)]).unwrap();
+        let r = definition_update(&Catalog::default(), &table(), &[("s1", &d), ("s2", &d)]).unwrap();
         assert_eq!(*r.definition, d);
         assert_eq!(r.auto_increment.unwrap().column, "n");
     }
 
     #[test]
-    fn what_would_move_rows_is_not() {
+    fn definition_that_would_misplace_rows_is_refused() {
         let good = definition("tinyint");
-        assert!(refused(&[]).contains("no shard"));
+        assert!(refused(&[]).contains("none of the table's shards"));
         let mut other = good.clone();
         other.columns.push(good.columns[1].clone());
         other.columns[2].name = "more".into();
         let why = refused(&[("s1", &good), ("s2", &other)]);
         assert!(
-            why.contains("on s2: it has a column more, which s1 has not"),
+            why.contains("on s2: extra column more (not in s1)"),
             "{why}"
         );
         assert!(refused(&[("s1", &definition("bigint"))]).contains("change it back"));

@@ -1,12 +1,12 @@
-//! The ALTER TABLE that takes another one back, from what SHOW CREATE TABLE said before and after it.
+//! Derives the ALTER TABLE that reverts another, from the SHOW CREATE TABLE output before and after it.
 
 use crate::shadow::Definition;
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
 
-/// Types between which a value is kept as it is, or the server says so.
-const EXACT: [&[&str]; 2] = [
+/// Type families within which a conversion either preserves the value or is reported by the server.
+const LOSSLESS_FAMILIES: [&[&str]; 2] = [
     &["tinyint", "smallint", "mediumint", "int", "bigint"],
     &["varchar"],
 ];
@@ -14,20 +14,20 @@ const EXACT: [&[&str]; 2] = [
 struct Column {
     name: String,
     text: String,
-    /// What must stay for the values to stay; `None` if any change may alter them.
+    /// The attributes that must not change for values to be preserved; `None` if any change may alter them.
     kind: Option<String>,
 }
 
 struct Key {
     text: String,
-    /// The clause that drops it, if one is known.
+    /// The clause that drops the key, if known.
     drop: Option<String>,
 }
 
 struct Parts {
     columns: Vec<Column>,
     keys: Vec<Key>,
-    /// Without the next id.
+    /// Table options, without the AUTO_INCREMENT counter.
     options: String,
     partitions: Option<String>,
 }
@@ -61,7 +61,7 @@ impl Parts {
 fn column(d: &Definition<'_>, item: Range<usize>) -> Option<Column> {
     let find = |word| item.clone().find(|at| d.is_word(*at, word));
     let is = |family: &&[&str]| family.iter().any(|t| d.is_word(item.start + 1, t));
-    let family = EXACT
+    let family = LOSSLESS_FAMILIES
         .iter()
         .position(is)
         .filter(|_| find("GENERATED").is_none());
@@ -91,9 +91,10 @@ fn key(d: &Definition<'_>, item: Range<usize>) -> Key {
     }
 }
 
-/// What stands behind `ALTER TABLE name` to make the table `after` what it was `before`: empty if it is that,
-/// `None` if values may be lost (a column went, or got a type that rounds) or no clause is known. A column
-/// that has a name in both must be the same one.
+/// Returns the ALTER TABLE clauses that turn `after` back into `before`; empty if they are equal.
+///
+/// Returns `None` if data may have been lost (a column was dropped, or changed to a type that rounds) or no
+/// clause is known. Columns with the same name in both definitions must be the same column.
 pub fn reverse(before: &str, after: &str, flavor: Flavor) -> Option<String> {
     let (before, after) = (Parts::of(before, flavor)?, Parts::of(after, flavor)?);
     let lacks = |parts: &Parts, key: &Key| parts.keys.iter().all(|k| k.text != key.text);
@@ -112,12 +113,12 @@ pub fn reverse(before: &str, after: &str, flavor: Flavor) -> Option<String> {
             Some(_) => return None,
         }
     }
-    // One that is left over went, or has another place.
+    // A remaining column was dropped or reordered.
     if old.next().is_some() || before.options != after.options {
         return None;
     }
-    let gone = before.keys.iter().filter(|k| lacks(&after, k));
-    clauses.extend(gone.map(|key| format!("ADD {}", key.text)));
+    let dropped = before.keys.iter().filter(|k| lacks(&after, k));
+    clauses.extend(dropped.map(|key| format!("ADD {}", key.text)));
     let clauses = clauses.join(", ");
     match before.partitions == after.partitions {
         true => Some(clauses),
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_loses_nothing_is_taken_back() {
+    fn lossless_changes_are_reverted() {
         for (from, to, clauses) in [
             ("InnoDB", "InnoDB AUTO_INCREMENT=7", ""),
             (
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_have_lost_values_is_not() {
+    fn lossy_changes_are_not_reverted() {
         for (from, to) in [
             ("`d` decimal(9,2), ", ""),
             ("`d`", "`e`"),

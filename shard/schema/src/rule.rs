@@ -1,13 +1,13 @@
-//! From a rule as it was written to a placement, checked against the catalog and the table's columns.
+//! Converts a parsed sharding rule to a placement, validated against the catalog and the table's columns.
 
 use crate::key::sharding_key;
 use catalog::definition::TableDefinition;
 use catalog::function::{ListPartition, RangePartition};
-use catalog::{Catalog, Function, GroupId, KeyType, Placement, ShardId, Sharding, Upper};
+use catalog::{Catalog, Function, GroupId, KeyType, Placement, ShardId, Sharding, BoundLiteral};
 use errors::{NameError, RuleObstacle};
 use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
 
-/// Every shard that a rule names must exist.
+/// Checks that every shard named in a rule exists.
 pub fn check_shard_names(catalog: &Catalog, by: &ShardBy) -> Result<(), NameError> {
     let names: Vec<&String> = match by {
         ShardBy::Hash { shards, .. } => shards.iter().collect(),
@@ -22,15 +22,16 @@ pub fn check_shard_names(catalog: &Catalog, by: &ShardBy) -> Result<(), NameErro
     }
 }
 
-/// The guest that a rule puts a single table on. Only imports and redistributions may name one.
-pub fn guest_named<'c>(catalog: &'c Catalog, by: &ShardBy) -> Option<&'c catalog::Shard> {
+/// Returns the external server on which a rule places an unsharded table. Only imports and resharding may
+/// name one.
+pub fn named_external_server<'c>(catalog: &'c Catalog, by: &ShardBy) -> Option<&'c catalog::Shard> {
     match by {
-        ShardBy::Single { shard: Some(name) } => catalog.guest_named(name),
+        ShardBy::Single { shard: Some(name) } => catalog.external_server_named(name),
         _ => None,
     }
 }
 
-/// The error of a shard that a statement names and that is not there.
+/// The error for a shard name that does not exist.
 pub fn unknown_shard(catalog: &Catalog, shard: &str) -> NameError {
     NameError::UnknownShard {
         shard: shard.to_string(),
@@ -38,7 +39,7 @@ pub fn unknown_shard(catalog: &Catalog, shard: &str) -> NameError {
     }
 }
 
-/// The placement of a sharded table with these columns; `database` is for a WITH table without one.
+/// Computes the placement of a sharded table. `database` qualifies an unqualified WITH table.
 pub fn placement(
     catalog: &Catalog,
     database: Option<&str>,
@@ -51,16 +52,16 @@ pub fn placement(
         && let Some(k) = key.iter().find(|k| k.kind == KeyType::Uuid)
     {
         let column = k.name.clone();
-        return Err(RuleObstacle::NoOrder { column });
+        return Err(RuleObstacle::UnorderedType { column });
     }
     let sharding = match &rule.with {
-        None => Sharding::new(key, function, GroupId(0)).map_err(wrong)?,
+        None => Sharding::new(key, function, GroupId(0)).map_err(invalid_rule)?,
         Some(with) => {
             let database = with.database.as_deref().or(database).unwrap_or_default();
             let table = catalog.table(database, &with.name);
             let Some(table) = table else {
                 let table = with.to_string();
-                return Err(RuleObstacle::WithNothing { table });
+                return Err(RuleObstacle::WithUnknownTable { table });
             };
             let other = table.name.to_string();
             let Some(model) = table.sharding() else {
@@ -69,13 +70,13 @@ pub fn placement(
             let joined = Sharding::in_group(key, model.group.clone());
             let same_kind = function.kind() == model.group.kind();
             let joined = joined.ok().filter(|_| same_kind);
-            joined.ok_or(RuleObstacle::WithOther { table: other })?
+            joined.ok_or(RuleObstacle::WithMismatch { table: other })?
         }
     };
     Ok(Placement::Sharded(Box::new(sharding)))
 }
 
-fn wrong(why: impl ToString) -> RuleObstacle {
+fn invalid_rule(why: impl ToString) -> RuleObstacle {
     let why = why.to_string();
     RuleObstacle::Rule { why }
 }
@@ -86,7 +87,7 @@ fn function<'r>(
 ) -> Result<(&'r [String], Function), RuleObstacle> {
     let id = |name: &String| -> Result<ShardId, RuleObstacle> {
         let shard = catalog.shard_named(name).map(|s| s.id);
-        shard.ok_or_else(|| wrong(unknown_shard(catalog, name)))
+        shard.ok_or_else(|| invalid_rule(unknown_shard(catalog, name)))
     };
     match by {
         ShardBy::Hash { columns, shards } => {
@@ -122,15 +123,15 @@ fn function<'r>(
             let parts: Result<Vec<_>, RuleObstacle> = parts.iter().map(part).collect();
             Ok((columns, Function::List(parts?)))
         }
-        ShardBy::Reference | ShardBy::Single { .. } => Err(wrong("it has no sharding function")),
+        ShardBy::Reference | ShardBy::Single { .. } => Err(invalid_rule("it has no sharding function")),
     }
 }
 
-fn upper(v: &RuleValue) -> Upper {
+fn upper(v: &RuleValue) -> BoundLiteral {
     match v {
-        RuleValue::Number(n) => Upper::Number(n.clone()),
-        RuleValue::Text(t) => Upper::Text(t.clone()),
-        RuleValue::Null => Upper::Null,
-        RuleValue::MaxValue => Upper::MaxValue,
+        RuleValue::Number(n) => BoundLiteral::Number(n.clone()),
+        RuleValue::Text(t) => BoundLiteral::Text(t.clone()),
+        RuleValue::Null => BoundLiteral::Null,
+        RuleValue::MaxValue => BoundLiteral::MaxValue,
     }
 }

@@ -1,7 +1,8 @@
-//! What would let a server change a sharding key by itself: the row would stay where its old key placed it.
-//! (A key column that the server computes or updates is no key at all: `key.rs`.)
+//! Rejects triggers, defaults and foreign key actions by which a server would change rows behind the proxy.
+//! If a server changed a sharding key, the row would stay on the shard of its old key. Generated and ON
+//! UPDATE key columns are rejected in `key.rs`.
 
-use crate::trigger::check_others;
+use crate::trigger::check_colocated;
 use catalog::definition::{Action, ForeignKey, TableDefinition, Trigger};
 use catalog::{Catalog, Placement, Sharding, TableName};
 use errors::RuleObstacle;
@@ -9,8 +10,8 @@ use router::functions::effects;
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 
-/// The definition of a table with rows on several shards lets no server change what places a row, or the
-/// reason why it does.
+/// Checks that the definition of a sharded or reference table does not let a server change the values that
+/// place a row.
 pub fn check(
     catalog: &Catalog,
     name: &TableName,
@@ -27,7 +28,8 @@ pub fn check(
     keys.try_for_each(|k| check_foreign_key(catalog, name, sharding, k))
 }
 
-/// The copies of a reference table's row are written one by one, so no default may differ between them.
+/// Checks that a reference table's defaults are deterministic, because each copy of a row is written
+/// separately.
 pub fn check_defaults(
     placement: &Placement,
     definition: &TableDefinition,
@@ -37,16 +39,16 @@ pub fn check_defaults(
     }
     for column in &definition.columns {
         let default = column.default.as_deref().unwrap_or_default();
-        if let Some(function) = differing_call(default) {
+        if let Some(function) = nondeterministic_call(default) {
             let column = column.name.clone();
-            return Err(RuleObstacle::DefaultDiffers { column, function });
+            return Err(RuleObstacle::NondeterministicDefault { column, function });
         }
     }
     Ok(())
 }
 
-/// A function in an expression that has another value on each server.
-fn differing_call(expression: &str) -> Option<String> {
+/// Finds a function call in an expression whose result differs between servers.
+fn nondeterministic_call(expression: &str) -> Option<String> {
     let text = expression.as_bytes();
     let lexed = Lexed::new(text, LexMode::default(), Flavor::default()).ok()?;
     let is_call = |i: usize| {
@@ -61,8 +63,8 @@ fn differing_call(expression: &str) -> Option<String> {
     })
 }
 
-/// The same for one trigger. On several shards it may use its own row, which is stored once, and others that
-/// are on that shard for certain.
+/// Checks one trigger. On a sharded table it may use its own row, which is stored only once, and rows that
+/// are certainly on the same shard.
 pub fn check_trigger(
     (catalog, name): (&Catalog, &TableName),
     placement: &Placement,
@@ -72,22 +74,22 @@ pub fn check_trigger(
     let trigger = t.name.clone();
     let sharding = match placement {
         Placement::Sharded(sharding) => sharding,
-        // The copies of a row are written one by one, and a trigger is made and dropped shard by shard.
-        Placement::Reference => return Err(RuleObstacle::TriggerOfCopies { trigger }),
+        // Each copy of a row is written separately, and triggers are created and dropped one shard at a time.
+        Placement::Reference => return Err(RuleObstacle::TriggerOnReference { trigger }),
         _ => return Ok(()),
     };
-    let Some(of_row) = &t.of_row else {
+    let Some(analysis) = &t.analysis else {
         let event = t.event.clone();
         return Err(RuleObstacle::Trigger { trigger, event });
     };
     let is_key = |c: &&String| {
         sharding.key_index(c).is_some() || c.eq_ignore_ascii_case(catalog::definition::ROW_ID)
     };
-    if let Some(column) = of_row.sets.iter().find(is_key).cloned() {
+    if let Some(column) = analysis.sets.iter().find(is_key).cloned() {
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
     }
     let own = (&**sharding, definition);
-    if let Err((table, why)) = check_others((catalog, &name.database), own, &of_row.others) {
+    if let Err((table, why)) = check_colocated((catalog, &name.database), own, &analysis.statements) {
         let table = table.to_string();
         return Err(RuleObstacle::TriggerBeyondShard {
             trigger,
@@ -105,7 +107,7 @@ pub fn check_trigger(
     }
 }
 
-/// The same for one foreign key of a sharded table.
+/// Checks that the actions of a sharded table's foreign key cannot change its sharding key.
 pub fn check_foreign_key(
     catalog: &Catalog,
     name: &TableName,
@@ -120,7 +122,7 @@ pub fn check_foreign_key(
         if sharding.key_index(column).is_none() {
             continue;
         }
-        // The proxy refuses to change a column of the other table's sharding key, so nothing ever cascades.
+        // The proxy refuses to update the parent's sharding key, so such a column never cascades.
         let is_fixed = target.is_some_and(|t| t.key_index(referred).is_some());
         let clause = match (key.on_update, key.on_delete) {
             (Action::Cascade, _) if !is_fixed => "ON UPDATE CASCADE",
@@ -143,7 +145,7 @@ pub fn check_foreign_key(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::definition::{Column, OfRow};
+    use catalog::definition::{Column, TriggerAnalysis};
     use catalog::{Function, GroupId, KeyColumn, KeyType, ShardId, Table, TableId};
 
     fn sharded(key: &str) -> Placement {
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changes_the_key_is_refused() {
+    fn foreign_key_actions_that_change_the_sharding_key_are_refused() {
         use Action::{Cascade, Restrict, SetDefault, SetNull};
         assert_eq!(
             refused("users", Cascade, Cascade),
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_copies_are_the_same() {
+    fn reference_table_defaults_must_be_deterministic() {
         let mut definition = TableDefinition::default();
         let mut of = |default: &str, placement: &Placement| {
             definition.columns = vec![Column {
@@ -216,15 +218,15 @@ mod tests {
             check_defaults(placement, &definition).err()
         };
         let differs = of("concat('a',uuid())", &Placement::Reference);
-        assert!(matches!(differs, Some(RuleObstacle::DefaultDiffers { .. })));
+        assert!(matches!(differs, Some(RuleObstacle::NondeterministicDefault { .. })));
         assert_eq!(of("uuid()", &sharded("id")), None);
         for default in ["'uuid()'", "current_timestamp()", "5"] {
             assert_eq!(of(default, &Placement::Reference), None, "{default}");
         }
     }
 
-    /// What a table that is sharded by `id`, and has the AUTO_INCREMENT column `n`, says to a BEFORE INSERT.
-    fn of_trigger(placement: &Placement, of_row: Option<OfRow>) -> Option<RuleObstacle> {
+    /// Checks a BEFORE INSERT trigger on a table that has the AUTO_INCREMENT column `n`.
+    fn of_trigger(placement: &Placement, analysis: Option<TriggerAnalysis>) -> Option<RuleObstacle> {
         let mut definition = TableDefinition::default();
         definition.columns.push(Column {
             name: "N".into(),
@@ -234,36 +236,36 @@ mod tests {
         definition.triggers.push(Trigger {
             name: "g".into(),
             event: "BEFORE INSERT".into(),
-            is_harmless: true,
-            of_row,
+            preserves_session: true,
+            analysis,
         });
         let name = TableName::new("d", "t");
         check(&Catalog::default(), &name, placement, &definition).err()
     }
 
     #[test]
-    fn triggers_on_several_shards_see_their_row_alone() {
+    fn triggers_on_sharded_tables_are_limited_to_their_row() {
         let (hash, single) = (sharded("id"), Placement::Single(ShardId(1)));
         assert_eq!(of_trigger(&single, None), None);
-        let sets = |c: &str| OfRow {
+        let sets = |c: &str| TriggerAnalysis {
             sets: vec![c.to_string()],
-            ..OfRow::default()
+            ..TriggerAnalysis::default()
         };
-        let reads_n = OfRow {
+        let reads_n = TriggerAnalysis {
             reads: vec!["n".to_string()],
-            ..OfRow::default()
+            ..TriggerAnalysis::default()
         };
         assert_eq!(of_trigger(&hash, Some(sets("v"))), None);
-        for (of_row, part) in [
+        for (analysis, part) in [
             (None, "more than compute columns"),
             (Some(reads_n), "uses NEW.N"),
             (Some(sets("n")), "uses NEW.N"),
             (Some(sets("id")), "sets id"),
         ] {
-            let why = of_trigger(&hash, of_row).unwrap().to_string();
+            let why = of_trigger(&hash, analysis).unwrap().to_string();
             assert!(why.contains(part), "{why}");
         }
-        let copies = of_trigger(&Placement::Reference, Some(sets("v"))).unwrap();
-        assert!(matches!(copies, RuleObstacle::TriggerOfCopies { .. }));
+        let on_reference = of_trigger(&Placement::Reference, Some(sets("v"))).unwrap();
+        assert!(matches!(on_reference, RuleObstacle::TriggerOnReference { .. }));
     }
 }

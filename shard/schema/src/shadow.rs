@@ -1,9 +1,9 @@
-//! The definition of a temporary table that stands in for a real one: same name, columns, keys and
-//! collations, so that a statement on it means and shows the same.
+//! Defines the temporary table that replaces a real table in a gather. It has the same name, columns, keys
+//! and collations, so that a statement gives the same result and metadata on it.
 
 mod view;
 
-pub use view::{ViewColumns, shadow_of_view};
+pub use view::{ViewColumns, temp_table_for_view};
 
 use catalog::SameName;
 use sql::cursor::Cursor;
@@ -13,40 +13,42 @@ use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind, TokenRange};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// Character sets whose text does not always come back the same from utf8mb4.
+/// Character sets that do not always round-trip through utf8mb4.
 pub const LOSSY_CHARSETS: [&str; 9] = [
     "big5", "gbk", "gb2312", "gb18030", "sjis", "cp932", "ujis", "eucjpms", "euckr",
 ];
 
-/// A stand-in for a table.
+/// The definition of a temporary table for a gather.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shadow {
-    /// CREATE TEMPORARY TABLE.
+pub struct TempTableDefinition {
+    /// The CREATE TEMPORARY TABLE statement.
     pub create: String,
-    /// Its columns, in order.
+    /// Column names, in order.
     pub columns: Vec<String>,
-    /// The same without a key, if its only one is a primary key of whole numbers.
-    pub keyless: Option<Keyless>,
+    /// A variant without keys, if the only key is an integer primary key.
+    pub keyless: Option<KeylessVariant>,
 }
 
-/// A stand-in that keeps rows as they come: it is filled three times as fast, and can only be read through.
+/// A temporary table that stores rows in insertion order. It loads three times as fast, but can only be
+/// scanned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Keyless {
-    /// CREATE TEMPORARY TABLE.
+pub struct KeylessVariant {
+    /// The CREATE TEMPORARY TABLE statement.
     pub create: String,
-    /// The places of the primary key's columns, by which rows must come.
+    /// Indexes of the primary key columns, by which the inserted rows must be sorted.
     pub order: Vec<usize>,
 }
 
-/// Makes one from what SHOW CREATE TABLE says. `keeps` says which columns a statement may use, and `shows`
-/// of which the keys may matter; the primary key stays in any case.
-/// An error says what keeps the table from having a stand-in.
-pub fn shadow(
+/// Builds the temporary table definition from SHOW CREATE TABLE output.
+///
+/// `keeps` selects the columns that the statement may use, and `shows` those whose keys may matter. The
+/// primary key is always retained. The error says why the table cannot be gathered.
+pub fn temp_table_for_table(
     (create, flavor): (&str, Flavor),
     (database, table): (&str, &str),
     keeps: impl Fn(&str) -> bool,
     shows: impl Fn(&str) -> bool,
-) -> Result<Shadow, String> {
+) -> Result<TempTableDefinition, String> {
     let mode = LexMode::default();
     let lexed = Lexed::new(create.as_bytes(), mode, flavor).map_err(|e| e.to_string())?;
     let tokens = &lexed.tokens[..];
@@ -56,18 +58,18 @@ pub fn shadow(
     };
     let (mut items, end) = d.items().ok_or("its definition could not be read")?;
     items.retain(|i| {
-        let may_go = d.is_plain_key(i) && !d.is_word(i.start, "PRIMARY");
-        !may_go || i.clone().filter_map(|t| d.name(t)).any(|n| shows(&n))
+        let is_secondary = d.is_plain_key(i) && !d.is_word(i.start, "PRIMARY");
+        !is_secondary || i.clone().filter_map(|t| d.name(t)).any(|n| shows(&n))
     });
-    let kept = d.kept(&items, keeps);
+    let retained = d.retained_columns(&items, keeps);
     let mut columns = Vec::new();
-    // As they are, and as they are where they may not count.
-    let (mut parts, mut uncounted) = (Vec::new(), Vec::new());
+    // Each column definition as it is, and without AUTO_INCREMENT.
+    let (mut parts, mut without_auto_increment) = (Vec::new(), Vec::new());
     for item in items.iter().filter(|i| d.is_column(i)) {
-        let name = d.name(item.start).ok_or("a column without a name")?;
-        if kept.contains(&name) {
+        let name = d.name(item.start).ok_or("a column has no name")?;
+        if retained.contains(&name) {
             parts.push(d.column(item)?);
-            uncounted.push(d.uncounted(item)?);
+            without_auto_increment.push(d.without_auto_increment(item)?);
             columns.push(name);
         }
     }
@@ -76,10 +78,10 @@ pub fn shadow(
         keys.extend(d.key(item, &columns)?);
     }
     for (n, column) in columns.iter().enumerate() {
-        // Clients see that a column has it; without a key that begins with it, it cannot.
+        // AUTO_INCREMENT is visible to clients, but is only allowed on the first column of a key.
         let first = format!("({}", quote_name(column));
         if !keys.iter().any(|key| key.contains(&first)) {
-            parts[n] = uncounted[n].clone();
+            parts[n] = without_auto_increment[n].clone();
         }
     }
     let (name, options) = (quote_qualified(database, table), d.options(end)?);
@@ -91,35 +93,34 @@ pub fn shadow(
     };
     let keyless = integer_key(&keys, &parts).map(|order| {
         let mut parts = parts.clone();
-        order.iter().for_each(|n| parts[*n] = uncounted[*n].clone());
+        order.iter().for_each(|n| parts[*n] = without_auto_increment[*n].clone());
         let create = create(&parts, "MyISAM");
-        Keyless { create, order }
+        KeylessVariant { create, order }
     });
     parts.extend(keys);
     let create = create(&parts, "InnoDB");
-    Ok(Shadow {
+    Ok(TempTableDefinition {
         create,
         columns,
         keyless,
     })
 }
 
-/// The places among the definitions of columns that the only key has, if that is an ascending primary key of
-/// whole numbers.
+/// Returns the indexes in `columns` of the key columns, if the only key is an ascending integer primary key.
 fn integer_key(keys: &[String], columns: &[String]) -> Option<Vec<usize>> {
     let [key] = keys else { return None };
     let names = key.strip_prefix("PRIMARY KEY (")?.strip_suffix(')')?;
-    let place = |name: &str| {
+    let position = |name: &str| {
         let types = [" tinyint", " smallint", " mediumint", " int", " bigint"];
         let is_integer = |rest: &str| types.iter().any(|t| rest.starts_with(t));
         columns
             .iter()
             .position(|c| c.strip_prefix(name).is_some_and(is_integer))
     };
-    names.split(',').map(place).collect()
+    names.split(',').map(position).collect()
 }
 
-/// The text of SHOW CREATE TABLE and its tokens.
+/// Tokenized SHOW CREATE TABLE output.
 pub(crate) struct Definition<'a> {
     pub text: &'a str,
     pub tokens: &'a [Token],
@@ -143,14 +144,15 @@ impl Definition<'_> {
         spelling_of(self.text.as_bytes(), *self.tokens.get(at)?)
     }
 
-    /// The text of some tokens; what comments for certain versions hold is part of it.
+    /// Returns the source text of a token range, including the contents of versioned comments.
     pub(crate) fn slice(&self, tokens: Range<usize>) -> String {
         let range = TokenRange::new(tokens.start as u32, tokens.end.max(tokens.start) as u32);
         let text = excerpt(self.text.as_bytes(), self.tokens, range);
         String::from_utf8_lossy(&text).into_owned()
     }
 
-    /// Token ranges between the commas of the outer parentheses, and the token behind them.
+    /// Returns the token ranges of the comma-separated items in the outer parentheses, and the index of the
+    /// token that follows them.
     pub(crate) fn items(&self) -> Option<(Vec<Range<usize>>, usize)> {
         let open = (0..self.tokens.len()).find(|i| self.is_op(*i, Op::LParen))?;
         let (mut depth, mut start, mut out) = (0usize, open + 1, Vec::new());
@@ -172,19 +174,19 @@ impl Definition<'_> {
         None
     }
 
-    /// Columns begin with their quoted name; keys with a word.
+    /// A column definition starts with a quoted name, a key with a keyword.
     pub(crate) fn is_column(&self, item: &Range<usize>) -> bool {
         let first = self.tokens.get(item.start);
         first.is_some_and(|t| t.kind != TokenKind::Word)
     }
 
-    /// Columns that stay: those that are used, those that their defaults name, and those that share a key
-    /// with one, so that columns show the same flags. The primary key stays in any case: rows then have
-    /// their usual order.
-    fn kept(&self, items: &[Range<usize>], keeps: impl Fn(&str) -> bool) -> BTreeSet<String> {
+    /// Returns the columns to retain: the used ones, those that their defaults reference, and those that
+    /// share a key with them, so that column flags are unchanged. The primary key is always retained, so that
+    /// rows have their usual order.
+    fn retained_columns(&self, items: &[Range<usize>], keeps: impl Fn(&str) -> bool) -> BTreeSet<String> {
         let columns = items.iter().filter(|i| self.is_column(i));
         let columns: Vec<String> = columns.filter_map(|i| self.name(i.start)).collect();
-        let mut kept: BTreeSet<String> = columns.iter().filter(|c| keeps(c)).cloned().collect();
+        let mut retained: BTreeSet<String> = columns.iter().filter(|c| keeps(c)).cloned().collect();
         let keys = items.iter().filter(|i| self.is_plain_key(i));
         let keys: Vec<(bool, Vec<String>)> = keys
             .map(|i| {
@@ -193,7 +195,7 @@ impl Definition<'_> {
                 (self.is_word(i.start, "PRIMARY"), names)
             })
             .collect();
-        // A table needs a visible column, and rows count.
+        // A table needs a visible column, and the row count matters even if no column is used.
         let is_visible =
             |i: &&Range<usize>| !(i.start + 1..i.end).any(|t| self.is_word(t, "INVISIBLE"));
         let visible = items
@@ -202,35 +204,35 @@ impl Definition<'_> {
             .filter(is_visible);
         let visible: Vec<String> = visible.filter_map(|i| self.name(i.start)).collect();
         let primary = keys.iter().filter(|k| k.0).flat_map(|k| &k.1);
-        if !kept.iter().chain(primary).any(|c| visible.contains(c)) {
-            kept.extend(visible.into_iter().next());
+        if !retained.iter().chain(primary).any(|c| visible.contains(c)) {
+            retained.extend(visible.into_iter().next());
         }
         loop {
-            let before = kept.len();
+            let before = retained.len();
             for (primary, names) in &keys {
-                if *primary || names.iter().any(|n| kept.contains(n)) {
-                    kept.extend(names.iter().cloned());
+                if *primary || names.iter().any(|n| retained.contains(n)) {
+                    retained.extend(names.iter().cloned());
                 }
             }
             for item in items.iter().filter(|i| self.is_column(i)) {
                 if self
                     .name(item.start)
-                    .is_some_and(|name| kept.contains(&name))
+                    .is_some_and(|name| retained.contains(&name))
                 {
-                    kept.extend(self.named_by_default(item, &columns));
+                    retained.extend(self.referenced_by_default(item, &columns));
                 }
             }
-            if kept.len() == before {
+            if retained.len() == before {
                 break;
             }
         }
-        kept
+        retained
     }
 
-    /// Those of the columns that the default of one may be computed from.
-    fn named_by_default(&self, item: &Range<usize>, columns: &[String]) -> Vec<String> {
-        let behind = item.clone().skip_while(|t| !self.is_word(*t, "DEFAULT"));
-        let quoted = behind.filter(|t| self.tokens[*t].kind == TokenKind::QuotedName);
+    /// Returns the columns that the default expression of `item` may reference.
+    fn referenced_by_default(&self, item: &Range<usize>, columns: &[String]) -> Vec<String> {
+        let default_tokens = item.clone().skip_while(|t| !self.is_word(*t, "DEFAULT"));
+        let quoted = default_tokens.filter(|t| self.tokens[*t].kind == TokenKind::QuotedName);
         let names: Vec<String> = quoted.filter_map(|t| self.name(t)).collect();
         let is_named = |c: &&String| names.iter().any(|n| n.is_name(c));
         columns.iter().filter(is_named).cloned().collect()
@@ -241,7 +243,7 @@ impl Definition<'_> {
         plain.iter().any(|w| self.is_word(item.start, w))
     }
 
-    /// A column as a plain one: what a server computes is filled like the rest.
+    /// Returns a column definition as an ordinary column: generated columns are loaded like the others.
     fn column(&self, item: &Range<usize>) -> Result<String, String> {
         let mut out = String::new();
         let mut at = item.start;
@@ -256,7 +258,7 @@ impl Definition<'_> {
             let generated = self.is_word(at, "GENERATED") && self.is_word(at + 1, "ALWAYS");
             let short = self.is_word(at, "AS") && self.is_op(at + 1, Op::LParen);
             let check = self.is_word(at, "CHECK") && self.is_op(at + 1, Op::LParen);
-            // Clients are told by it that a text is JSON.
+            // This check is what tells clients that a string column is JSON.
             let check = check && !self.is_word(at + 2, "json_valid");
             if generated && self.is_word(at + 3, "ROW") {
                 return Err("it is system-versioned".to_string());
@@ -265,7 +267,7 @@ impl Definition<'_> {
                 || self.is_word(at, "CHARSET") && self.is_lossy(at + 1)
             {
                 return Err(format!(
-                    "a column has the character set {}, whose text does not always come back the same",
+                    "a column has the character set {}, which does not always round-trip through utf8mb4",
                     self.raw(self.tokens[at + 1])
                 ));
             }
@@ -276,7 +278,7 @@ impl Definition<'_> {
             put(&self.slice(from..at));
             at += if generated { 3 } else { 1 };
             at = self
-                .behind_group(at)
+                .group_end(at)
                 .ok_or("a generated column could not be read")?;
             while ["VIRTUAL", "STORED", "PERSISTENT"]
                 .iter()
@@ -290,8 +292,9 @@ impl Definition<'_> {
         Ok(out)
     }
 
-    /// The same with a default instead of AUTO_INCREMENT: an invisible column must have one of them.
-    fn uncounted(&self, item: &Range<usize>) -> Result<String, String> {
+    /// Like `column`, but with a default instead of AUTO_INCREMENT; an invisible column needs one or the
+    /// other.
+    fn without_auto_increment(&self, item: &Range<usize>) -> Result<String, String> {
         let Some(at) = item.clone().find(|t| self.is_word(*t, "AUTO_INCREMENT")) else {
             return self.column(item);
         };
@@ -307,14 +310,15 @@ impl Definition<'_> {
         LOSSY_CHARSETS.iter().any(|c| self.is_word(at, c))
     }
 
-    fn behind_group(&self, open: usize) -> Option<usize> {
+    fn group_end(&self, open: usize) -> Option<usize> {
         let mut c = Cursor::new(self.text.as_bytes(), self.tokens, LexMode::default());
         c.index = open;
         c.skip_group()?;
         Some(c.index)
     }
 
-    /// A key whose columns are all there; those of other kinds find nothing that a plain look would not.
+    /// Returns the definition of an ordinary key whose columns are all retained. Other kinds of keys find
+    /// nothing that a table scan would not.
     fn key(&self, item: &Range<usize>, columns: &[String]) -> Result<Option<String>, String> {
         if self.is_word(item.start, "PERIOD") {
             return Err("it has a period".to_string());
@@ -334,7 +338,7 @@ impl Definition<'_> {
                         break;
                     }
                 }
-                // An expression in a key (MySQL 8) is more than a name.
+                // A functional key part (MySQL 8) is not a plain column name.
                 _ if depth > 1 && self.tokens[i].kind != TokenKind::Int => return Ok(None),
                 _ if depth == 1 => {
                     let direction = self.is_word(i, "ASC") || self.is_word(i, "DESC");
@@ -350,7 +354,7 @@ impl Definition<'_> {
         Ok(Some(self.slice(item.clone())))
     }
 
-    /// The table's own character set and collation, which columns without one have.
+    /// Returns the table's default character set and collation, which apply to columns without their own.
     pub(crate) fn options(&self, from: usize) -> Result<String, String> {
         let mut out = String::new();
         for i in from..self.tokens.len() {
@@ -361,7 +365,7 @@ impl Definition<'_> {
                 break;
             }
             if self.is_word(i, "CHARSET") && self.is_lossy(i + 1) {
-                return Err("its character set does not always come back the same".to_string());
+                return Err("its character set does not always round-trip through utf8mb4".to_string());
             }
             for option in ["CHARSET", "COLLATE"] {
                 if self.is_word(i, option) && self.is_op(i + 1, Op::Eq) {
@@ -386,8 +390,8 @@ mod tests {
         DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci COMMENT='a COLLATE=b'\n PARTITION BY HASH (`id`)";
 
     #[test]
-    fn keys_and_collations_stay() {
-        let all = shadow((CREATE, Flavor::default()), ("d", "t"), |_| true, |_| true).unwrap();
+    fn keys_and_collations_are_retained() {
+        let all = temp_table_for_table((CREATE, Flavor::default()), ("d", "t"), |_| true, |_| true).unwrap();
         assert_eq!(all.columns, ["id", "a,b", "g", "j"]);
         assert_eq!(
             all.create,
@@ -401,8 +405,8 @@ mod tests {
     }
 
     #[test]
-    fn columns_that_no_one_uses_go_with_their_keys() {
-        let some = shadow(
+    fn unused_columns_and_their_keys_are_omitted() {
+        let some = temp_table_for_table(
             (CREATE, Flavor::default()),
             ("d", "t"),
             |c| c == "g",
@@ -412,18 +416,18 @@ mod tests {
         assert_eq!(some.columns, ["id", "g"]);
         assert!(some.create.contains("PRIMARY KEY") && !some.create.contains("UNIQUE"));
         let plain = CREATE.replace("PRIMARY KEY (`id`,`g`),", "");
-        let none = shadow((&plain, Flavor::default()), ("d", "t"), |_| false, |_| true).unwrap();
+        let none = temp_table_for_table((&plain, Flavor::default()), ("d", "t"), |_| false, |_| true).unwrap();
         assert_eq!(none.columns, ["id"]);
         assert!(!none.create.contains("KEY"));
     }
 
     #[test]
-    fn what_cannot_be_shadowed_says_so() {
+    fn unsupported_tables_are_refused() {
         let lossy = "CREATE TABLE `t` (`a` varchar(3) CHARACTER SET sjis)";
-        assert!(shadow((lossy, Flavor::default()), ("d", "t"), |_| true, |_| true).is_err());
+        assert!(temp_table_for_table((lossy, Flavor::default()), ("d", "t"), |_| true, |_| true).is_err());
         let versioned = "CREATE TABLE `t` (`a` int) ENGINE=InnoDB WITH SYSTEM VERSIONING";
         assert!(
-            shadow(
+            temp_table_for_table(
                 (versioned, Flavor::default()),
                 ("d", "t"),
                 |_| true,
@@ -432,7 +436,7 @@ mod tests {
             .is_err()
         );
         assert!(
-            shadow(
+            temp_table_for_table(
                 ("CREATE VIEW `v` AS select 1", Flavor::default()),
                 ("d", "v"),
                 |_| true,

@@ -1,4 +1,4 @@
-//! How large tables are on which shard, as the servers estimate it.
+//! Table sizes per shard, as estimated by the servers.
 
 mod known;
 
@@ -6,44 +6,44 @@ use crate::read::rows;
 use catalog::{Catalog, Shard, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream;
-use shard::{Answers, ConnClass, ServerConn, ShardError, ShardMap};
+use shard::{HealthStatus, ConnClass, ServerConn, ShardError, ShardMap};
 use sql::ident::quote_string;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-pub use known::KnownSizes;
+pub use known::SizeCache;
 
-/// Shards that are asked at once.
-const AT_ONCE: usize = 16;
-/// What a server may take; it opens every table for the answer.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// What is asked of each table.
+/// Number of shards queried concurrently.
+const CONCURRENCY: usize = 16;
+/// Timeout per shard. The server opens every table to run the query.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The select list and FROM clause of the size query.
 const FIELDS: &str = "TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, DATA_LENGTH + INDEX_LENGTH, ENGINE \
                       FROM information_schema.TABLES";
 
-/// How large a table is on one shard, about.
+/// The estimated size of a table on one shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableSize {
-    /// Rows.
+    /// Number of rows.
     pub rows: u64,
-    /// Bytes of rows and indexes.
+    /// Size of data and indexes, in bytes.
     pub bytes: u64,
     /// The storage engine.
     pub engine: String,
 }
 
-/// Sizes of the catalog's tables by shard; those of a server that did not answer are missing.
+/// Sizes of the catalog's tables by shard. Shards that did not respond are omitted.
 #[derive(Debug, Default)]
 pub struct TableSizes(HashMap<ShardId, HashMap<TableName, TableSize>>);
 
 impl TableSizes {
-    /// That of a table on a shard.
+    /// Returns the size of a table on a shard, if known.
     pub fn of(&self, shard: ShardId, table: &TableName) -> Option<&TableSize> {
         self.0.get(&shard)?.get(table)
     }
 
-    /// Asks all shards that are well.
+    /// Queries all healthy shards.
     pub async fn read(shards: &ShardMap, catalog: &Catalog) -> TableSizes {
         if catalog.databases.is_empty() {
             return TableSizes::default();
@@ -52,13 +52,13 @@ impl TableSizes {
         let databases: Vec<_> = databases.map(|d| quote_string(d, false)).collect();
         let condition = format!("TABLE_SCHEMA IN ({})", databases.join(", "));
         let of_shard = async |shard: &Shard| {
-            let asked = on_shard(shards, shard, &condition);
-            let sizes = tokio::time::timeout(PATIENCE, asked).await.ok()?;
+            let query = on_shard(shards, shard, &condition);
+            let sizes = tokio::time::timeout(QUERY_TIMEOUT, query).await.ok()?;
             Some((shard.id, sizes?))
         };
         let all = stream::iter(catalog.shards.values()).map(of_shard);
         let found = all
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .filter_map(async |found| found);
         TableSizes(found.collect().await)
     }
@@ -70,7 +70,7 @@ async fn on_shard(
     condition: &str,
 ) -> Option<HashMap<TableName, TableSize>> {
     let handle = shards.get(&shard.name)?;
-    if handle.health.answers() != Answers::Yes {
+    if handle.health.status() != HealthStatus::Up {
         return None;
     }
     let conn = ServerConn::connect(&handle.login, ConnClass::default(), Rc::default(), 1);
@@ -78,8 +78,8 @@ async fn on_shard(
     Some(found.into_iter().collect())
 }
 
-/// What a server says of a table; `None` if it has none of this name.
-pub async fn of_table(
+/// Reads the size of one table; `None` if it does not exist on the server.
+pub async fn table_size(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Option<TableSize>, ShardError> {

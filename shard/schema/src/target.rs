@@ -1,30 +1,32 @@
-//! The definition of a temporary table that stands in for one that a statement changes: what a server checks
-//! and computes when a row is stored, it checks and computes here.
+//! Defines the temporary table for the target of a staged write. It has the checks and computed values that
+//! the server applies when it stores a row in the real table.
 
 use crate::shadow::Definition;
-use router::plan::staged::{ROW, TURN, TargetShadow};
+use router::plan::staged::{ROW_COLUMN, UPDATE_ORDER_COLUMN, StagingDefinition};
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
 
-/// What happens to the rows.
+/// The kind of write that is staged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TargetUse {
-    /// Those that are there change or go: keys say which of them collide.
+pub enum StagingMode {
+    /// Existing rows are updated or deleted. Keys are retained to detect duplicates.
     Update,
-    /// The same with a column in which each row gets its turn.
-    UpdateInTurns,
-    /// New ones come, and collide where they are going: no keys here. The AUTO_INCREMENT column may be NULL.
+    /// Like `Update`, with an extra column that records the order in which rows are updated.
+    UpdateRowByRow,
+    /// New rows are inserted. There are no keys, because duplicates are detected on the destination shards.
+    /// The AUTO_INCREMENT column is nullable.
     Insert,
 }
 
-/// Makes one from what SHOW CREATE TABLE says. An error says what keeps the table from having one.
-pub fn target(
+/// Builds the staging table definition from SHOW CREATE TABLE output. The error says why the table cannot be
+/// staged.
+pub fn staging_table(
     (create, flavor): (&str, Flavor),
     database: &str,
     table: &str,
-    change: TargetUse,
-) -> Result<TargetShadow, String> {
+    change: StagingMode,
+) -> Result<StagingDefinition, String> {
     let mode = LexMode::default();
     let lexed = Lexed::new(create.as_bytes(), mode, flavor);
     let lexed = lexed.map_err(|e| e.to_string())?;
@@ -34,7 +36,7 @@ pub fn target(
         tokens,
     };
     let (items, end) = d.items().ok_or("its definition could not be read")?;
-    let mut out = TargetShadow {
+    let mut out = StagingDefinition {
         create: String::new(),
         columns: Vec::new(),
         primary: Vec::new(),
@@ -44,7 +46,7 @@ pub fn target(
     };
     let (mut parts, mut names) = (Vec::new(), Vec::new());
     for item in items.iter().filter(|i| d.is_column(i)) {
-        let name = d.name(item.start).ok_or("a column without a name")?;
+        let name = d.name(item.start).ok_or("a column has no name")?;
         parts.push(column(&d, item, &name, change, &mut out)?);
         names.push(name);
     }
@@ -65,14 +67,14 @@ pub fn target(
             out.unique.extend(of_key);
         }
         let is_check = item.clone().any(|t| d.is_word(t, "CHECK"));
-        if is_check || d.is_plain_key(item) && change != TargetUse::Insert {
+        if is_check || d.is_plain_key(item) && change != StagingMode::Insert {
             parts.push(d.slice(item.clone()));
         }
     }
-    if change == TargetUse::UpdateInTurns {
-        parts.push(format!("{} BIGINT UNSIGNED INVISIBLE", quote_name(TURN)));
+    if change == StagingMode::UpdateRowByRow {
+        parts.push(format!("{} BIGINT UNSIGNED INVISIBLE", quote_name(UPDATE_ORDER_COLUMN)));
     }
-    let (db, name, row) = (quote_name(database), quote_name(table), quote_name(ROW));
+    let (db, name, row) = (quote_name(database), quote_name(table), quote_name(ROW_COLUMN));
     out.create = format!(
         "CREATE TEMPORARY TABLE {db}.{name} ({}, {row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE, \
          UNIQUE KEY {row} ({row})) ENGINE=InnoDB{}",
@@ -82,13 +84,13 @@ pub fn target(
     Ok(out)
 }
 
-/// A column as it is, but for AUTO_INCREMENT; notes what it is.
+/// Returns a column definition without AUTO_INCREMENT, and records the column in `out`.
 fn column(
     d: &Definition<'_>,
     item: &Range<usize>,
     name: &str,
-    change: TargetUse,
-    out: &mut TargetShadow,
+    change: StagingMode,
+    out: &mut StagingDefinition,
 ) -> Result<String, String> {
     let is = |at: usize, word| at < item.end && d.is_word(at, word);
     let mut text = String::new();
@@ -99,15 +101,15 @@ fn column(
             return Err("it is system-versioned".to_string());
         }
         if (is(at, "SET") || is(at, "CHARSET")) && d.is_lossy(at + 1) {
-            return Err("a column's character set does not always come back the same".to_string());
+            return Err("a column's character set does not always round-trip through utf8mb4".to_string());
         }
         is_computed |= is(at, "GENERATED") && is(at + 1, "ALWAYS");
         let drops = is(at, "AUTO_INCREMENT")
-            || auto && change == TargetUse::Insert && (is(at, "NOT") || is(at, "NULL"));
+            || auto && change == StagingMode::Insert && (is(at, "NOT") || is(at, "NULL"));
         if drops {
             text.push_str(&d.slice(from..at));
-            // It is what DEFAULT gives such a column, and an invisible one must have some.
-            text.push_str(if change == TargetUse::Insert {
+            // DEFAULT yields 0 for an AUTO_INCREMENT column, and an invisible column needs a default.
+            text.push_str(if change == StagingMode::Insert {
                 " "
             } else {
                 " DEFAULT 0 "
@@ -138,8 +140,8 @@ mod tests {
         ENGINE=InnoDB AUTO_INCREMENT=5 DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci";
 
     #[test]
-    fn what_is_checked_when_a_row_is_stored_stays() {
-        let t = target((CREATE, Flavor::default()), "d", "t", TargetUse::Update).unwrap();
+    fn update_staging_retains_keys_and_checks() {
+        let t = staging_table((CREATE, Flavor::default()), "d", "t", StagingMode::Update).unwrap();
         assert_eq!(t.columns, ["id", "a", "at"]);
         assert_eq!(
             (&t.primary[..], &t.unique[..]),
@@ -158,8 +160,8 @@ mod tests {
     }
 
     #[test]
-    fn new_rows_collide_where_they_are_going() {
-        let t = target((CREATE, Flavor::default()), "d", "t", TargetUse::Insert).unwrap();
+    fn insert_staging_omits_keys() {
+        let t = staging_table((CREATE, Flavor::default()), "d", "t", StagingMode::Insert).unwrap();
         assert!(t.create.contains("(`id` bigint(20), `a`"), "{}", t.create);
         assert!(!t.create.contains("PRIMARY") && t.create.contains("CHECK"));
     }

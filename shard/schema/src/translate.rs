@@ -1,16 +1,16 @@
-//! A table of MariaDB on MySQL, and the reverse: what is known to stand in the way, and whether what the
-//! other server has made of it is the same. [`Draft`] is the text that it is given.
+//! Translates tables between MySQL and MariaDB: lists known incompatibilities, and verifies that the table
+//! created on the destination matches the source. [`TranslatedTable`] is the DDL for the destination.
 
 mod draft;
 
-pub use draft::{Draft, DraftItem};
+pub use draft::{TranslatedTable, TranslatedItem};
 
 use crate::weights::charset_of;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{SameName, TableName};
 use std::collections::BTreeMap;
 
-/// MySQL reads coordinates by their reference system, latitude first in many; MariaDB does not.
+/// Spatial types. MySQL orders coordinates by their reference system, often latitude first; MariaDB does not.
 const SPATIAL: [&str; 9] = [
     "geometry",
     "point",
@@ -22,26 +22,27 @@ const SPATIAL: [&str; 9] = [
     "geometrycollection",
     "geomcollection",
 ];
-/// Types that MySQL lacks, and a type for their text.
-const OF_MARIADB: [(&str, &str); 3] = [
+/// MariaDB types that MySQL lacks, each with a string type that can hold their values.
+const MARIADB_ONLY_TYPES: [(&str, &str); 3] = [
     ("uuid", "CHAR(36)"),
     ("inet6", "VARCHAR(45)"),
     ("inet4", "VARCHAR(15)"),
 ];
 
-/// Collations that a DBA has chosen instead of others.
+/// Collation replacements chosen by the DBA.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Collations(BTreeMap<String, String>);
+pub struct CollationMap(BTreeMap<String, String>);
 
-impl Collations {
-    /// Refuses pairs of two character sets: texts keep their bytes.
-    pub fn new(pairs: &BTreeMap<String, String>) -> Result<Collations, String> {
-        let mut out = Collations::default();
+impl CollationMap {
+    /// Fails if a pair has different character sets, because strings are copied without conversion.
+    pub fn new(pairs: &BTreeMap<String, String>) -> Result<CollationMap, String> {
+        let mut out = CollationMap::default();
         for (from, to) in pairs {
-            let (from, to) = (one_name(from), one_name(to));
+            let (from, to) = (normalize_collation(from), normalize_collation(to));
             if charset_of(&from).is_none() || charset_of(&from) != charset_of(&to) {
                 return Err(format!(
-                    "{from} and {to} are no collations of one character set: texts keep their bytes"
+                    "{from} and {to} must be collations of the same character set, because strings are not \
+                     converted"
                 ));
             }
             out.insert(&from, &to);
@@ -49,41 +50,41 @@ impl Collations {
         Ok(out)
     }
 
-    /// Chooses `to` instead of `from`.
+    /// Replaces the collation `from` with `to`.
     pub fn insert(&mut self, from: &str, to: &str) {
-        self.0.insert(one_name(from), to.to_string());
+        self.0.insert(normalize_collation(from), to.to_string());
     }
 
-    /// True if one was chosen for it.
+    /// Returns true if `collation` has a replacement.
     pub fn has(&self, collation: &str) -> bool {
-        self.0.contains_key(&one_name(collation))
+        self.0.contains_key(&normalize_collation(collation))
     }
 
-    /// The one that was chosen, or else itself.
+    /// Returns the replacement for `collation`, or `collation` itself.
     pub fn of<'a>(&'a self, collation: &'a str) -> &'a str {
-        self.0.get(&one_name(collation)).map_or(collation, |to| to)
+        self.0.get(&normalize_collation(collation)).map_or(collation, |to| to)
     }
 }
 
-/// Older servers say utf8 for utf8mb3.
-fn one_name(collation: &str) -> String {
+/// Normalizes a collation name: older servers call utf8mb3 utf8.
+fn normalize_collation(collation: &str) -> String {
     collation
         .to_ascii_lowercase()
         .replacen("utf8_", "utf8mb3_", 1)
 }
 
-/// True if the texts of a column are not compared as they were.
+/// Returns true if a string column's collation has changed.
 pub fn has_other_collation(before: &Column, after: &Column) -> bool {
-    !before.collation.is_empty() && one_name(&before.collation) != one_name(&after.collation)
+    !before.collation.is_empty() && normalize_collation(&before.collation) != normalize_collation(&after.collation)
 }
 
-/// What keeps a table from the other kind of server, whatever that says.
-pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &Collations) -> Vec<String> {
+/// Lists the reasons, known from the definition alone, why a table cannot move between MySQL and MariaDB.
+pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMap) -> Vec<String> {
     let mut out = Vec::new();
     for t in &table.triggers {
         out.push(format!(
-            "{name} has the trigger {}, whose text may mean something else on the other kind of server: \
-             drop it, and make it again afterwards",
+            "{name} has the trigger {}, whose body may behave differently on MySQL and MariaDB: drop it, \
+             and re-create it after the move",
             t.name
         ));
     }
@@ -92,26 +93,26 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &Collations)
         let (column, kind) = (&c.name, c.base_type());
         if SPATIAL.contains(&kind) {
             out.push(format!(
-                "{name}.{column} is of type {kind}, whose coordinates MySQL and MariaDB read differently: \
-                 keep them as WKB in a BLOB for the move"
+                "{name}.{column} is of type {kind}, whose coordinates MySQL and MariaDB interpret \
+                 differently: store them as WKB in a BLOB for the move"
             ));
         }
-        if let Some((_, text)) = OF_MARIADB.iter().find(|(own, _)| *own == kind) {
+        if let Some((_, text)) = MARIADB_ONLY_TYPES.iter().find(|(own, _)| *own == kind) {
             out.push(format!(
                 "{name}.{column} is of type {kind}, which MySQL lacks: ALTER TABLE {name} MODIFY {column} \
                  {text} first"
             ));
         }
-        // Rows are found by these keys, in one order and with one equality on both sides.
+        // These keys locate rows, so both sides must sort and compare them identically.
         let mut foreign = table.foreign_keys.iter().flat_map(|k| &k.columns);
         let finds_rows =
             primary.is_some_and(|k| k.has(column)) || foreign.any(|f| f.is_name(column));
         let wanted = chosen.of(&c.collation);
-        if finds_rows && kind != "enum" && one_name(wanted) != one_name(&c.collation) {
+        if finds_rows && kind != "enum" && normalize_collation(wanted) != normalize_collation(&c.collation) {
             let (data_type, null) = (&c.data_type, if c.nullable { "" } else { " NOT NULL" });
             out.push(format!(
-                "{name}.{column} is in a primary or foreign key, and cannot get another collation on the \
-                 way: give it one that both servers have first, as by ALTER TABLE {name} MODIFY {column} \
+                "{name}.{column} is in a primary or foreign key, so its collation cannot change during the \
+                 move: first give it one that both servers have, e.g. ALTER TABLE {name} MODIFY {column} \
                  {data_type} COLLATE {wanted}{null}"
             ));
         }
@@ -119,7 +120,7 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &Collations)
     out
 }
 
-/// A type without the width that changes nothing, which MySQL shows no more.
+/// Returns the column type without a display width that has no effect, which MySQL no longer shows.
 fn without_width(c: &Column) -> String {
     let (kind, whole) = (c.base_type(), &c.data_type);
     let has_width = kind.ends_with("int") && !whole.contains("zerofill") || whole == "year(4)";
@@ -129,16 +130,16 @@ fn without_width(c: &Column) -> String {
     }
 }
 
-/// A column in words that are the same on both kinds. Expressions are not among them: each server prints them
-/// in its own way.
-fn described(c: &Column, collation: &str) -> String {
+/// Describes a column in the same way for MySQL and MariaDB. Expressions are left out, because each server
+/// formats them differently.
+fn describe_column(c: &Column, collation: &str) -> String {
     let mut words = match c.base_type() {
-        // MariaDB keeps the text of a document.
+        // MariaDB stores JSON as a string.
         "json" => vec!["longtext".to_string(), "utf8mb4_bin".to_string()],
-        _ => vec![without_width(c), one_name(collation)],
+        _ => vec![without_width(c), normalize_collation(collation)],
     };
     let stored = c.generated.as_ref().map(|g| g.stored);
-    let traits = [
+    let flags = [
         (!c.nullable, "not null"),
         (c.default.is_some(), "with a default"),
         (c.on_update.is_some(), "set on update"),
@@ -147,30 +148,30 @@ fn described(c: &Column, collation: &str) -> String {
         (c.invisible, "invisible"),
         (c.auto_increment, "auto_increment"),
     ];
-    words.extend(traits.iter().filter(|t| t.0).map(|t| t.1.to_string()));
+    words.extend(flags.iter().filter(|t| t.0).map(|t| t.1.to_string()));
     words.retain(|w| !w.is_empty());
     format!("{} {}", c.name, words.join(" "))
 }
 
-/// In what a table that the other server has made is not the one that it was to be.
-pub fn unlike(
+/// Lists the differences between the source table and the table that the destination server created.
+pub fn mismatches(
     before: &TableDefinition,
     after: &TableDefinition,
-    chosen: &Collations,
+    chosen: &CollationMap,
 ) -> Vec<String> {
     let mut out = Vec::new();
     for (b, a) in before.columns.iter().zip(&after.columns) {
-        let wanted = described(b, chosen.of(&b.collation));
-        let made = described(a, &a.collation);
-        if wanted != made {
-            out.push(format!("the column {wanted} becomes {made}"));
+        let wanted = describe_column(b, chosen.of(&b.collation));
+        let actual = describe_column(a, &a.collation);
+        if wanted != actual {
+            out.push(format!("the column {wanted} becomes {actual}"));
         }
     }
     if before.columns.len() != after.columns.len() {
-        out.push("it gets other columns".to_string());
+        out.push("the number of columns changes".to_string());
     }
     if before.unique_keys != after.unique_keys {
-        out.push("it gets other unique keys".to_string());
+        out.push("the unique keys change".to_string());
     }
     out
 }
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn other_words_for_a_column_are_no_difference() {
+    fn equivalent_type_spellings_match() {
         for (before, after, is_same) in [
             (("int(11) unsigned", ""), ("int unsigned", ""), true),
             (("int(11) unsigned", ""), ("int", ""), false),
@@ -199,14 +200,14 @@ mod tests {
             (("char(2)", "utf8_bin"), ("char(2)", "utf8mb4_bin"), false),
         ] {
             let (b, a) = (table(before.0, before.1), table(after.0, after.1));
-            let found = unlike(&b, &a, &Collations::default());
+            let found = mismatches(&b, &a, &CollationMap::default());
             assert_eq!(found.is_empty(), is_same, "{before:?} {found:?}");
         }
     }
 
     #[test]
-    fn a_chosen_collation_is_of_the_same_character_set() {
-        let of = |from: &str, to: &str| Collations::new(&[(from.into(), to.into())].into());
+    fn replacement_collation_must_have_the_same_character_set() {
+        let of = |from: &str, to: &str| CollationMap::new(&[(from.into(), to.into())].into());
         assert!(of("utf8mb4_0900_ai_ci", "latin1_bin").is_err());
         assert!(of("utf8mb4_bin", "utf8mb4_bin, x").is_err());
         let chosen = of("UTF8_bin", "utf8mb3_general_ci").unwrap();

@@ -1,38 +1,38 @@
-//! What a trigger does, as far as its text shows it: to the session that runs it, and to other rows than
-//! its own.
+//! Static analysis of trigger bodies: their effects on the session and on rows other than their own.
 
 mod made;
 mod placed;
 mod statements;
 mod words;
 
-pub use made::{bring, definer_of, names};
-pub(crate) use placed::check_others;
+pub use made::{sync_triggers, definer_of, names};
+pub(crate) use placed::check_colocated;
 
-use catalog::definition::{OfRow, Trigger};
+use catalog::definition::{TriggerAnalysis, Trigger};
 use router::functions::{Effects, RowScope, find};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 use statements::Statements;
-use words::{CHANGES, IN_FRONT, OF_TABLES, PLAIN, TYPES};
+use words::{SESSION_KEYWORDS, OPERATOR_KEYWORDS, CLAUSE_KEYWORDS, PLAIN_KEYWORDS, TYPES};
 
-/// Longer ones are not judged: the catalog keeps those whose every word is known.
+/// Longer bodies are not analyzed, because the catalog stores the body of every analyzed trigger.
 const BODY_BYTES_MAX: usize = 16 << 10;
 
-/// A trigger by its name, when it runs (`BEFORE INSERT`), and its body, as this mode reads it.
+/// Analyzes a trigger, given its name, its timing and event (`BEFORE INSERT`), and its body in the given
+/// mode.
 pub fn read(name: String, event: String, body: &str, (flavor, mode): (Flavor, LexMode)) -> Trigger {
     let with = (flavor, mode);
-    let of_row = Body::read(body, with, |b| b.of_row()).flatten();
-    let is_harmless = of_row.is_some() || Body::read(body, with, |b| b.is_harmless()) == Some(true);
+    let analysis = Body::read(body, with, |b| b.analysis()).flatten();
+    let preserves_session = analysis.is_some() || Body::read(body, with, |b| b.preserves_session()) == Some(true);
     Trigger {
         name,
         event,
-        is_harmless,
-        of_row,
+        preserves_session,
+        analysis,
     }
 }
 
-/// The text of a trigger and its tokens.
+/// A tokenized trigger body.
 #[derive(Clone, Copy)]
 struct Body<'a> {
     text: &'a [u8],
@@ -44,12 +44,12 @@ impl Body<'_> {
     fn read<T>(
         text: &str,
         (flavor, mode): (Flavor, LexMode),
-        judge: impl FnOnce(Body<'_>) -> T,
+        analyze: impl FnOnce(Body<'_>) -> T,
     ) -> Option<T> {
-        // Servers show the texts in a body as they would be written with backslashes.
+        // Servers show the strings in a body with backslash escapes, whatever the mode.
         let may_escape = |c: char| c == '\\' || c == '\'' || c == '"' || c.is_control();
-        let is_odd = mode.foreign_grammar || mode.no_backslash_escapes && text.contains(may_escape);
-        if is_odd || text.len() > BODY_BYTES_MAX {
+        let is_unsupported = mode.oracle_grammar || mode.no_backslash_escapes && text.contains(may_escape);
+        if is_unsupported || text.len() > BODY_BYTES_MAX {
             return None;
         }
         let lexed = Lexed::new(text.as_bytes(), mode, flavor).ok()?;
@@ -58,8 +58,8 @@ impl Body<'_> {
             tokens: &lexed.tokens,
             flavor,
         };
-        let of_session = |t: &Token| matches!(t.kind, TokenKind::UserVar | TokenKind::SysVar);
-        (!body.tokens.iter().any(of_session)).then(|| judge(body))
+        let is_variable = |t: &Token| matches!(t.kind, TokenKind::UserVar | TokenKind::SysVar);
+        (!body.tokens.iter().any(is_variable)).then(|| analyze(body))
     }
 
     fn is_op(&self, at: Option<usize>, op: Op) -> bool {
@@ -80,8 +80,8 @@ impl Body<'_> {
         list.split_ascii_whitespace().any(|w| self.is_word(t, w))
     }
 
-    /// Whether the built-in function at a token changes nothing, and depends on its arguments, the time and
-    /// chance alone. With a space behind the name it may be a stored function.
+    /// Returns true if the token calls a built-in function that has no side effects and depends only on its
+    /// arguments, the clock and randomness. A name followed by a space may be a stored function.
     fn calls_known(&self, at: usize) -> bool {
         self.effects_at(at).is_some()
     }
@@ -103,28 +103,28 @@ impl Body<'_> {
         (of_rows && function.effects == harmless).then_some(harmless)
     }
 
-    /// What it does if it computes columns of its row, refuses it or has statements of known forms, and
-    /// nothing else: every word is known, so that none can name another table, a stored function or anything
-    /// of the session.
-    fn of_row(&self) -> Option<OfRow> {
+    /// Analyzes a body that only computes columns of its row, rejects the row, or runs statements of
+    /// supported forms. Every token must be recognized, so that none can refer to another table, a stored
+    /// function or session state; otherwise returns `None`.
+    fn analysis(&self) -> Option<TriggerAnalysis> {
         let locals = self.locals()?;
         let mut statements = Statements::of(*self, &locals)?;
-        let mut out = OfRow {
+        let mut out = TriggerAnalysis {
             body: String::from_utf8_lossy(self.text).into_owned(),
-            ..OfRow::default()
+            ..TriggerAnalysis::default()
         };
         for (i, t) in self.tokens.iter().enumerate() {
             let before = i.checked_sub(1);
-            let Some(name) = name_of(self.text, *t).filter(|_| !statements.has_read(i)) else {
+            let Some(name) = name_of(self.text, *t).filter(|_| !statements.is_consumed(i)) else {
                 continue;
             };
             if self.is_op(before, Op::Dot) {
                 if self.is(i.checked_sub(2), "NEW") {
-                    // Names of columns are compared without their case, which is clear in ASCII.
+                    // Column names are case-insensitive, which is only unambiguous for ASCII.
                     if !name.is_ascii() {
                         return None;
                     }
-                    self.note_new(&mut out, i, name.to_ascii_lowercase());
+                    self.record_new_column(&mut out, i, name.to_ascii_lowercase());
                 } else if !self.is(i.checked_sub(2), "OLD") {
                     return None;
                 }
@@ -132,7 +132,7 @@ impl Body<'_> {
             }
             let is_row = self.is_one_of(*t, "NEW OLD") && self.is_op(Some(i + 1), Op::Dot);
             let called = self.is_op(Some(i + 1), Op::LParen);
-            let list = if called { IN_FRONT } else { PLAIN };
+            let list = if called { OPERATOR_KEYWORDS } else { PLAIN_KEYWORDS };
             let is_collation = self.is(before, "COLLATE") || self.is(before, "USING");
             let known = self.calls_known(i)
                 || self.is_one_of(*t, list)
@@ -141,16 +141,16 @@ impl Body<'_> {
             let local =
                 t.kind == TokenKind::Word && !called && locals.contains(&name.to_lowercase());
             if !(is_row || known || local) {
-                statements.note_column(i)?;
+                statements.record_column(i)?;
             }
         }
         self.assigns_known(&locals, &statements).then_some(())?;
-        out.others = statements.into_rows();
+        out.statements = statements.into_statements();
         Some(out)
     }
 
-    /// Names that DECLARE gives to variables: `DECLARE a, b INT DEFAULT 0`; `None` if they may hold for a
-    /// part of the body only, and mean something else outside.
+    /// Returns the variables declared as in `DECLARE a, b INT DEFAULT 0`. Returns `None` if one may be scoped
+    /// to an inner block, outside of which its name means something else.
     fn locals(&self) -> Option<Vec<String>> {
         let blocks = self.tokens.iter().filter(|t| self.is_word(**t, "BEGIN"));
         let mut out = Vec::new();
@@ -172,8 +172,8 @@ impl Body<'_> {
         Some(out)
     }
 
-    /// Notes a column of the new row that is read or assigned at this token.
-    fn note_new(&self, out: &mut OfRow, at: usize, column: String) {
+    /// Records that the column of NEW at this token is read or assigned.
+    fn record_new_column(&self, out: &mut TriggerAnalysis, at: usize, column: String) {
         let list = match self.begins_assignment(at - 2) {
             true => &mut out.sets,
             false => &mut out.reads,
@@ -183,8 +183,8 @@ impl Body<'_> {
         }
     }
 
-    /// True behind SET and a comma, in front of what `=` could assign to. A comparison behind the comma of
-    /// a call looks the same: it is taken for an assignment.
+    /// Returns true if the token follows SET or a comma and is the target of `=` or `:=`. A comparison after
+    /// a comma in a function call looks the same, and is treated as an assignment.
     fn begins_assignment(&self, at: usize) -> bool {
         let before = at.checked_sub(1);
         let target_end = match self.is_op(Some(at + 1), Op::Dot) {
@@ -197,9 +197,9 @@ impl Body<'_> {
                 .any(|op| self.is_op(Some(target_end), *op))
     }
 
-    /// What SET assigns is of the new row, a variable of the trigger's own, or the text of a SIGNAL.
+    /// Returns true if SET assigns only columns of NEW, local variables, or the items of a SIGNAL.
     fn assigns_known(&self, locals: &[String], statements: &Statements<'_>) -> bool {
-        let own = (0..self.tokens.len()).filter(|i| !statements.has_read(*i));
+        let own = (0..self.tokens.len()).filter(|i| !statements.is_consumed(*i));
         let mut targets = own.clone().filter(|i| self.begins_assignment(*i));
         let known = |i: usize| {
             let name = name_of(self.text, self.tokens[i]).unwrap_or_default();
@@ -211,18 +211,18 @@ impl Body<'_> {
         targets.all(known) && own.clone().all(first_known)
     }
 
-    fn is_harmless(&self) -> bool {
-        let fishy = |(i, t): (usize, &Token)| {
-            self.is_one_of(*t, CHANGES)
+    fn preserves_session(&self) -> bool {
+        let may_change_session = |(i, t): (usize, &Token)| {
+            self.is_one_of(*t, SESSION_KEYWORDS)
                 || self.is_word(*t, "INTO") && !self.is_insert(i)
                 || self.calls_unknown(i)
         };
         let semicolon = |t: &Token| t.kind == TokenKind::Op(Op::Semicolon);
         let mut statements = self.tokens.split(semicolon);
-        !self.tokens.iter().enumerate().any(fishy) && statements.all(|s| self.sets_row_only(s))
+        !self.tokens.iter().enumerate().any(may_change_session) && statements.all(|s| self.sets_row_only(s))
     }
 
-    /// INTO of INSERT, not of SELECT.
+    /// Returns true if the INTO at this token belongs to INSERT rather than SELECT.
     fn is_insert(&self, at: usize) -> bool {
         let before = at.checked_sub(1);
         self.is(before, "INSERT") || self.is(before, "IGNORE")
@@ -237,23 +237,24 @@ impl Body<'_> {
             return false;
         }
         let qualified = self.is_op(at.checked_sub(1), Op::Dot);
-        let mut words = [IN_FRONT, OF_TABLES].into_iter();
+        let mut words = [OPERATOR_KEYWORDS, CLAUSE_KEYWORDS].into_iter();
         let known = self.calls_known(at) || words.any(|l| self.is_one_of(token, l));
         let column_list = self.is(at.checked_sub(if qualified { 3 } else { 1 }), "INTO");
         !column_list && (qualified || !known)
     }
 
-    /// A SET of its own assigns columns of the new row only; that of an UPDATE is about a table.
+    /// Returns true if a SET statement assigns only columns of NEW. The SET of an UPDATE or INSERT is
+    /// ignored.
     fn sets_row_only(&self, statement: &[Token]) -> bool {
         let Some(at) = statement.iter().position(|t| self.is_word(*t, "SET")) else {
             return true;
         };
-        let (before, behind) = statement.split_at(at);
+        let (before, rest) = statement.split_at(at);
         if before.iter().any(|t| self.is_one_of(*t, "UPDATE INSERT")) {
             return true;
         }
         let mut depth = 0i32;
-        for (i, t) in behind.iter().enumerate() {
+        for (i, t) in rest.iter().enumerate() {
             match t.kind {
                 TokenKind::Op(Op::LParen) => depth += 1,
                 TokenKind::Op(Op::RParen) => depth -= 1,
@@ -263,7 +264,7 @@ impl Body<'_> {
             let row = |next: &[Token]| {
                 self.is_word(next[0], "NEW") && next[1].kind == TokenKind::Op(Op::Dot)
             };
-            if begins && !behind.get(i + 1..i + 3).is_some_and(row) {
+            if begins && !rest.get(i + 1..i + 3).is_some_and(row) {
                 return false;
             }
         }

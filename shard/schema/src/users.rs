@@ -1,5 +1,5 @@
-//! Which views, routines, triggers and events of a server name a table. They run inside that server: once the
-//! table has rows on others, they see and change a part of them.
+//! Finds the views, routines, triggers and events on a server that reference a table. They run inside that
+//! server, so once the table has rows on other shards they would see and change only part of it.
 
 use catalog::SameName;
 use catalog::{Catalog, Placement, Table, TableName};
@@ -27,7 +27,7 @@ impl SearchScope {
         let may_refer = |t: &Table| {
             let query = t.definition.view.as_ref();
             t.is_view() && query.is_none_or(|q| q.to_lowercase().contains(&database))
-                || t.definition.triggers.iter().any(|g| !g.sees_row_alone())
+                || t.definition.triggers.iter().any(|g| !g.is_row_local())
         };
         let referring = catalog.tables.values().filter(|t| may_refer(t));
         let changing = catalog.jobs.values().flat_map(|job| &job.objects);
@@ -59,8 +59,9 @@ impl SearchScope {
     }
 }
 
-/// Kind, database, name, definition and sql_mode of every object whose definition has a text in it.
-fn question(text: &str, scope: &SearchScope) -> String {
+/// Builds a query for the kind, database, name, definition and sql_mode of every object whose definition
+/// contains `text`.
+fn search_query(text: &str, scope: &SearchScope) -> String {
     let has = |column: &str| {
         let text = quote_string(&text.to_lowercase(), false);
         format!("LOCATE({text}, LOWER({column})) > 0")
@@ -121,37 +122,37 @@ fn question(text: &str, scope: &SearchScope) -> String {
     parts.map(part).concat().join(" UNION ALL ")
 }
 
-/// What several servers have of a table.
+/// How a table's rows are distributed over several shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Spread {
-    /// Each a part of its rows.
-    Parts,
-    /// All the same rows.
-    Copies,
+pub enum TableDistribution {
+    /// Each shard has a subset of the rows.
+    Sharded,
+    /// Each shard has all rows.
+    Replicated,
 }
 
-impl Spread {
-    /// `None` if one server has the table alone.
+impl TableDistribution {
+    /// Returns `None` if the table is on a single server.
     pub fn of(placement: &Placement) -> Option<Self> {
         match placement {
             Placement::Single(_) | Placement::View(_) => None,
-            Placement::Reference => Some(Self::Copies),
-            Placement::Sharded(_) => Some(Self::Parts),
+            Placement::Reference => Some(Self::Replicated),
+            Placement::Sharded(_) => Some(Self::Sharded),
         }
     }
 }
 
-/// Objects that may not stay if a table is spread like this, such as `view d.v`. A view may read a table that
-/// is the same everywhere; nothing may change it, or lock it FOR UPDATE, on one server only.
-pub async fn in_the_way(
+/// Lists the objects, such as `view d.v`, that prevent a table from being distributed in this way. A view may
+/// read a reference table, but nothing may modify it or lock it FOR UPDATE on only one server.
+pub async fn blocking_dependents(
     conn: &mut ServerConn,
     table: &TableName,
-    spread: Spread,
+    distribution: TableDistribution,
     scope: &SearchScope,
 ) -> Result<Vec<String>, ShardError> {
     let flavor = Flavor::from_version(&conn.version);
-    let answer = conn.run(&question(&table.table, scope)).await?;
-    let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
+    let response = conn.run(&search_query(&table.table, scope)).await?;
+    let (_, rows) = response.rows().map_err(|e| conn.broken(e))?;
     let mut out = Vec::new();
     for row in rows {
         let field = |n: usize| -> Option<String> {
@@ -159,12 +160,12 @@ pub async fn in_the_way(
             Some(String::from_utf8_lossy(bytes).into_owned())
         };
         let text = |n| field(n).unwrap_or_default();
-        if text(0) == "view" && spread == Spread::Copies && !text(3).contains(" for update") {
+        if text(0) == "view" && distribution == TableDistribution::Replicated && !text(3).contains(" for update") {
             continue;
         }
         let mode = LexMode::from_sql_mode(&text(4));
-        // What cannot be read may name anything.
-        let uses = field(3).is_none_or(|d| names(&d, mode, flavor, &text(1), table));
+        // An unreadable definition may reference anything.
+        let uses = field(3).is_none_or(|d| may_reference(&d, mode, flavor, &text(1), table));
         if uses {
             out.push(format!("{} {}.{}", text(0), text(1), text(2)));
         }
@@ -172,8 +173,9 @@ pub async fn in_the_way(
     Ok(out)
 }
 
-/// True if a definition of an object in a database may mean a table; a column of that name counts too.
-fn names(
+/// Returns true if the definition of an object in `database` may reference the table. A column with the
+/// table's name also counts.
+fn may_reference(
     definition: &str,
     mode: LexMode,
     flavor: Flavor,
@@ -198,12 +200,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_definition_names_a_table_as_a_server_reads_it() {
+    fn references_are_found_by_tokenizing_the_definition() {
         let table = TableName::new("shop", "Orders");
         let of = |definition: &str, sql_mode: &str, database: &str| {
             let mode = LexMode::from_sql_mode(sql_mode);
             let flavor = Flavor::from_version("10.11.6-MariaDB");
-            names(definition, mode, flavor, database, &table)
+            may_reference(definition, mode, flavor, database, &table)
         };
         assert!(of("select `orders`.`id` from `orders`", "", "shop"));
         assert!(of(
@@ -217,7 +219,7 @@ mod tests {
         assert!(!of("select \"orders\"", "", "shop"));
         assert!(
             of("select 'open", "", "shop"),
-            "what cannot be read may name it"
+            "an unparsable definition may reference the table"
         );
     }
 }

@@ -1,19 +1,19 @@
-//! How a server weighs texts under a collation that folds: what two texts have in common that are equal as
-//! keys.
+//! Reads collation weights from a server, to give strings that compare equal as keys one canonical form.
 
 use catalog::TextRule;
 use catalog::text::weights::{PRINTABLE, Weights};
 use shard::{ServerConn, ShardError};
 use std::fmt::Write;
 
-/// Texts that are best asked about at once.
-pub const ASKED_MAX: usize = 500;
-const NOT_THERE: &str = "its column's character set does not have all of its characters";
+/// Recommended maximum number of strings per query.
+pub const WEIGHT_BATCH_MAX: usize = 500;
+const UNREPRESENTABLE: &str = "it contains characters that are not in the column's character set";
 
-/// The canonical form of a text, or why it has none.
-pub type WeighedText = Result<Box<[u8]>, &'static str>;
+/// The canonical form of a string, or the reason why it has none.
+pub type CanonicalString = Result<Box<[u8]>, &'static str>;
 
-/// The character set of a collation; those of MariaDB's UCA 14 are for any, and columns have them with it.
+/// Returns the character set of a collation. MariaDB's UCA 14 collations apply to any character set, which is
+/// part of their name on a column; without it, utf8mb4 is assumed.
 pub fn charset_of(collation: &str) -> Option<&str> {
     let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let charset = collation.split('_').next().unwrap_or_default();
@@ -23,41 +23,41 @@ pub fn charset_of(collation: &str) -> Option<&str> {
     })
 }
 
-/// Asks a server for the canonical forms of texts, one for each. Under a collation that does not fold they
-/// are empty, and say only that its character set has the letters.
+/// Queries a server for the canonical form of each string. Under a collation that does not fold characters
+/// the forms are empty, and only confirm that the character set can represent the string.
 pub async fn canonical(
     conn: &mut ServerConn,
     collation: &str,
     texts: &[Box<[u8]>],
-) -> Result<Vec<WeighedText>, ShardError> {
-    const ODD: &str = "the server's weights for it are not understood";
-    let unknown = || vec![Err(ODD); texts.len()];
+) -> Result<Vec<CanonicalString>, ShardError> {
+    const UNKNOWN_FORMAT: &str = "the server returned collation weights for it in an unknown format";
+    let unknown = || vec![Err(UNKNOWN_FORMAT); texts.len()];
     let (Some(charset), Some(rule)) = (charset_of(collation), TextRule::of_collation(collation))
     else {
         return Ok(unknown());
     };
-    let answer = conn.run(&question(charset, collation, texts)).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let response = conn.run(&weights_query(charset, collation, texts)).await?;
+    let rows = response.text_rows().map_err(|e| conn.broken(e))?;
     let mut columns = rows.first().into_iter().flatten().map(|c| from_hex(c));
     let weights = columns.next().flatten().and_then(Weights::new);
     let canonical = columns.map(|weighed| {
-        let weighed = weighed.ok_or(NOT_THERE)?;
+        let weighed = weighed.ok_or(UNREPRESENTABLE)?;
         if !rule.fold_ascii {
             return Ok(Box::default());
         }
-        let weights = weights.as_ref().ok_or(ODD)?;
+        let weights = weights.as_ref().ok_or(UNKNOWN_FORMAT)?;
         Ok(weights.canonical(&weighed, rule.pad_space)?.into())
     });
-    let canonical: Vec<WeighedText> = canonical.collect();
+    let canonical: Vec<CanonicalString> = canonical.collect();
     Ok(match canonical.len() == texts.len() {
         true => canonical,
         false => unknown(),
     })
 }
 
-/// A column for the weights of ASCII, and one for each text: its weights, or '-' if the character set does
-/// not have it.
-fn question(charset: &str, collation: &str, texts: &[Box<[u8]>]) -> String {
+/// Builds a query with one column for the weights of ASCII and one per string: its weights, or '-' if the
+/// character set cannot represent it.
+fn weights_query(charset: &str, collation: &str, texts: &[Box<[u8]>]) -> String {
     let weights = |text: &str| {
         format!("HEX(WEIGHT_STRING(CONVERT({text} USING {charset}) COLLATE {collation}))")
     };
@@ -65,7 +65,7 @@ fn question(charset: &str, collation: &str, texts: &[Box<[u8]>]) -> String {
     let mut sql = format!("SELECT {}", weights(&literal(&ascii)));
     for text in texts {
         let text = literal(text);
-        // Writing to memory cannot fail.
+        // Writing to a String cannot fail.
         let _ = write!(
             sql,
             ", IF(CAST(CONVERT(CONVERT({text} USING {charset}) USING utf8mb4) AS BINARY) \
@@ -79,7 +79,7 @@ fn question(charset: &str, collation: &str, texts: &[Box<[u8]>]) -> String {
 fn literal(text: &[u8]) -> String {
     let mut out = String::from("_utf8mb4 x'");
     for b in text {
-        // Writing to memory cannot fail.
+        // Writing to a String cannot fail.
         let _ = write!(out, "{b:02X}");
     }
     out.push('\'');
@@ -97,8 +97,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_sent_as_digits() {
-        let sql = question("latin1", "latin1_swedish_ci", &["é'".as_bytes().into()]);
+    fn strings_are_sent_as_hex_literals() {
+        let sql = weights_query("latin1", "latin1_swedish_ci", &["é'".as_bytes().into()]);
         assert!(sql.contains("CONVERT(_utf8mb4 x'C3A927' USING latin1) COLLATE latin1_swedish_ci"));
         assert_eq!(charset_of("utf8mb4_general_ci"), Some("utf8mb4"));
         assert_eq!(charset_of("x y"), None);

@@ -1,15 +1,15 @@
-//! The sharding rule of a table as it can be written once more: in what SHOW CREATE TABLE says, so that a
-//! dump has it.
+//! Formats a table's sharding rule as a SHARD BY clause for SHOW CREATE TABLE, so that dumps include it.
 
 use catalog::group::Bounds;
-use catalog::{Catalog, Placement, ShardId, Sharding, Table, Upper};
+use catalog::{Catalog, Placement, ShardId, Sharding, Table, BoundLiteral};
 use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
 
-/// A version that no server has: what stands in `/*!999990 ... */` is for proxies.
+/// A version that no server has, so that only proxies read the contents of `/*!999990 ... */`.
 pub use sql::mode::CLAUSE_VERSION;
 
-/// The clause, in a comment that servers skip; `None` where a table would be placed there without one.
-pub fn clause_of(catalog: &Catalog, table: &Table) -> Option<String> {
+/// Returns the SHARD BY clause inside a comment that servers skip; `None` if the table would get the same
+/// placement without it.
+pub fn shard_by_clause(catalog: &Catalog, table: &Table) -> Option<String> {
     if table.is_view() {
         return None;
     }
@@ -17,8 +17,8 @@ pub fn clause_of(catalog: &Catalog, table: &Table) -> Option<String> {
         Placement::Sharded(sharding) => by_key(catalog, sharding)?,
         Placement::Reference => ShardBy::Reference,
         Placement::Single(shard) | Placement::View(shard) => {
-            let home = catalog.default_shard(Some(&table.name.database));
-            if home == Some(*shard) {
+            let default_shard = catalog.default_shard(Some(&table.name.database));
+            if default_shard == Some(*shard) {
                 return None;
             }
             ShardBy::Single {
@@ -27,7 +27,7 @@ pub fn clause_of(catalog: &Catalog, table: &Table) -> Option<String> {
         }
     };
     let rule = Rule { by, with: None };
-    // Nothing in a rule may end the comment.
+    // The rule must not terminate the comment.
     let text = rule.to_string();
     let is_safe = !text.contains("*/") && !text.contains("/*");
     is_safe.then(|| format!("/*!{CLAUSE_VERSION} SHARD BY {text} */"))
@@ -60,7 +60,7 @@ fn by_key(catalog: &Catalog, sharding: &Sharding) -> Option<ShardBy> {
             Some(ShardBy::Range { columns, parts })
         }
         Bounds::Values(_) | Bounds::Default => {
-            let tuple = |t: &Vec<Upper>| t.iter().map(value).collect();
+            let tuple = |t: &Vec<BoundLiteral>| t.iter().map(value).collect();
             let part = |p: &catalog::group::Partition| {
                 let values = match &p.bounds {
                     Bounds::Values(values) => Some(values.iter().map(tuple).collect()),
@@ -79,11 +79,11 @@ fn by_key(catalog: &Catalog, sharding: &Sharding) -> Option<ShardBy> {
     }
 }
 
-fn value(upper: &Upper) -> RuleValue {
+fn value(upper: &BoundLiteral) -> RuleValue {
     match upper {
-        Upper::Null => RuleValue::Null,
-        Upper::Number(n) => RuleValue::Number(n.clone()),
-        Upper::Text(t) => RuleValue::Text(t.clone()),
-        Upper::MaxValue => RuleValue::MaxValue,
+        BoundLiteral::Null => RuleValue::Null,
+        BoundLiteral::Number(n) => RuleValue::Number(n.clone()),
+        BoundLiteral::Text(t) => RuleValue::Text(t.clone()),
+        BoundLiteral::MaxValue => RuleValue::MaxValue,
     }
 }

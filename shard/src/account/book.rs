@@ -1,46 +1,47 @@
-//! The accounts of this process: which sets of rights have one, and how each logs in on each shard.
+//! Registry of this process's shard accounts: which privilege sets have one, and its credentials on each
+//! shard.
 //!
-//! A session is given its account when it begins and when its user's rights change, never by statement. What
-//! makes accounts on the shards is asked from here and says when it is done.
+//! A session is assigned an account at login and when its user's privileges change, never per statement. The
+//! registry wakes the task that creates accounts on the shards, which reports its progress here.
 
 use super::AccountId;
-use catalog::RightsSet;
+use catalog::EffectivePrivileges;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 
-/// The sets of rights that have accounts, and those that are to have some.
+/// Maps privilege sets to accounts, both existing and still to be created.
 #[derive(Debug, Default)]
-pub struct AccountBook {
-    known: Mutex<Known>,
-    asked: Notify,
-    made: watch::Sender<usize>,
-    followed: watch::Sender<u64>,
+pub struct AccountRegistry {
+    known: Mutex<Inner>,
+    requested: Notify,
+    created: watch::Sender<usize>,
+    synced_epoch: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
-    ids: HashMap<RightsSet, AccountId>,
-    /// By number, which is never given twice.
+struct Inner {
+    ids: HashMap<EffectivePrivileges, AccountId>,
+    /// Privilege sets by number; numbers are never reused.
     sets: BTreeMap<usize, Entry>,
     next: usize,
 }
 
 #[derive(Debug)]
 struct Entry {
-    set: Arc<RightsSet>,
-    /// When somebody had these rights last.
+    set: Arc<EffectivePrivileges>,
+    /// When this privilege set was last in use.
     used: Instant,
 }
 
-impl AccountBook {
-    fn known(&self) -> MutexGuard<'_, Known> {
+impl AccountRegistry {
+    fn known(&self) -> MutexGuard<'_, Inner> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The account of those who may do this; it may still have to be made.
-    pub fn account_of(&self, set: &RightsSet) -> AccountId {
+    /// Returns the account for a privilege set. It may not exist on the shards yet.
+    pub fn account_of(&self, set: &EffectivePrivileges) -> AccountId {
         let mut known = self.known();
         if let Some(id) = known.ids.get(set) {
             return *id;
@@ -51,28 +52,28 @@ impl AccountBook {
         known.ids.insert((*set).clone(), id);
         let used = Instant::now();
         known.sets.insert(n, Entry { set, used });
-        self.asked.notify_one();
+        self.requested.notify_one();
         id
     }
 
-    /// All sets that are known, each with its account for rows.
-    pub fn all(&self) -> Vec<(AccountId, Arc<RightsSet>)> {
+    /// Returns all known privilege sets, each with its DML account.
+    pub fn all(&self) -> Vec<(AccountId, Arc<EffectivePrivileges>)> {
         let known = self.known();
         let sets = known.sets.iter();
         sets.map(|(n, entry)| (AccountId::of_set(*n), entry.set.clone()))
             .collect()
     }
 
-    /// How many sets there have been so far.
+    /// Returns the number of privilege sets ever registered.
     pub fn count(&self) -> usize {
         self.known().next
     }
 
-    /// Forgets sets that nobody has had for so long; `is_used` says who has one now. Whoever comes with one
-    /// later gets another account.
-    pub fn retire(&self, after: Duration, is_used: impl Fn(&RightsSet) -> bool) {
+    /// Removes privilege sets that have been unused for `after`; `is_used` reports current use. A set that is
+    /// requested again later gets a new account.
+    pub fn retire(&self, after: Duration, is_used: impl Fn(&EffectivePrivileges) -> bool) {
         let mut known = self.known();
-        let Known { ids, sets, .. } = &mut *known;
+        let Inner { ids, sets, .. } = &mut *known;
         sets.retain(|_, entry| {
             if is_used(&entry.set) {
                 entry.used = Instant::now();
@@ -85,68 +86,68 @@ impl AccountBook {
         });
     }
 
-    /// Waits until an account has been made on every shard that could be reached; false if it takes longer.
-    pub async fn until_made(&self, id: AccountId, within: Duration) -> bool {
-        let mut made = self.made.subscribe();
-        let done = made.wait_for(|n| id < AccountId::of_set(*n));
+    /// Waits until the account exists on every reachable shard. Returns false on timeout.
+    pub async fn wait_created(&self, id: AccountId, within: Duration) -> bool {
+        let mut created = self.created.subscribe();
+        let done = created.wait_for(|n| id < AccountId::of_set(*n));
         matches!(tokio::time::timeout(within, done).await, Ok(Ok(_)))
     }
 
-    /// True if it has been.
-    pub fn is_made(&self, id: AccountId) -> bool {
-        id < AccountId::of_set(*self.made.borrow())
+    /// Returns true if the account has been created on every reachable shard.
+    pub fn is_created(&self, id: AccountId) -> bool {
+        id < AccountId::of_set(*self.created.borrow())
     }
 
-    /// The first so many sets have their accounts wherever a shard could be reached.
-    pub fn note_made(&self, sets: usize) {
-        self.made.send_if_modified(|n| {
+    /// Records that the first `sets` privilege sets have accounts on every reachable shard.
+    pub fn mark_created(&self, sets: usize) {
+        self.created.send_if_modified(|n| {
             let more = sets > *n;
             *n = sets.max(*n);
             more
         });
     }
 
-    /// Waits until the accounts that definitions run as have the rights that users have in this epoch of the
-    /// catalog, wherever a shard can be reached; false if it takes longer.
-    pub async fn until_followed(&self, epoch: u64, within: Duration) -> bool {
-        self.asked.notify_one();
-        let mut followed = self.followed.subscribe();
-        let done = followed.wait_for(|e| *e >= epoch);
+    /// Waits until the definer accounts on every reachable shard have the users' privileges as of catalog
+    /// `epoch`. Returns false on timeout.
+    pub async fn wait_definers_synced(&self, epoch: u64, within: Duration) -> bool {
+        self.requested.notify_one();
+        let mut synced_epoch = self.synced_epoch.subscribe();
+        let done = synced_epoch.wait_for(|e| *e >= epoch);
         matches!(tokio::time::timeout(within, done).await, Ok(Ok(_)))
     }
 
-    /// They have them.
-    pub fn note_followed(&self, epoch: u64) {
-        self.followed.send_replace(epoch);
+    /// Records that the definer accounts are in sync with catalog `epoch`.
+    pub fn mark_definers_synced(&self, epoch: u64) {
+        self.synced_epoch.send_replace(epoch);
     }
 
-    /// Returns when somebody asks for an account that is new, or for definitions to follow.
-    pub async fn asked(&self) {
-        self.asked.notified().await;
+    /// Waits until a new account or a definer sync is requested.
+    pub async fn wait_requested(&self) {
+        self.requested.notified().await;
     }
 }
 
-/// User and password of an account.
+/// User name and password of an account.
 pub type Credentials = (Arc<str>, Arc<str>);
 
-/// The accounts of one incarnation on one shard, as far as they are made.
+/// Credentials of the accounts that one incarnation has created on one shard.
 #[derive(Debug, Default)]
 pub struct AccountsOnShard(RwLock<HashMap<AccountId, Credentials>>);
 
 impl AccountsOnShard {
-    /// How to log in with one.
+    /// Returns the credentials of an account, if it has been created.
     pub fn get(&self, id: AccountId) -> Option<Credentials> {
         let all = self.0.read().unwrap_or_else(PoisonError::into_inner);
         all.get(&id).cloned()
     }
 
-    /// One is made.
+    /// Records a newly created account.
     pub fn put(&self, id: AccountId, credentials: Credentials) {
         let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
         all.insert(id, credentials);
     }
 
-    /// Forgets those that are not on the shard any more, so that they do not add up over the years.
+    /// Removes accounts that no longer exist on the shard, so that the map does not grow forever.
     pub fn retain(&self, is_there: impl Fn(AccountId) -> bool) {
         let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
         all.retain(|id, _| is_there(*id));
@@ -158,25 +159,25 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn equal_sets_share_an_account_that_is_waited_for() {
-        let book = AccountBook::default();
-        let all = book.account_of(&RightsSet::everything());
-        let none = book.account_of(&RightsSet::default());
-        assert_eq!(book.account_of(&RightsSet::everything()), all);
+    async fn equal_sets_share_an_account_and_wait_for_its_creation() {
+        let book = AccountRegistry::default();
+        let all = book.account_of(&EffectivePrivileges::everything());
+        let none = book.account_of(&EffectivePrivileges::default());
+        assert_eq!(book.account_of(&EffectivePrivileges::everything()), all);
         assert_ne!(all, none);
         assert_ne!(all, AccountId::OWN);
         let soon = Duration::from_millis(10);
-        assert!(!book.until_made(all, soon).await);
-        book.note_made(1);
-        assert!(book.until_made(all, soon).await);
-        assert!(!book.until_made(none, soon).await);
-        book.note_made(2);
-        book.note_made(1);
-        assert!(book.until_made(none, soon).await);
+        assert!(!book.wait_created(all, soon).await);
+        book.mark_created(1);
+        assert!(book.wait_created(all, soon).await);
+        assert!(!book.wait_created(none, soon).await);
+        book.mark_created(2);
+        book.mark_created(1);
+        assert!(book.wait_created(none, soon).await);
     }
 
     #[test]
-    fn logins_go_with_their_accounts() {
+    fn credentials_of_dropped_accounts_are_removed() {
         let (logins, id) = (AccountsOnShard::default(), AccountId::of_set);
         for n in 0..3 {
             logins.put(id(n), ("u".into(), "p".into()));
@@ -187,15 +188,15 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_has_any_more_is_forgotten_and_its_number_not_given_again() {
-        let book = AccountBook::default();
-        let (all, none) = (RightsSet::everything(), RightsSet::default());
-        let (kept, gone) = (book.account_of(&all), book.account_of(&none));
+    fn unused_sets_are_retired_and_ids_not_reused() {
+        let book = AccountRegistry::default();
+        let (all, none) = (EffectivePrivileges::everything(), EffectivePrivileges::default());
+        let (old_all, old_none) = (book.account_of(&all), book.account_of(&none));
         book.retire(Duration::from_secs(60), |_| false);
         assert_eq!(book.all().len(), 2);
         book.retire(Duration::ZERO, |set| *set == all);
-        assert_eq!(book.all().len(), 0, "no time at all is over at once");
-        assert!(book.account_of(&none) != gone && book.account_of(&all) != kept);
+        assert_eq!(book.all().len(), 0, "a zero retention expires every set");
+        assert!(book.account_of(&none) != old_none && book.account_of(&all) != old_all);
         assert_eq!(book.count(), 4);
     }
 }

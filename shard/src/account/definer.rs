@@ -1,68 +1,68 @@
-//! Whose rights views, routines, triggers and events have: an account for each user of the cluster that
-//! defined some, with the rights of that user, as which nobody can log in. It has the user's name, so that
-//! SHOW CREATE and information_schema show it.
+//! Definer accounts for views, routines, triggers and events.
+//!
+//! Each cluster user who has defined such an object gets a locked account with that user's privileges. It has
+//! the user's name, so that SHOW CREATE and information_schema show the expected definer.
 
-use super::{Manager, lock_name, pattern, privileges};
+use super::{ManagementConn, lock_name, pattern, privileges};
 use crate::error::ShardError;
-use catalog::{Catalog, Rights, RightsSet};
+use catalog::{Catalog, PrivilegeSet, EffectivePrivileges};
 use sql::ident::quote_string;
 use std::collections::BTreeMap;
 
-/// In place of the host of an account: no client comes from there, and no account of a server's own is there.
-/// With the underscore it is a pattern, which servers with skip_name_resolve heed too; they ignore names of
-/// hosts.
-const OF_CLUSTER: &str = "shardwright_user";
-/// The same for users of a configuration file, who may do everything whatever the catalog says.
-const OF_FILE: &str = "shardwright_file";
-/// The lock under which rights of definers change.
+/// Host part of definer accounts; matches no client and no account of the server itself. The underscore makes
+/// it a pattern: servers with skip_name_resolve honour patterns but ignore host names.
+const CLUSTER_USER_HOST: &str = "shardwright_user";
+/// Host part for users from a configuration file, who are superusers regardless of the catalog.
+const CONFIG_USER_HOST: &str = "shardwright_file";
+/// Named lock that serializes changes to definer privileges.
 const LOCK: &str = "definers";
-/// How long it is waited for.
+/// Timeout for that lock, in seconds.
 const LOCK_S: u32 = 5;
 
-/// Somebody who defined a view, a routine, a trigger or an event.
+/// The definer of a view, routine, trigger or event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Definer {
     /// The user's name.
     pub user: String,
-    /// True if a configuration file names the user.
-    pub of_file: bool,
+    /// True if the user comes from a configuration file.
+    pub from_config: bool,
 }
 
 impl Definer {
-    /// From `user@host`, as servers show it; `None` for other accounts.
+    /// Parses `user@host` as servers print it. Returns `None` if it is not a definer account.
     pub fn read(text: &str) -> Option<Definer> {
         let (user, host) = text.rsplit_once('@')?;
-        let of_file = match host {
-            OF_CLUSTER => false,
-            OF_FILE => true,
+        let from_config = match host {
+            CLUSTER_USER_HOST => false,
+            CONFIG_USER_HOST => true,
             _ => return None,
         };
         let user = user.to_string();
-        Some(Definer { user, of_file })
+        Some(Definer { user, from_config })
     }
 
-    /// What the user may do in each of these databases, those left out in which that is nothing: all of
-    /// them for one that is gone.
-    pub fn rights<'d>(
+    /// Returns the user's privileges on each of `databases`, omitting those with none. The map is empty for a
+    /// dropped user.
+    pub fn privileges<'d>(
         &self,
         catalog: &Catalog,
         databases: impl IntoIterator<Item = &'d String>,
-    ) -> BTreeMap<String, Rights> {
+    ) -> BTreeMap<String, PrivilegeSet> {
         let set = match catalog.users.get(&self.user) {
-            _ if self.of_file => RightsSet::everything(),
-            Some(user) => RightsSet::of(user),
+            _ if self.from_config => EffectivePrivileges::everything(),
+            Some(user) => EffectivePrivileges::of(user),
             None => return BTreeMap::new(),
         };
         let all = databases.into_iter().map(|d| (d.clone(), set.on(d)));
-        all.filter(|(_, rights)| !rights.is_empty()).collect()
+        all.filter(|(_, allowed)| !allowed.is_empty()).collect()
     }
 
     fn host(&self) -> &'static str {
-        if self.of_file { OF_FILE } else { OF_CLUSTER }
+        if self.from_config { CONFIG_USER_HOST } else { CLUSTER_USER_HOST }
     }
 }
 
-/// As statements write it, whatever the session's sql_mode.
+/// Formats the account for SQL, valid under every sql_mode.
 impl std::fmt::Display for Definer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let plain = self.user.replace('`', "``");
@@ -70,7 +70,7 @@ impl std::fmt::Display for Definer {
     }
 }
 
-/// Privileges of a database that an account of this kind may have had.
+/// Every database-level privilege that a definer account may have been granted.
 const ALL: [&str; 14] = [
     "SELECT",
     "INSERT",
@@ -88,30 +88,30 @@ const ALL: [&str; 14] = [
     "DROP",
 ];
 
-impl Manager {
-    /// Takes the lock under which definers change, until the connection ends; false if somebody holds it.
+impl ManagementConn {
+    /// Acquires the definer lock until the connection closes. Returns false if another connection holds it.
     pub async fn lock_definers(&mut self) -> Result<bool, ShardError> {
         let sql = format!("SELECT GET_LOCK({}, {LOCK_S})", lock_name(LOCK));
         Ok(self.column(&sql).await?.first().is_some_and(|n| n == "1"))
     }
 
-    /// Those that have an account here.
+    /// Lists the definers that have an account on this server.
     pub async fn definers(&mut self) -> Result<Vec<Definer>, ShardError> {
         let mut out = Vec::new();
-        for of_file in [false, true] {
-            let host = if of_file { OF_FILE } else { OF_CLUSTER };
+        for from_config in [false, true] {
+            let host = if from_config { CONFIG_USER_HOST } else { CLUSTER_USER_HOST };
             let sql = format!("SELECT User FROM mysql.user WHERE Host = '{host}'");
             let users = self.column(&sql).await?.into_iter();
-            out.extend(users.map(|user| Definer { user, of_file }));
+            out.extend(users.map(|user| Definer { user, from_config }));
         }
         Ok(out)
     }
 
-    /// Makes the account of one, or brings it to these rights by database.
+    /// Creates a definer account if needed, and grants or revokes until it has exactly `allowed` per database.
     pub async fn put_definer(
         &mut self,
         definer: &Definer,
-        rights: &BTreeMap<String, Rights>,
+        allowed: &BTreeMap<String, PrivilegeSet>,
     ) -> Result<(), ShardError> {
         let account = definer.to_string();
         let sql = format!("CREATE USER IF NOT EXISTS {account} ACCOUNT LOCK");
@@ -122,9 +122,9 @@ impl Manager {
             quote_string(&definer.user, false)
         );
         let had = self.column(&sql).await?;
-        for (database, rights) in rights {
+        for (database, allowed) in allowed {
             let on = pattern(database);
-            let wanted = privileges::of_rows(*rights);
+            let wanted = privileges::of_rows(*allowed);
             if !wanted.is_empty() {
                 let sql = format!("GRANT {} ON {on}.* TO {account}", wanted.join(", "));
                 self.conn.run_write(&sql).await?;
@@ -142,7 +142,7 @@ impl Manager {
                 self.revoke(&sql).await?;
             }
         }
-        let named: Vec<_> = rights.keys().map(|d| pattern(d)).collect();
+        let named: Vec<_> = allowed.keys().map(|d| pattern(d)).collect();
         for stored in had {
             let on = format!("`{}`", stored.replace('`', "``"));
             if !named.contains(&on) {
@@ -153,7 +153,7 @@ impl Manager {
         Ok(())
     }
 
-    /// What was taken away already is no error.
+    /// Runs a REVOKE; a grant that is already gone is not an error.
     async fn revoke(&mut self, sql: &str) -> Result<(), ShardError> {
         match self.conn.run_write(sql).await {
             Err(ShardError::Server { err, .. }) if [1133, 1141, 1147].contains(&err.code) => Ok(()),
@@ -161,7 +161,7 @@ impl Manager {
         }
     }
 
-    /// A user is gone: what it defined gives 1449 from now on, as on one server.
+    /// Drops a definer account. The objects it defined then fail with error 1449, as on a single server.
     pub async fn drop_definer(&mut self, definer: &Definer) -> Result<(), ShardError> {
         let sql = format!("DROP USER IF EXISTS {definer}");
         self.conn.run_write(&sql).await.map(drop)

@@ -1,35 +1,36 @@
-//! The end of an incarnation's accounts, which nothing that the incarnation still does may outlive.
+//! Fences a proxy incarnation by dropping its accounts and killing their connections.
 //!
-//! A proxy that was frozen while it made an account would make it after its end. So it holds a named lock of
-//! the server while it makes some, and asks the metadata service whether it is still registered after it has
-//! the lock; who ends an incarnation ends the connection that holds its lock, and takes the lock, before the
-//! list of accounts is read.
+//! A proxy that froze while creating an account could finish creating it after being fenced. To prevent that,
+//! a proxy holds a named lock on the server while it creates accounts, and checks with the metadata service
+//! that it is still registered after acquiring the lock. The fencing side kills the lock holder and acquires
+//! the lock before it lists the accounts.
 
-use super::{AccountName, Manager, account, lock_name};
+use super::{AccountName, ManagementConn, account, lock_name};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use std::time::Duration;
 
-/// Looks for connections of an account that is being ended.
+/// Maximum number of polls for the connections of an account that is being dropped.
 const KILL_ROUNDS: u32 = 50;
-/// Pause between two of them.
+/// Interval between those polls.
 const KILL_PAUSE: Duration = Duration::from_millis(20);
-/// How long the lock of an incarnation is waited for: by its process, and by who has ended what held it.
+/// Timeout in seconds for an incarnation's lock, for both its own process and the fencing side.
 const LOCK_S: u32 = 5;
 
 fn lock_of(incarnation: u64) -> String {
     lock_name(&format!("accounts_{incarnation}"))
 }
 
-impl Manager {
-    /// Takes the lock of an incarnation, until the connection ends; false if somebody holds it.
+impl ManagementConn {
+    /// Acquires an incarnation's lock until the connection closes. Returns false if another connection holds
+    /// it.
     pub async fn lock(&mut self, incarnation: u64) -> Result<bool, ShardError> {
         let sql = format!("SELECT GET_LOCK({}, {LOCK_S})", lock_of(incarnation));
         Ok(self.column(&sql).await?.first().is_some_and(|n| n == "1"))
     }
 
-    /// Ends an incarnation's accounts: nobody logs in with them again or makes another, and their connections
-    /// are gone when this returns. False if a connection that makes accounts could not be ended.
+    /// Drops an incarnation's accounts. On return their connections are gone, and it can neither log in nor
+    /// create another account. Returns false if a connection that creates accounts could not be killed.
     pub async fn end(&mut self, incarnation: u64) -> Result<bool, ShardError> {
         let holder = format!("SELECT IS_USED_LOCK({})", lock_of(incarnation));
         for thread in self.numbers(&holder).await? {
@@ -46,17 +47,17 @@ impl Manager {
         Ok(true)
     }
 
-    /// Takes accounts away, and ends their connections.
+    /// Drops accounts and kills their connections.
     pub async fn drop_accounts(&mut self, names: &[AccountName]) -> Result<(), ShardError> {
         for name in names {
             let sql = format!("ALTER USER {} ACCOUNT LOCK", account(*name));
             match self.conn.run(&sql).await {
-                // Somebody else was faster.
+                // The account was dropped concurrently.
                 Err(ShardError::Server { err, .. }) if err.code == 1396 => {}
                 other => drop(other?),
             }
         }
-        self.end_connections(names).await?;
+        self.kill_connections(names).await?;
         for name in names {
             let sql = format!("DROP USER IF EXISTS {}", account(*name));
             self.conn.run(&sql).await?;
@@ -64,7 +65,7 @@ impl Manager {
         Ok(())
     }
 
-    async fn end_connections(&mut self, names: &[AccountName]) -> Result<(), ShardError> {
+    async fn kill_connections(&mut self, names: &[AccountName]) -> Result<(), ShardError> {
         if names.is_empty() {
             return Ok(());
         }
@@ -86,14 +87,14 @@ impl Manager {
         Ok(())
     }
 
-    /// Ends the connections that the accounts of all proxies have at this moment. Others may come.
-    pub async fn end_sessions(&mut self) -> Result<(), ShardError> {
+    /// Kills the current connections of all proxy accounts. New connections are not prevented.
+    pub async fn kill_proxy_sessions(&mut self) -> Result<(), ShardError> {
         let names = self.list().await?;
         if names.is_empty() {
             return Ok(());
         }
         let list: Vec<_> = names.iter().map(|n| format!("'{n}'")).collect();
-        end_now(&mut self.conn, &format!("USER IN ({})", list.join(", "))).await
+        kill_matching(&mut self.conn, &format!("USER IN ({})", list.join(", "))).await
     }
 
     async fn numbers(&mut self, sql: &str) -> Result<Vec<String>, ShardError> {
@@ -107,14 +108,14 @@ impl Manager {
     }
 }
 
-/// Ends the other connections of this one's account, where a proxy uses one for everything.
-pub async fn end_other_sessions(conn: &mut ServerConn) -> Result<(), ShardError> {
+/// Kills the other connections of this connection's account, for proxies that use a single account.
+pub async fn kill_other_sessions(conn: &mut ServerConn) -> Result<(), ShardError> {
     let same = "USER = SUBSTRING_INDEX(USER(), '@', 1) AND ID <> CONNECTION_ID()";
-    end_now(conn, same).await
+    kill_matching(conn, same).await
 }
 
-/// Ends the connections that are like this now, and waits until they are gone.
-async fn end_now(conn: &mut ServerConn, which: &str) -> Result<(), ShardError> {
+/// Kills the connections that match the PROCESSLIST condition `which`, and waits until they are gone.
+async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<(), ShardError> {
     let list = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE {which}");
     let found = conn.run(&list).await?;
     let found = found.text_rows().map_err(|e| conn.broken(e))?;
@@ -140,7 +141,7 @@ async fn end_now(conn: &mut ServerConn, which: &str) -> Result<(), ShardError> {
 
 async fn kill(conn: &mut ServerConn, thread: &str) -> Result<(), ShardError> {
     match conn.run(&format!("KILL {thread}")).await {
-        // It is gone already.
+        // The thread has already exited.
         Err(ShardError::Server { err, .. }) if err.code == 1094 => Ok(()),
         other => other.map(drop),
     }

@@ -1,7 +1,7 @@
-//! Connections that a server still has, with their locks, though no proxy will send on them again. The end of
-//! a connection does not arrive over a network that is cut, and a server's own keepalive takes hours.
+//! Detects half-open connections: the server keeps them and their locks, but no proxy will use them again. A
+//! close is lost during a network partition, and the server's own keepalive takes hours.
 
-use super::{AccountName, Manager};
+use super::{AccountName, ManagementConn};
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
@@ -10,26 +10,27 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// One connection. Its id alone may be another's on a server that has restarted or taken over the address.
+/// Identifies a server connection. The id alone could be reused after a restart or by another server at the
+/// same address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServerThread {
     id: u64,
     user: String,
-    /// With the port.
+    /// Client host and port.
     from: String,
 }
 
-/// A connection of a proxy's account, as the server lists it.
+/// A PROCESSLIST row for a connection of a proxy account.
 #[derive(Debug, Clone)]
-struct Listed {
+struct ProcessRow {
     thread: ServerThread,
     incarnation: u64,
     is_idle: bool,
-    /// Since its last statement began or ended.
-    quiet: Duration,
+    /// Time since its last statement started or ended.
+    idle_time: Duration,
 }
 
-impl Listed {
+impl ProcessRow {
     fn read(row: &[String]) -> Option<Self> {
         let [id, user, from, _, command, time, ..] = row else {
             return None;
@@ -42,48 +43,48 @@ impl Listed {
             },
             incarnation: AccountName::read(user)?.incarnation,
             is_idle: command == "Sleep",
-            quiet: Duration::from_secs(time.parse().unwrap_or(0)),
+            idle_time: Duration::from_secs(time.parse().unwrap_or(0)),
         })
     }
 }
 
-async fn list(conn: &mut ServerConn) -> Result<Vec<Listed>, ShardError> {
-    let rows = conn.run_own("SHOW PROCESSLIST").await?.text_rows();
+async fn list(conn: &mut ServerConn) -> Result<Vec<ProcessRow>, ShardError> {
+    let rows = conn.run_internal("SHOW PROCESSLIST").await?.text_rows();
     let rows = rows.map_err(|e| conn.broken(e))?;
-    Ok(rows.iter().filter_map(|row| Listed::read(row)).collect())
+    Ok(rows.iter().filter_map(|row| ProcessRow::read(row)).collect())
 }
 
-/// Searches one server for them, with the process's own account. Each search is also the sign of life by
-/// which the other proxies know that this one reaches the server.
+/// Scans one server for half-open connections, using the internal account. Each scan is also the heartbeat
+/// that tells other proxies that this one can reach the server.
 pub struct HalfOpenSearch {
     conn: ServerConn,
     incarnation: u64,
-    /// False behind something that greets with other ids than the server lists.
+    /// False behind a middlebox whose handshake ids differ from those in the server's process list.
     knows_ids: bool,
     suspects: BTreeSet<ServerThread>,
 }
 
 impl HalfOpenSearch {
-    /// Connects; `None` if the account is no incarnation's.
+    /// Connects to the server. Returns `None` if the login is not an incarnation's account.
     pub async fn open(login: &Login) -> Result<Option<Self>, ShardError> {
         let Some(own) = AccountName::read(&login.user) else {
             return Ok(None);
         };
         let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-        let id = conn.run_own("SELECT CONNECTION_ID()").await?.number();
+        let id = conn.run_internal("SELECT CONNECTION_ID()").await?.number();
         Ok(Some(Self {
-            knows_ids: id.map(as_greeted) == Some(conn.thread_id),
+            knows_ids: id.map(handshake_id) == Some(conn.thread_id),
             conn,
             incarnation: own.incarnation,
             suspects: BTreeSet::new(),
         }))
     }
 
-    /// Threads that this search and the one before have found. One alone would not do: when a server has
-    /// been frozen, or its clock set, all proxies seem silent for a moment.
+    /// Returns the threads found by both this scan and the previous one. One scan is not enough: after a
+    /// server freeze or a clock change, all proxies briefly appear silent.
     pub async fn next(&mut self, silence: Duration) -> Result<Vec<ServerThread>, ShardError> {
         let listed = list(&mut self.conn).await?;
-        let is_open = |id| !self.knows_ids || threads::is_open(&self.conn.shard, as_greeted(id));
+        let is_open = |id| !self.knows_ids || threads::is_open(&self.conn.shard, handshake_id(id));
         let found = half_open(&listed, self.incarnation, is_open, silence);
         let confirmed = found.intersection(&self.suspects).cloned().collect();
         self.suspects = found;
@@ -91,34 +92,35 @@ impl HalfOpenSearch {
     }
 }
 
-/// A greeting has the lower half of an id.
-fn as_greeted(id: u64) -> u32 {
+/// Truncates a connection id to the 32 bits that the handshake carries.
+fn handshake_id(id: u64) -> u32 {
     id as u32
 }
 
-/// The own ones that this process has closed, and all of another that has sent nothing at all for long.
+/// Selects this process's threads that it has closed, and all threads of any other incarnation that has sent
+/// nothing for `silence`.
 fn half_open(
-    listed: &[Listed],
+    listed: &[ProcessRow],
     own: u64,
     is_open: impl Fn(u64) -> bool,
     silence: Duration,
 ) -> BTreeSet<ServerThread> {
-    let recent = listed.iter().filter(|t| t.quiet < silence);
-    let heard: BTreeSet<u64> = recent.map(|t| t.incarnation).collect();
-    let is_half_open = |t: &&Listed| match t.incarnation == own {
-        // A statement that runs, or a rollback, is left to finish.
+    let recent = listed.iter().filter(|t| t.idle_time < silence);
+    let alive: BTreeSet<u64> = recent.map(|t| t.incarnation).collect();
+    let is_half_open = |t: &&ProcessRow| match t.incarnation == own {
+        // Let a running statement or rollback finish.
         true => t.is_idle && !is_open(t.thread.id),
-        false => !heard.contains(&t.incarnation),
+        false => !alive.contains(&t.incarnation),
     };
     let found = listed.iter().filter(is_half_open);
     found.map(|t| t.thread.clone()).collect()
 }
 
-impl Manager {
-    /// Ends those of these connections that this server has; their ids. Their open transactions are rolled
-    /// back; prepared ones stay, for recovery.
-    pub async fn end_threads(&mut self, threads: &[ServerThread]) -> Result<Vec<u64>, ShardError> {
-        let ids = still_there(threads, &list(&mut self.conn).await?);
+impl ManagementConn {
+    /// Kills those of `threads` that exist on this server and returns their ids. Open transactions are rolled
+    /// back; prepared ones remain for recovery.
+    pub async fn kill_threads(&mut self, threads: &[ServerThread]) -> Result<Vec<u64>, ShardError> {
+        let ids = still_listed(threads, &list(&mut self.conn).await?);
         for id in &ids {
             self.kill(&id.to_string()).await?;
         }
@@ -126,7 +128,7 @@ impl Manager {
     }
 }
 
-fn still_there(threads: &[ServerThread], listed: &[Listed]) -> Vec<u64> {
+fn still_listed(threads: &[ServerThread], listed: &[ProcessRow]) -> Vec<u64> {
     let there: BTreeSet<&ServerThread> = listed.iter().map(|t| &t.thread).collect();
     let threads = threads.iter().filter(|t| there.contains(t));
     threads.map(|t| t.id).collect()
@@ -136,13 +138,13 @@ fn still_there(threads: &[ServerThread], listed: &[Listed]) -> Vec<u64> {
 mod tests {
     use super::*;
 
-    fn listed(rows: &[&str]) -> Vec<Listed> {
-        let read = |row: &&str| Listed::read(&row.split(',').map(String::from).collect::<Vec<_>>());
+    fn listed(rows: &[&str]) -> Vec<ProcessRow> {
+        let read = |row: &&str| ProcessRow::read(&row.split(',').map(String::from).collect::<Vec<_>>());
         rows.iter().filter_map(read).collect()
     }
 
     #[test]
-    fn a_connection_that_only_has_the_same_id_is_not_ended() {
+    fn connection_with_reused_id_is_not_killed() {
         let found = listed(&[
             "1,shardwright_1,a:5001,,Sleep,40",
             "2,shardwright_1,a:5002,,Sleep,40",
@@ -154,17 +156,17 @@ mod tests {
             "3,shardwright_2,a:5003,,Sleep,0",
         ]);
         let found: Vec<_> = found.into_iter().map(|t| t.thread).collect();
-        assert_eq!(still_there(&found, &now), [1]);
+        assert_eq!(still_listed(&found, &now), [1]);
     }
 
     #[test]
-    fn a_quiet_connection_stays_while_its_proxy_has_it_or_is_heard() {
+    fn idle_connection_of_live_proxy_is_not_half_open() {
         let rows = [
-            // Own: open, closed, closed and at work.
+            // This process: open, closed, closed but still running.
             "1,shardwright_1_1rw,,,Sleep,900",
             "2,shardwright_1_1rw,,,Sleep,0",
             "3,shardwright_1_1rw,,,Query,900",
-            // Of one that is heard, of one that is not, of an application.
+            // A live proxy, a silent proxy, an application.
             "4,shardwright_2_1rw,,,Sleep,900",
             "5,shardwright_2,,,Sleep,29",
             "6,shardwright_3_1rw,,,Query,31",

@@ -1,83 +1,83 @@
-//! Names of the accounts that proxies have on a shard. They say whose an account is, and what it may do on
-//! every database, so that whoever makes or ends something reads it off the list of accounts.
+//! Names of proxy accounts on a shard. A name encodes the incarnation and the privileges on all databases, so
+//! that granting and fencing need only the server's account list.
 
-use catalog::{Right, Rights, RightsSet};
+use catalog::{Privilege, PrivilegeSet, EffectivePrivileges};
 
-/// What the name of each such account begins with.
+/// Prefix of every proxy account name.
 pub(super) const PREFIX: &str = "shardwright_";
-/// Marks an account that changes structure.
-const STRUCTURE: char = 's';
-/// Marks one that makes what others run later.
-const DEFINITIONS: char = 'v';
-/// A right on every database, by letter.
-const LETTERS: [(char, Right); 3] = [('r', Right::Read), ('w', Right::Write), ('d', Right::Ddl)];
+/// Name flag of a DDL account.
+const DDL_FLAG: char = 's';
+/// Name flag of an account that creates objects with a definer.
+const DEFINER_FLAG: char = 'v';
+/// Name flags for privileges that apply to all databases.
+const PRIVILEGE_FLAGS: [(char, Privilege); 3] = [('r', Privilege::Read), ('w', Privilege::Write), ('d', Privilege::Ddl)];
 
-/// An account of a process: its own, or one for the statements of those who may do the same.
+/// Identifies an account of a process: the internal one, or one shared by users with equal privileges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AccountId(u32);
 
 impl AccountId {
-    /// The process's own, for what no client asked for.
+    /// The internal account, for statements that no client requested.
     pub const OWN: AccountId = AccountId(0);
 
-    /// Some account for statements on rows.
+    /// An arbitrary DML account.
     pub(super) const ROWS: AccountId = AccountId(4);
 
-    /// The one for statements on rows of the n-th set of rights.
+    /// Returns the DML account of the n-th privilege set.
     pub(super) fn of_set(n: usize) -> Self {
         Self((n as u32 + 1) << 2)
     }
 
-    /// The one that changes structure for the same users.
-    pub fn structure(self) -> Self {
+    /// Returns the DDL account of the same privilege set.
+    pub fn ddl(self) -> Self {
         Self(self.rows().0 | 1)
     }
 
-    /// The one that makes views and events for the same users: it may do the same, and name their definers.
-    /// A server evaluates parts of such a definition while it is made.
+    /// Returns the account that creates views and events for the same privilege set. It has the DDL account's
+    /// privileges and may also set DEFINER. A server evaluates parts of such a definition at creation time.
     pub fn definitions(self) -> Self {
         Self(self.rows().0 | 2)
     }
 
-    /// The one for rows of the same users.
+    /// Returns the DML account of the same privilege set.
     pub fn rows(self) -> Self {
         Self(self.0 & !3)
     }
 
-    /// True if it changes structure, definitions among it.
-    pub fn is_structure(self) -> bool {
+    /// Returns true for a DDL account, including one that creates objects with a definer.
+    pub fn is_ddl(self) -> bool {
         self.0 & 3 != 0
     }
 
-    /// True if it makes definitions.
+    /// Returns true for an account that creates objects with a definer.
     pub(crate) fn is_definitions(self) -> bool {
         self.0 & 2 != 0
     }
 }
 
-/// An account's name, read.
+/// A parsed account name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AccountName {
-    /// The incarnation that it belongs to.
+    /// The incarnation that owns the account.
     pub incarnation: u64,
-    /// Which of its accounts.
+    /// The account's id within that incarnation.
     pub id: AccountId,
-    /// What it may do on every database.
-    pub everywhere: Rights,
+    /// Privileges that apply to all databases.
+    pub everywhere: PrivilegeSet,
 }
 
 impl AccountName {
-    /// The process's own.
+    /// Returns the name of an incarnation's internal account.
     pub fn own(incarnation: u64) -> Self {
         Self {
             incarnation,
             id: AccountId::OWN,
-            everywhere: Rights::default(),
+            everywhere: PrivilegeSet::default(),
         }
     }
 
-    /// That of a set of rights.
-    pub fn of_set(incarnation: u64, id: AccountId, set: &RightsSet) -> Self {
+    /// Returns the name of an account for a privilege set.
+    pub fn of_set(incarnation: u64, id: AccountId, set: &EffectivePrivileges) -> Self {
         Self {
             incarnation,
             id,
@@ -85,7 +85,7 @@ impl AccountName {
         }
     }
 
-    /// Reads a name; `None` if it is no such account's.
+    /// Parses a user name. Returns `None` if it is not a proxy account.
     pub fn read(name: &str) -> Option<Self> {
         let rest = name.strip_prefix(PREFIX)?;
         let Some((incarnation, set)) = rest.split_once('_') else {
@@ -93,20 +93,20 @@ impl AccountName {
         };
         let letters = set.trim_start_matches(|c: char| c.is_ascii_digit());
         let n: u32 = set.strip_suffix(letters)?.parse().ok()?;
-        let rights: Vec<Right> = LETTERS
+        let allowed: Vec<Privilege> = PRIVILEGE_FLAGS
             .iter()
             .filter(|(letter, _)| letters.contains(*letter))
-            .map(|(_, right)| *right)
+            .map(|(_, privilege)| *privilege)
             .collect();
         let rows = AccountId(n << 2);
         Some(Self {
             incarnation: incarnation.parse().ok()?,
             id: match letters.chars().next() {
-                Some(STRUCTURE) => rows.structure(),
-                Some(DEFINITIONS) => rows.definitions(),
+                Some(DDL_FLAG) => rows.ddl(),
+                Some(DEFINER_FLAG) => rows.definitions(),
                 _ => rows,
             },
-            everywhere: Rights::of(&rights),
+            everywhere: PrivilegeSet::of(&allowed),
         })
     }
 }
@@ -119,12 +119,12 @@ impl std::fmt::Display for AccountName {
         }
         write!(f, "_{}", self.id.0 >> 2)?;
         match self.id {
-            id if id.is_definitions() => write!(f, "{DEFINITIONS}")?,
-            id if id.is_structure() => write!(f, "{STRUCTURE}")?,
+            id if id.is_definitions() => write!(f, "{DEFINER_FLAG}")?,
+            id if id.is_ddl() => write!(f, "{DDL_FLAG}")?,
             _ => {}
         }
-        let mut letters = LETTERS.iter();
-        letters.try_for_each(|(letter, right)| match self.everywhere.allow(*right) {
+        let mut letters = PRIVILEGE_FLAGS.iter();
+        letters.try_for_each(|(letter, privilege)| match self.everywhere.allow(*privilege) {
             true => write!(f, "{letter}"),
             false => Ok(()),
         })
@@ -136,20 +136,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_they_are_written() {
-        let of = |id, rights: &[Right]| AccountName {
+    fn account_names_round_trip() {
+        let of = |id, allowed: &[Privilege]| AccountName {
             incarnation: 17,
             id,
-            everywhere: Rights::of(rights),
+            everywhere: PrivilegeSet::of(allowed),
         };
         let rows = AccountId::of_set(4);
         for (name, text) in [
             (AccountName::own(17), "shardwright_17"),
             (of(rows, &[]), "shardwright_17_5"),
-            (of(rows, &[Right::Read, Right::Ddl]), "shardwright_17_5rd"),
-            (of(rows.structure(), &[]), "shardwright_17_5s"),
-            (of(rows.structure(), &[Right::Write]), "shardwright_17_5sw"),
-            (of(rows.definitions(), &[Right::Ddl]), "shardwright_17_5vd"),
+            (of(rows, &[Privilege::Read, Privilege::Ddl]), "shardwright_17_5rd"),
+            (of(rows.ddl(), &[]), "shardwright_17_5s"),
+            (of(rows.ddl(), &[Privilege::Write]), "shardwright_17_5sw"),
+            (of(rows.definitions(), &[Privilege::Ddl]), "shardwright_17_5vd"),
         ] {
             assert_eq!(name.to_string(), text);
             assert_eq!(AccountName::read(text), Some(name));

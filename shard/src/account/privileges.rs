@@ -1,22 +1,22 @@
-//! What a set of rights is on a server.
+//! Maps the proxy's privileges to server privileges.
 
 use super::AccountId;
-use catalog::{Right, Rights};
+use catalog::{Privilege, PrivilegeSet};
 
-/// The process's own account: it looks at the server, and at definitions that a server shows to nobody else,
-/// and never at rows.
+/// For the internal account, which reads server state and otherwise hidden definitions, but never rows.
 const OWN: [&str; 1] = ["SHOW VIEW"];
-/// Whoever may read rows. A server wants it for the WHERE of an UPDATE too, since who may only write could
-/// read by what changes, and by errors and warnings.
+/// For read access. A server also requires SELECT for the WHERE of an UPDATE; otherwise a write-only user
+/// could infer data from changes, errors and warnings.
 const READS: [&str; 2] = ["SELECT", "SHOW VIEW"];
-/// Whoever may read or change rows: reads over several shards are put together in temporary tables.
+/// For read or write access: cross-shard queries gather rows into temporary tables.
 const ROWS: [&str; 2] = ["LOCK TABLES", "CREATE TEMPORARY TABLES"];
-/// A stored function may change rows.
-const CHANGES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "EXECUTE"];
-/// Without them a server hides triggers, events and columns; what they define is nobody's else.
-const SEES_STRUCTURE: [&str; 4] = ["SHOW VIEW", "REFERENCES", "TRIGGER", "EVENT"];
-/// RENAME asks for INSERT, whatever the table is. Changes that rows can forbid are tried on copies of them.
-const STRUCTURE: [&str; 10] = [
+/// For write access. Includes EXECUTE because a stored function may modify rows.
+const WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "EXECUTE"];
+/// For DDL users: without these a server hides triggers, events and columns. No other user gets them.
+const SCHEMA_VISIBILITY: [&str; 4] = ["SHOW VIEW", "REFERENCES", "TRIGGER", "EVENT"];
+/// For the DDL account. RENAME requires INSERT on any table, and schema changes that existing rows could
+/// violate are validated on a copy of the rows.
+const DDL: [&str; 10] = [
     "SELECT",
     "LOCK TABLES",
     "CREATE",
@@ -29,26 +29,26 @@ const STRUCTURE: [&str; 10] = [
     "ALTER ROUTINE",
 ];
 
-/// Privileges of an account for rows in a database in which its users have these rights.
-pub(super) fn of_rows(rights: Rights) -> Vec<&'static str> {
-    in_database(AccountId::ROWS, rights)
+/// Returns the server privileges of a DML account on a database where its users have `allowed`.
+pub(super) fn of_rows(allowed: PrivilegeSet) -> Vec<&'static str> {
+    in_database(AccountId::ROWS, allowed)
 }
 
-/// Privileges of an account in a database in which its users have these rights.
-pub(super) fn in_database(id: AccountId, rights: Rights) -> Vec<&'static str> {
+/// Returns the server privileges of account `id` on a database where its users have `allowed`.
+pub(super) fn in_database(id: AccountId, allowed: PrivilegeSet) -> Vec<&'static str> {
     if id == AccountId::OWN {
         return OWN.to_vec();
     }
-    let ddl = rights.allow(Right::Ddl);
+    let ddl = allowed.allow(Privilege::Ddl);
     let lists: [(bool, &[&'static str]); 5] = [
-        (rights.allow(Right::Read), &READS),
+        (allowed.allow(Privilege::Read), &READS),
         (
-            rights.allow(Right::Read) || rights.allow(Right::Write),
+            allowed.allow(Privilege::Read) || allowed.allow(Privilege::Write),
             &ROWS,
         ),
-        (rights.allow(Right::Write), &CHANGES),
-        (ddl, &SEES_STRUCTURE),
-        (ddl && id.is_structure(), &STRUCTURE),
+        (allowed.allow(Privilege::Write), &WRITES),
+        (ddl, &SCHEMA_VISIBILITY),
+        (ddl && id.is_ddl(), &DDL),
     ];
     let mut out: Vec<&'static str> = Vec::new();
     for privilege in lists
@@ -68,19 +68,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_has_more_than_the_rights_say() {
+    fn accounts_get_least_privileges() {
         let rows = AccountId::of_set(0);
         let of = |id, text: &str| in_database(id, text.parse().unwrap());
         assert!(!of(rows, "read").contains(&"INSERT"));
         assert!(!of(rows, "write").contains(&"SELECT") && of(rows, "write").contains(&"UPDATE"));
         assert!(!of(rows, "ddl").contains(&"SELECT") && !of(rows, "admin").contains(&"DROP"));
-        assert!(of(rows.structure(), "ddl").contains(&"DROP"));
-        assert!(!of(rows.structure(), "read,write").contains(&"CREATE"));
-        assert!(in_database(rows, Rights::default()).is_empty());
-        let mut all = of(rows.structure(), "admin");
+        assert!(of(rows.ddl(), "ddl").contains(&"DROP"));
+        assert!(!of(rows.ddl(), "read,write").contains(&"CREATE"));
+        assert!(in_database(rows, PrivilegeSet::default()).is_empty());
+        let mut all = of(rows.ddl(), "admin");
         all.sort_unstable();
         let count = all.len();
         all.dedup();
-        assert_eq!(all.len(), count, "each once: {all:?}");
+        assert_eq!(all.len(), count, "duplicate privilege: {all:?}");
     }
 }

@@ -1,25 +1,25 @@
-//! `shardwright_sys`: the proxy's own tables on each shard, which no client sees.
+//! `shardwright_sys`: the proxy's system tables on each shard, hidden from clients.
 
-use super::{Manager, account};
+use super::{ManagementConn, account};
 use crate::account::AccountName;
 use crate::error::ShardError;
 use crate::login::Login;
 use crate::verbs::branch::COMMIT_ROLE;
 use sql::ident::quote_string;
 
-/// What each version adds to the one before it. All may run again: two proxies may start at once.
+/// Schema migrations, one per version. All are idempotent, because two proxies may start at once.
 const VERSIONS: [&[&str]; 5] = [
     &[
-        // Home's decision on a transaction over several shards; whoever inserts first decides.
+        // The coordinator's decision on a distributed transaction; the first insert wins.
         "CREATE TABLE IF NOT EXISTS shardwright_sys.branch (
         gid BINARY(16) NOT NULL PRIMARY KEY,
         state ENUM('committed', 'aborted') NOT NULL,
         decided TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP
      ) ENGINE=InnoDB",
-        // Empty: to read it begins a snapshot.
+        // Always empty; reading it starts a snapshot.
         "CREATE TABLE IF NOT EXISTS shardwright_sys.snapshot (n INT NOT NULL PRIMARY KEY) ENGINE=InnoDB",
     ],
-    // How far redistributions are that read rows here.
+    // Checkpoints of resharding jobs that read rows from this shard.
     &["CREATE TABLE IF NOT EXISTS shardwright_sys.reshard (
         job BIGINT UNSIGNED NOT NULL,
         direction ENUM('there', 'back') NOT NULL,
@@ -29,23 +29,23 @@ const VERSIONS: [&[&str]; 5] = [
         PRIMARY KEY (job, direction, table_id)
      ) ENGINE=InnoDB"],
     &[
-        // Branches that have committed here and are undone if home has not.
+        // Provisional commits: branches that are compensated if the coordinator did not commit.
         "CREATE TABLE IF NOT EXISTS shardwright_sys.provisional (
         gid BINARY(16) NOT NULL PRIMARY KEY,
         obstacle VARCHAR(500) NULL
      ) ENGINE=InnoDB",
-        // Undo tables, and until when somebody relies on them.
+        // Undo tables, and the time until which each is needed.
         "CREATE TABLE IF NOT EXISTS shardwright_sys.imaged (
         images VARCHAR(64) NOT NULL PRIMARY KEY,
         needed_until TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP
      ) ENGINE=InnoDB",
     ],
-    // The cluster that has the server.
+    // The cluster that owns the server.
     &["CREATE TABLE IF NOT EXISTS shardwright_sys.owner (
         one TINYINT NOT NULL PRIMARY KEY DEFAULT 1,
         cluster VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL
      ) ENGINE=InnoDB"],
-    // The shard of it that the server is: replicas and copies say the same.
+    // The server's shard number in that cluster; replicas and clones carry the same value.
     &["CREATE TABLE IF NOT EXISTS shardwright_sys.place (
         one TINYINT NOT NULL PRIMARY KEY DEFAULT 1,
         shard INT UNSIGNED NOT NULL
@@ -54,21 +54,22 @@ const VERSIONS: [&[&str]; 5] = [
 /// ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR.
 const MISSING: [u16; 2] = [1146, 1049];
 
-/// The name of a lock of the proxies on a server, as an expression. Clients may ask for locks too, and must
-/// not guess it: the name of the cluster is part of it, which is random and which no client can read.
+/// Returns an SQL expression for the name of an internal named lock. Clients can take named locks too and
+/// must not guess it, so it includes the cluster name, which is random and unreadable to clients.
 pub fn lock_name(what: &str) -> String {
     let cluster = "COALESCE((SELECT MAX(cluster) FROM shardwright_sys.owner), '')";
-    // Names have 64 characters at most, and MySQL has no MD5() any more.
+    // Lock names are limited to 64 characters, and MySQL has removed MD5().
     format!("LEFT(SHA2(CONCAT('shardwright_{what}_', {cluster}), 256), 60)")
 }
 
-/// Makes the proxy's own tables with the only account that there is.
+/// Creates the system tables, for setups with a single shard account.
 pub async fn prepare_system(login: &Login) -> Result<(), ShardError> {
-    Manager::connect(login).await?.prepare_system().await
+    ManagementConn::connect(login).await?.prepare_system().await
 }
 
-impl Manager {
-    /// Makes the proxy's own tables, or brings them to this version. A later version's are left as they are.
+impl ManagementConn {
+    /// Creates the system tables or upgrades them to this version. Tables of a newer version are left
+    /// unchanged.
     pub async fn prepare_system(&mut self) -> Result<(), ShardError> {
         let sql = "SELECT COALESCE(MAX(version), 0) FROM shardwright_sys.version";
         let version = match self.column(sql).await {
@@ -97,7 +98,7 @@ impl Manager {
         Ok(())
     }
 
-    /// The name of the cluster that has the server; `None` if no cluster has it.
+    /// Returns the name of the cluster that owns the server, or `None` if it is unclaimed.
     pub async fn owner(&mut self) -> Result<Option<String>, ShardError> {
         let sql = "SELECT cluster FROM shardwright_sys.owner";
         match self.column(sql).await {
@@ -107,8 +108,8 @@ impl Manager {
         }
     }
 
-    /// True if the server is this cluster's. One that no cluster has is this one's from now on. A cluster
-    /// without a name yet may use any.
+    /// Returns true if `cluster` owns the server, claiming the server first if it is unclaimed. A cluster
+    /// that has no name yet may use any server.
     pub async fn belongs_to(&mut self, cluster: &str) -> Result<bool, ShardError> {
         if cluster.is_empty() {
             return Ok(true);
@@ -119,12 +120,12 @@ impl Manager {
         let name = quote_string(cluster, false);
         let sql = format!("INSERT IGNORE INTO shardwright_sys.owner (cluster) VALUES ({name})");
         self.conn.run(&sql).await?;
-        // Another cluster may have been faster.
+        // Another cluster may have claimed it first.
         Ok(self.owner().await?.as_deref() == Some(cluster))
     }
 
-    /// The number of the shard whose rows the server has; `None` if it has said of none yet.
-    pub async fn place(&mut self) -> Result<Option<u32>, ShardError> {
+    /// Returns the shard number recorded on the server, or `None` if there is none yet.
+    pub async fn shard_number(&mut self) -> Result<Option<u32>, ShardError> {
         match self.column("SELECT shard FROM shardwright_sys.place").await {
             Ok(rows) => Ok(rows.first().and_then(|n| n.parse().ok())),
             Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => Ok(None),
@@ -132,21 +133,21 @@ impl Manager {
         }
     }
 
-    /// True if the server is this shard of its cluster. One that was none yet is this one from now on.
-    pub async fn is_place_of(&mut self, shard: u32) -> Result<bool, ShardError> {
-        if let Some(known) = self.place().await? {
+    /// Returns true if the server is recorded as `shard`, recording that first if it has no shard number.
+    pub async fn claim_shard_number(&mut self, shard: u32) -> Result<bool, ShardError> {
+        if let Some(known) = self.shard_number().await? {
             return Ok(known == shard);
         }
         let sql = format!("INSERT IGNORE INTO shardwright_sys.place (shard) VALUES ({shard})");
         self.conn.run(&sql).await?;
-        Ok(self.place().await? == Some(shard))
+        Ok(self.shard_number().await? == Some(shard))
     }
 
-    /// Makes the server a cluster's, whosever it was.
-    pub async fn take_for(&mut self, cluster: &str) -> Result<(), ShardError> {
+    /// Assigns the server to `cluster`, regardless of its previous owner.
+    pub async fn force_owner(&mut self, cluster: &str) -> Result<(), ShardError> {
         self.conn.run("DELETE FROM shardwright_sys.place").await?;
         if cluster.is_empty() {
-            // It has no name yet, and takes the server when it has one.
+            // The cluster has no name yet; it claims the server once it has one.
             return self
                 .conn
                 .run("DELETE FROM shardwright_sys.owner")
@@ -158,8 +159,8 @@ impl Manager {
         self.conn.run(&sql).await.map(drop)
     }
 
-    /// The cluster has left the server, which may be another one's now.
-    pub async fn leave_to_others(&mut self, cluster: &str) -> Result<(), ShardError> {
+    /// Releases `cluster`'s ownership of the server, so that another cluster can claim it.
+    pub async fn release_ownership(&mut self, cluster: &str) -> Result<(), ShardError> {
         let name = quote_string(cluster, false);
         if self.owner().await?.as_deref() == Some(cluster) {
             self.conn.run("DELETE FROM shardwright_sys.place").await?;
@@ -168,7 +169,7 @@ impl Manager {
         self.conn.run(&sql).await.map(drop)
     }
 
-    /// The role by which clients' accounts write decisions.
+    /// Creates the role through which client accounts write commit decisions.
     pub async fn prepare_commit_role(&mut self) -> Result<(), ShardError> {
         for sql in [
             format!("CREATE ROLE IF NOT EXISTS {COMMIT_ROLE}"),
@@ -178,11 +179,12 @@ impl Manager {
         ] {
             self.conn.run(&sql).await?;
         }
-        self.show_own_variables().await
+        self.create_user_variables_view().await
     }
 
-    /// Lets an account commit transactions over several shards; the process's own ends those of others too.
-    pub(super) async fn may_commit(&mut self, name: AccountName) -> Result<(), ShardError> {
+    /// Lets an account commit distributed transactions. The internal account may also recover those of
+    /// others.
+    pub(super) async fn grant_commit_privileges(&mut self, name: AccountName) -> Result<(), ShardError> {
         let account = account(name);
         if name.id != super::AccountId::OWN {
             let sql = format!("GRANT {COMMIT_ROLE} TO {account}");

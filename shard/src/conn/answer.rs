@@ -1,7 +1,7 @@
-//! Whole answers, to what the proxy asks for itself.
+//! Fully buffered responses to the proxy's internal statements.
 
 use super::ServerConn;
-use super::waiting::for_answer;
+use super::waiting::wait_while_live;
 use crate::error::ShardError;
 use crate::timeouts::Limit;
 use std::future::poll_fn;
@@ -14,168 +14,170 @@ use wire::reply::{ErrPacket, OkPacket};
 /// ER_TOO_BIG_SELECT.
 const TOO_BIG_SELECT: u16 = 1104;
 
-/// Bytes of an answer that the proxy reads for itself.
-const OWN_ANSWER_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a buffered response, in bytes.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A row of text values; `None` is NULL.
 pub type TextRow = Vec<Option<Vec<u8>>>;
 
-/// An answer that the proxy read for itself.
+/// A fully buffered server response.
 #[derive(Debug, Default)]
-pub struct ServerAnswer {
-    /// The OK packet, if it was one.
+pub struct ServerResponse {
+    /// The OK packet, if the response is one.
     pub ok: Option<OkPacket>,
-    /// The ERR packet, if it was one.
+    /// The ERR packet, if the statement failed.
     pub err: Option<ErrPacket>,
-    /// Status flags at the end.
+    /// Status flags of the final packet.
     pub status: u16,
-    /// Warnings at the end.
+    /// Warning count of the final packet.
     pub warnings: u16,
     head: Vec<u8>,
     packets: Vec<u8>,
 }
 
 impl ServerConn {
-    /// Runs a query with a short answer; gives its rows as texts.
+    /// Runs a query with a small result and returns its rows as strings.
     pub(crate) async fn rows_of(&mut self, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
         self.run(sql).await?.text_rows().map_err(|e| self.broken(e))
     }
 
-    /// Sends the queue and reads a whole answer for the proxy itself, to a statement that may take as long as
-    /// it likes; the wait ends when the instance counts as down.
-    pub async fn own_answer(&mut self, expect: Expect) -> Result<ServerAnswer, ShardError> {
-        self.answer_within(expect, None).await
+    /// Flushes the queue and buffers the whole response. There is no timeout, but the wait fails when the
+    /// instance is marked down.
+    pub async fn read_response(&mut self, expect: Expect) -> Result<ServerResponse, ShardError> {
+        self.read_response_within(expect, None).await
     }
 
-    /// The same with a limit.
-    pub(crate) async fn answer_within(
+    /// Flushes the queue and buffers the whole response, with an optional timeout.
+    pub(crate) async fn read_response_within(
         &mut self,
         expect: Expect,
         limit: Option<Limit>,
-    ) -> Result<ServerAnswer, ShardError> {
+    ) -> Result<ServerResponse, ShardError> {
         let liveness = self.liveness();
-        let answer = for_answer(liveness, limit, self.whole_answer(expect)).await;
-        answer.unwrap_or_else(|why| Err(self.given_up(why)))
+        let response = wait_while_live(liveness, limit, self.buffer_response(expect)).await;
+        response.unwrap_or_else(|why| Err(self.aborted(why)))
     }
 
-    async fn whole_answer(&mut self, expect: Expect) -> Result<ServerAnswer, ShardError> {
+    async fn buffer_response(&mut self, expect: Expect) -> Result<ServerResponse, ShardError> {
         let mut framer = Framer::new(expect, self.class.deprecate_eof);
-        let mut answer = ServerAnswer::default();
+        let mut response = ServerResponse::default();
         poll_fn(|cx| self.poll_flush(cx)).await?;
         while !framer.is_done() {
             let step = framer.step(&mut self.carry);
             match step.map_err(|e| self.broken(e))? {
                 Step::Pass(n) => {
-                    answer.packets.extend(self.carry.drain(..n));
-                    if answer.packets.len() > OWN_ANSWER_BYTES_MAX {
-                        return Err(self.broken("an answer to the proxy itself is above 16 MiB"));
+                    response.packets.extend(self.carry.drain(..n));
+                    if response.packets.len() > RESPONSE_BYTES_MAX {
+                        return Err(self.broken("the response to an internal statement exceeds 16 MiB"));
                     }
                 }
                 Step::Control(control, n) => {
                     let packet: Vec<u8> = self.carry.drain(..n).collect();
-                    self.note_control(&mut answer, control, &packet[HEADER_LEN..])?;
+                    self.note_control(&mut response, control, &packet[HEADER_LEN..])?;
                 }
-                // What comes stays in the carry: the loop steps through it.
+                // Leave new data in `carry`, where the loop parses it.
                 Step::Need => poll_fn(|cx| self.poll_read_with(cx, |_| (0, ()))).await?,
             }
         }
         self.dirty = !self.carry.is_empty();
-        answer.status = framer.status;
-        answer.warnings = framer.warnings;
-        if answer.err.is_none() {
+        response.status = framer.status;
+        response.warnings = framer.warnings;
+        if response.err.is_none() {
             self.note_status(expect, framer.status);
-            let ok = answer.ok.as_ref();
+            let ok = response.ok.as_ref();
             let state = ok.map_or(&[][..], |ok| &ok.session_state);
             self.note_changes(framer.status, state);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn note_control(
         &mut self,
-        answer: &mut ServerAnswer,
+        response: &mut ServerResponse,
         control: Control,
         payload: &[u8],
     ) -> Result<(), ShardError> {
         match control {
             Control::Ok => {
                 let ok = OkPacket::decode(payload, true);
-                answer.ok = Some(ok.map_err(|e| self.broken(e))?);
+                response.ok = Some(ok.map_err(|e| self.broken(e))?);
             }
             Control::Err => {
                 let mut err = ErrPacket::decode(payload).map_err(|e| self.broken(e))?;
-                crate::account::hide(&mut err);
-                answer.err = Some(err);
+                crate::account::mask_account(&mut err);
+                response.err = Some(err);
             }
-            Control::PrepareOk => answer.head = payload.to_vec(),
-            Control::Infile => return Err(self.broken("it asks for a file")),
+            Control::PrepareOk => response.head = payload.to_vec(),
+            Control::Infile => return Err(self.broken("unexpected LOCAL INFILE request")),
             Control::ColumnsEnd | Control::RowsEnd => {}
         }
         Ok(())
     }
 
-    /// Runs a statement that may take as long as it likes; an ERR packet is an error.
-    pub async fn run(&mut self, text: &str) -> Result<ServerAnswer, ShardError> {
+    /// Runs a statement without a timeout. An ERR packet becomes `ShardError::Server`.
+    pub async fn run(&mut self, text: &str) -> Result<ServerResponse, ShardError> {
         self.put_query(text.as_bytes()).await?;
-        let answer = self.own_answer(Expect::Result).await?;
-        self.unless_refused(answer)
+        let response = self.read_response(Expect::Result).await?;
+        self.check_response(response)
     }
 
-    /// Runs a statement of the proxy's own ahead of what is planned, which waits for the next request.
-    pub(crate) async fn run_alone(&mut self, text: &str) -> Result<ServerAnswer, ShardError> {
+    /// Runs an internal statement without the planned prefixes, which stay queued for the next request.
+    pub(crate) async fn run_without_prefixes(&mut self, text: &str) -> Result<ServerResponse, ShardError> {
         let planned = std::mem::take(&mut self.planned);
-        let answer = self.run_own(text).await;
+        let response = self.run_internal(text).await;
         self.planned = planned;
-        answer
+        response
     }
 
-    /// The answer to a statement that was queued with [`ServerConn::query`]; an ERR packet is an error.
-    pub async fn answered(&mut self) -> Result<ServerAnswer, ShardError> {
-        let answer = self.own_answer(Expect::Result).await?;
-        self.unless_refused(answer)
+    /// Reads the response to a statement queued with [`ServerConn::query`]. An ERR packet becomes
+    /// `ShardError::Server`.
+    pub async fn read_result(&mut self) -> Result<ServerResponse, ShardError> {
+        let response = self.read_response(Expect::Result).await?;
+        self.check_response(response)
     }
 
-    /// Runs a statement of the proxy's own, which takes no time where the server is well.
-    pub(crate) async fn run_own(&mut self, text: &str) -> Result<ServerAnswer, ShardError> {
+    /// Runs an internal statement that a healthy server executes instantly, with the internal-statement
+    /// timeout.
+    pub(crate) async fn run_internal(&mut self, text: &str) -> Result<ServerResponse, ShardError> {
         let limit = self.timeouts.own();
         match self.run_within(text, limit).await {
-            // The session's max_join_size is not meant for what the proxy asks.
+            // The session's max_join_size must not apply to internal statements.
             Err(ShardError::Server { err, .. }) if err.code == TOO_BIG_SELECT => {
                 let text = format!("/*M! SET STATEMENT sql_big_selects = 1 FOR */ {text}");
                 let state_changed = self.state_changed;
-                let answer = Box::pin(self.run_within(&text, limit)).await;
+                let response = Box::pin(self.run_within(&text, limit)).await;
                 self.state_changed = state_changed;
-                answer
+                response
             }
-            answer => answer,
+            response => response,
         }
     }
 
-    /// The same with another limit.
+    /// Runs a statement with the given timeout.
     pub(crate) async fn run_within(
         &mut self,
         text: &str,
         limit: Limit,
-    ) -> Result<ServerAnswer, ShardError> {
+    ) -> Result<ServerResponse, ShardError> {
         self.put_query(text.as_bytes()).await?;
-        let answer = self.answer_within(Expect::Result, Some(limit)).await?;
-        self.unless_refused(answer)
+        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        self.check_response(response)
     }
 
-    /// An answer that must not be an ERR packet.
-    pub(crate) fn unless_refused(&self, answer: ServerAnswer) -> Result<ServerAnswer, ShardError> {
-        match answer.err {
+    /// Converts an ERR response into `ShardError::Server`.
+    pub(crate) fn check_response(&self, response: ServerResponse) -> Result<ServerResponse, ShardError> {
+        match response.err {
             Some(err) => Err(ShardError::Server {
                 shard: self.shard.to_string(),
                 err,
             }),
-            None => Ok(answer),
+            None => Ok(response),
         }
     }
 }
 
-impl ServerAnswer {
-    /// Column definitions and rows of the (first) result set, the rows as text.
+impl ServerResponse {
+    /// Returns the column definitions and decoded text rows of the first result set.
     pub fn rows(&self) -> Result<(Vec<ResultColumn>, Vec<TextRow>), wire::Malformed> {
         let (columns, rows) = self.raw_rows()?;
         let rows = rows.into_iter().map(|r| decode_text_row(r, columns.len()));
@@ -183,7 +185,7 @@ impl ServerAnswer {
         Ok((columns, rows))
     }
 
-    /// The same with rows as they came, text or binary.
+    /// Returns the column definitions and undecoded row payloads, text or binary.
     pub fn raw_rows(&self) -> Result<(Vec<ResultColumn>, Vec<&[u8]>), wire::Malformed> {
         let mut rest = &self.packets[..];
         if rest.is_empty() {
@@ -205,7 +207,7 @@ impl ServerAnswer {
         Ok((columns, rows))
     }
 
-    /// Rows as text; NULL as an empty string.
+    /// Returns the rows as strings, with NULL as the empty string.
     pub fn text_rows(&self) -> Result<Vec<Vec<String>>, wire::Malformed> {
         let (_, rows) = self.rows()?;
         let text = |v: Option<Vec<u8>>| {
@@ -218,7 +220,7 @@ impl ServerAnswer {
             .collect())
     }
 
-    /// The first cell of the first row as a number.
+    /// Returns the first value of the first row as a number.
     pub fn number(&self) -> Option<u64> {
         let rows = self.text_rows().ok()?;
         rows.first()?.first()?.parse().ok()

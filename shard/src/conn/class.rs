@@ -1,23 +1,23 @@
-//! What clients of a connection must have in common, because it is agreed on at login.
+//! Connection properties fixed at login, which all clients sharing a connection must agree on.
 
 use crate::account::AccountId;
 use wire::caps::*;
 
-/// The class of a connection.
+/// The capability flags and account of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct ConnClass {
     /// CLIENT_DEPRECATE_EOF.
     pub deprecate_eof: bool,
     /// CLIENT_FOUND_ROWS.
     pub found_rows: bool,
-    /// MARIADB_CLIENT_EXTENDED_METADATA: definitions of columns are longer.
+    /// MARIADB_CLIENT_EXTENDED_METADATA, which extends column definitions.
     pub extended_metadata: bool,
-    /// Whose rights its statements have.
+    /// The account whose privileges the statements run with.
     pub account: AccountId,
 }
 
 impl ConnClass {
-    /// The class of a client with these capabilities, whose statements have the rights of an account.
+    /// Returns the class for a client with these capability flags, running as `account`.
     pub fn of(capabilities: u64, account: AccountId) -> Self {
         Self {
             deprecate_eof: capabilities & CLIENT_DEPRECATE_EOF != 0,
@@ -27,8 +27,8 @@ impl ConnClass {
         }
     }
 
-    /// Flags to ask a server for. Several statements in a packet are for what goes ahead of a client's
-    /// statement; a text with a semicolon in it is never sent while they are on.
+    /// Returns the capability flags to request from a server. Multi-statement support is only for prefixes; a
+    /// statement that contains a semicolon is never sent while it is on.
     pub fn capabilities(self, tls: bool) -> u64 {
         let mut caps = CLIENT_MYSQL
             | CLIENT_LONG_FLAG

@@ -1,53 +1,53 @@
-//! What must happen on a connection before a request, as statements that are not sent yet.
+//! The queue of prefixes: unsent statements that must run on a connection before the next request.
 
 use super::ServerConn;
 use crate::settings::Settings;
 use smallvec::SmallVec;
 use std::rc::Rc;
 
-/// Between two statements of one packet.
+/// Separates the statements of one packet.
 const SEPARATOR: &[u8] = b"; ";
 
-/// What is known of the connection once a prefix has succeeded.
+/// The change to the connection's tracked state when a prefix succeeds.
 #[derive(Debug, Clone)]
 pub(crate) enum Effect {
-    /// Its settings are these.
+    /// The session settings become these.
     Settings(Rc<Settings>),
-    /// Its database is this.
+    /// The current database becomes this one.
     Database(Rc<str>),
     /// The server has forgotten the privileges on the current database, until the next USE.
     PrivilegesLost,
-    /// Its clock is set, or runs again.
+    /// The timestamp is fixed (true) or runs normally again (false).
     Clock(bool),
-    /// Its transaction is this branch.
+    /// The transaction is the XA branch with this xid.
     Branch(Rc<str>),
-    /// Its changes are kept under this number.
-    Kept(Rc<str>),
-    /// Its changes are noted as such by an amount, or not any more.
-    Amounts(bool),
-    /// Nothing that a request does depends on it.
+    /// Changes are undo-logged under this transaction id.
+    UndoLogged(Rc<str>),
+    /// Turns undo logging of changes as relative updates on or off.
+    RelativeUpdates(bool),
+    /// No effect that the request depends on.
     Harmless,
-    /// Nothing more than that it is done.
+    /// No tracked state changes, but the request requires the prefix to succeed.
     Done,
 }
 
-/// What a prefix is for, in the order in which they are sent.
+/// The purpose of a prefix. Sections are sent in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Section {
     /// Settings and database.
     Session,
-    /// The beginning of a transaction.
+    /// The start of a transaction.
     Transaction,
-    /// The next request alone.
+    /// State for the next request only.
     Request,
 }
 
-/// Statements of one section.
+/// The prefixes of one section.
 #[derive(Debug, Default)]
 struct Prefixes {
-    /// The statements, with a separator behind each.
+    /// The statements, each followed by a separator.
     text: Vec<u8>,
-    /// Where each statement ends in it.
+    /// End offset of each statement in `text`.
     ends: SmallVec<[usize; 4]>,
     effects: SmallVec<[Effect; 4]>,
     has_semicolon: bool,
@@ -83,13 +83,13 @@ impl Prefixes {
     }
 }
 
-/// What goes ahead of the next request.
+/// The prefixes queued for the next request.
 #[derive(Debug, Default)]
-pub(crate) struct Planned {
+pub(crate) struct PrefixQueue {
     sections: [Prefixes; 3],
 }
 
-impl Planned {
+impl PrefixQueue {
     pub(super) fn count(&self) -> usize {
         self.sections.iter().map(|p| p.effects.len()).sum()
     }
@@ -98,30 +98,30 @@ impl Planned {
         self.sections.iter().all(|p| p.effects.is_empty())
     }
 
-    /// True if the request does the same without.
+    /// Returns true if the request behaves the same without the prefixes.
     pub(super) fn is_harmless(&self) -> bool {
         let mut all = self.sections.iter().flat_map(|p| &p.effects);
         all.all(|e| matches!(e, Effect::Harmless))
     }
 
-    /// True if a statement has a semicolon in it, so that a server might see two where one is meant.
+    /// Returns true if a prefix contains a semicolon, so that a server might parse it as two statements.
     pub(super) fn has_semicolon(&self) -> bool {
         self.sections.iter().any(|p| p.has_semicolon)
     }
 
-    /// The text of all statements, with a separator behind each.
+    /// Returns the text of each section, with a separator after every statement.
     pub(super) fn texts(&self) -> [&[u8]; 3] {
         self.sections.each_ref().map(|p| &p.text[..])
     }
 
-    /// The text of all statements, ending with the last one.
+    /// Returns the text of all statements, without a trailing separator.
     pub(super) fn text_alone(&self) -> Vec<u8> {
         let mut text = self.texts().concat();
         text.truncate(text.len().saturating_sub(SEPARATOR.len()));
         text
     }
 
-    /// Each statement with its effect.
+    /// Iterates over the statements and their effects.
     pub(super) fn statements(&self) -> impl Iterator<Item = (&[u8], Effect)> {
         let each = |p: &'_ Prefixes| p.effects.clone();
         let effects = self.sections.iter().flat_map(each);
@@ -138,32 +138,32 @@ impl Planned {
 }
 
 impl ServerConn {
-    /// Plans a statement ahead of the next request, behind those of its section.
+    /// Appends a prefix to a section.
     pub(crate) fn plan(&mut self, section: Section, statement: &str, effect: Effect) {
         self.planned.sections[section as usize].push(statement, effect);
     }
 
-    /// What the planned statements of a section will do.
+    /// Returns the effects of the queued prefixes of a section.
     pub(crate) fn planned_effects(&self, section: Section) -> &[Effect] {
         &self.planned.sections[section as usize].effects
     }
 
-    /// Forgets the last statement of a section if it is the one that has changes kept, and gives its number.
-    pub(crate) fn unplan_kept(&mut self, section: Section) -> Option<Rc<str>> {
+    /// Removes the last prefix of a section if it enables undo logging, and returns its transaction id.
+    pub(crate) fn unplan_undo_logging(&mut self, section: Section) -> Option<Rc<str>> {
         let prefixes = &mut self.planned.sections[section as usize];
-        let Some(Effect::Kept(gid)) = prefixes.effects.last().cloned() else {
+        let Some(Effect::UndoLogged(gid)) = prefixes.effects.last().cloned() else {
             return None;
         };
         prefixes.pop();
         Some(gid)
     }
 
-    /// Forgets what was planned in a section and not sent.
+    /// Discards the unsent prefixes of a section.
     pub(crate) fn unplan(&mut self, section: Section) {
         self.planned.sections[section as usize].clear();
     }
 
-    /// Forgets everything that was planned and not sent.
+    /// Discards all unsent prefixes.
     pub(crate) fn unplan_all(&mut self) {
         self.planned.sections.iter_mut().for_each(Prefixes::clear);
     }

@@ -1,19 +1,18 @@
-//! What goes ahead of a request travels with it instead of being waited for.
+//! Sends prefixes (SET, USE, BEGIN, SAVEPOINT) together with a request, which saves a round trip.
 //!
-//! A prefix whose failure would change what the request does never lets it run: it stands in one COM_QUERY
-//! with the request's text, in which a server stops at the first error; where they cannot share a packet,
-//! the prefix is confirmed first.
+//! A request never runs after the failure of a prefix that it depends on. Either both share one COM_QUERY,
+//! where the server stops at the first error, or the prefix is confirmed before the request is sent.
 //!
-//! Several statements in one packet must not open a door: texts share a packet only if none has a
-//! semicolon, so that no server can read more statements in it than were put there, whatever its sql_mode.
-//! A text that has one is sent while the server reads one statement a packet.
+//! Multi-statement packets must not allow SQL injection. Statements share a packet only if none contains a
+//! semicolon, so that no sql_mode can make the server parse extra statements. A statement that contains one
+//! is sent with the multi-statement option off.
 
 use super::ServerConn;
 use super::planned::Effect;
-use super::waiting::for_answer;
+use super::waiting::wait_while_live;
 use crate::error::ShardError;
 use crate::settings::Settings;
-use crate::verbs::transaction::Begun;
+use crate::verbs::transaction::TransactionKind;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -23,71 +22,71 @@ use wire::command::{query, set_option};
 use wire::packet::{HEADER_LEN, Header};
 use wire::reply::{ErrPacket, OkPacket, decode_eof};
 
-/// Longer texts do not share a packet: a server's max_allowed_packet may leave no room for more.
+/// Longer statements are sent alone, because max_allowed_packet may leave no room for prefixes.
 const SHARED_BYTES_MAX: usize = 1 << 20;
 
-/// An answer that comes ahead of the request's: one packet.
+/// A pending one-packet response that precedes the request's response.
 #[derive(Debug)]
 struct Expected {
     effect: Effect,
-    /// More of the same COM_QUERY follows.
+    /// True if more results of the same COM_QUERY follow.
     more: bool,
 }
 
-/// What was sent ahead of a request and is not answered yet, in order.
+/// The pending prefix responses, in order.
 #[derive(Debug, Default)]
-pub(super) struct Due(VecDeque<Expected>);
+pub(super) struct PendingPrefixes(VecDeque<Expected>);
 
-impl Due {
+impl PendingPrefixes {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// True if a server may read more than one statement in the text: it has a semicolon with more behind it
+/// Returns true if a server might parse `text` as several statements: it has a semicolon followed by more
 /// than white space.
-fn may_be_several(text: &[u8]) -> bool {
+fn may_be_multi_statement(text: &[u8]) -> bool {
     let at = text.iter().position(|b| *b == b';');
     at.is_some_and(|at| !text[at + 1..].iter().all(u8::is_ascii_whitespace))
 }
 
 impl ServerConn {
-    /// Queues a COM_QUERY behind what is planned.
+    /// Queues a COM_QUERY after the planned prefixes.
     pub(crate) async fn put_query(&mut self, text: &[u8]) -> Result<(), ShardError> {
-        let several = may_be_several(text);
+        let is_multi = may_be_multi_statement(text);
         if !self.planned.is_empty() {
-            if !several && text.len() <= SHARED_BYTES_MAX && !self.planned.has_semicolon() {
+            if !is_multi && text.len() <= SHARED_BYTES_MAX && !self.planned.has_semicolon() {
                 self.put_shared(text);
                 return Ok(());
             }
             self.confirm().await?;
         }
-        if several {
-            self.allow_several(false);
+        if is_multi {
+            self.set_multi_statements(false);
         }
         let start = self.out.len();
         query::put(&mut self.out, &[text]);
-        self.begins_answer(start);
+        self.note_request(start);
         Ok(())
     }
 
-    /// One packet for what is planned and the request.
+    /// Queues the planned prefixes and the request as one packet.
     fn put_shared(&mut self, text: &[u8]) {
-        self.allow_several(true);
+        self.set_multi_statements(true);
         let [session, transaction, request] = self.planned.texts();
         let start = self.out.len();
         query::put(&mut self.out, &[session, transaction, request, text]);
-        self.begins_answer(start);
+        self.note_request(start);
         let effects = self.planned.take_effects();
-        // Numbers begin again after 255.
-        self.answer_seq = (effects.len() as u8).wrapping_add(1);
+        // Sequence ids wrap around after 255.
+        self.response_seq = (effects.len() as u8).wrapping_add(1);
         let expected = effects.into_iter();
         let expected = expected.map(|effect| Expected { effect, more: true });
         self.due.0.extend(expected);
     }
 
-    /// Whether the server reads several statements in the next COM_QUERY.
-    fn allow_several(&mut self, on: bool) {
+    /// Sets the multi-statement option for the next COM_QUERY.
+    fn set_multi_statements(&mut self, on: bool) {
         if self.multi_statements == on {
             return;
         }
@@ -100,7 +99,7 @@ impl ServerConn {
         });
     }
 
-    /// Queues what is planned in packets of its own, for a request that is no text.
+    /// Queues the planned prefixes in separate packets, for a request that is not a COM_QUERY.
     pub(super) fn put_planned(&mut self) {
         let count = self.planned.count();
         if count == 0 {
@@ -108,7 +107,7 @@ impl ServerConn {
         }
         let one_by_one = self.planned.has_semicolon();
         if one_by_one || count > 1 {
-            self.allow_several(!one_by_one);
+            self.set_multi_statements(!one_by_one);
         }
         match one_by_one {
             true => {
@@ -124,20 +123,22 @@ impl ServerConn {
         }
     }
 
-    /// Sends what is planned, so that several servers work on it at once; [`Self::confirm`] waits.
+    /// Sends the planned prefixes without waiting, so that several servers run them in parallel.
+    /// [`Self::confirm`] waits for the responses.
     pub async fn send_planned(&mut self) -> Result<(), ShardError> {
         self.put_planned();
         self.flush().await
     }
 
-    /// Sends what is planned and waits for its answers: a request behind it must not run without it.
+    /// Sends the planned prefixes and waits for their responses, so that the next request cannot run if one
+    /// fails.
     pub async fn confirm(&mut self) -> Result<(), ShardError> {
         self.put_planned();
-        self.answers_of_prefixes().await
+        self.read_prefix_responses().await
     }
 
-    /// The same, unless the request does the same without it: then it is sent with the request.
-    pub(super) async fn confirm_what_matters(&mut self) -> Result<(), ShardError> {
+    /// Confirms the planned prefixes, unless all are harmless; those are sent together with the request.
+    pub(super) async fn confirm_required(&mut self) -> Result<(), ShardError> {
         match self.planned.is_harmless() {
             true => {
                 self.put_planned();
@@ -147,8 +148,8 @@ impl ServerConn {
         }
     }
 
-    /// Brings the connection to what the sessions of a pipeline want. Their texts are sent as they are, so
-    /// the server never reads more than one statement in a packet.
+    /// Applies a pipeline's settings and database. Pipelined statements are sent verbatim, so the
+    /// multi-statement option is turned off.
     pub(crate) async fn become_pipeline(
         &mut self,
         settings: &Rc<Settings>,
@@ -156,32 +157,31 @@ impl ServerConn {
     ) -> Result<(), ShardError> {
         self.plan_session(settings, database);
         self.put_planned();
-        self.allow_several(false);
-        self.answers_of_prefixes().await
+        self.set_multi_statements(false);
+        self.read_prefix_responses().await
     }
 
-    async fn answers_of_prefixes(&mut self) -> Result<(), ShardError> {
+    async fn read_prefix_responses(&mut self) -> Result<(), ShardError> {
         if self.due.is_empty() {
             return Ok(());
         }
         let (liveness, limit) = (self.liveness(), self.timeouts.own());
-        let answers = async {
+        let responses = async {
             poll_fn(|cx| self.poll_flush(cx)).await?;
             poll_fn(|cx| self.poll_due(cx)).await
         };
-        let answered = for_answer(liveness, Some(limit), answers).await;
-        answered.unwrap_or_else(|why| Err(self.given_up(why)))?;
+        let outcome = wait_while_live(liveness, Some(limit), responses).await;
+        outcome.unwrap_or_else(|why| Err(self.aborted(why)))?;
         self.dirty = !self.carry.is_empty();
         Ok(())
     }
 
-    /// Waits, at most as long as a KILL may take, until nothing that went ahead of the request can be hit by
-    /// one.
-    pub async fn prefixes_answered(&mut self) -> Result<(), ShardError> {
+    /// Waits for the pending prefix responses, so that a KILL cannot hit a prefix. Uses the KILL timeout.
+    pub async fn wait_for_prefixes(&mut self) -> Result<(), ShardError> {
         let (liveness, limit) = (self.liveness(), self.timeouts.kill());
-        let answered = for_answer(liveness, Some(limit), poll_fn(|cx| self.poll_due(cx))).await;
-        answered.unwrap_or_else(|why| Err(self.given_up(why)))?;
-        self.carry_is_news = !self.carry.is_empty();
+        let outcome = wait_while_live(liveness, Some(limit), poll_fn(|cx| self.poll_due(cx))).await;
+        outcome.unwrap_or_else(|why| Err(self.aborted(why)))?;
+        self.carry_is_unread = !self.carry.is_empty();
         Ok(())
     }
 
@@ -198,7 +198,7 @@ impl ServerConn {
         Poll::Ready(Ok(()))
     }
 
-    /// Takes answers of prefixes off the front of what was read.
+    /// Consumes prefix responses from the front of the read buffer.
     pub(super) fn take_due(&mut self) -> Result<(), ShardError> {
         let mut at = 0;
         while let Some(expected) = self.due.0.front() {
@@ -219,7 +219,7 @@ impl ServerConn {
                 Err(e) => return Err(self.broken(e)),
             };
             if (status & SERVER_MORE_RESULTS_EXISTS != 0) != more {
-                return Err(self.broken("another number of answers than statements"));
+                return Err(self.broken("the number of responses does not match the number of statements"));
             }
             at += end;
             if let Some(expected) = self.due.0.pop_front() {
@@ -237,31 +237,32 @@ impl ServerConn {
             Effect::Database(database) => (self.database, self.needs_use) = (Some(database), false),
             Effect::PrivilegesLost => self.needs_use = true,
             Effect::Clock(is_set) => self.clock_is_set = is_set,
-            Effect::Branch(xid) => self.begun = Begun::Xa(xid),
-            Effect::Kept(gid) => self.begun = Begun::Kept(gid),
-            Effect::Amounts(amounts) => self.amounts = amounts,
+            Effect::Branch(xid) => self.begun = TransactionKind::Xa(xid),
+            Effect::UndoLogged(gid) => self.begun = TransactionKind::UndoLogged(gid),
+            Effect::RelativeUpdates(relative_updates) => self.relative_updates = relative_updates,
             Effect::Harmless | Effect::Done => {}
         }
     }
 
-    /// What is known of the connection is no longer sure. Nothing else of the packet is answered.
+    /// Handles a failed prefix: the connection state is unknown, and the rest of its packet gets no
+    /// responses.
     fn prefix_failed(&mut self, mut err: ErrPacket) -> ShardError {
         self.dirty = true;
         while self.due.0.pop_front().is_some_and(|e| e.more) {}
-        crate::account::hide(&mut err);
+        crate::account::mask_account(&mut err);
         let shard = self.shard.to_string();
         ShardError::Server { shard, err }
     }
 }
 
-/// The status of an OK or EOF packet, or the error.
+/// Decodes the status flags of an OK or EOF packet, or an ERR packet.
 fn status_of(payload: &[u8]) -> Result<Result<u16, ErrPacket>, wire::Malformed> {
     match payload.first() {
         Some(0x00) => OkPacket::decode(payload, true).map(|ok| Ok(ok.status)),
         Some(0xfe) if payload.len() == 5 => decode_eof(payload).map(|(_, status)| Ok(status)),
         Some(0xfe) => OkPacket::decode(payload, true).map(|ok| Ok(ok.status)),
         Some(0xff) => ErrPacket::decode(payload).map(Err),
-        _ => Err(wire::Malformed("answer of a statement without rows")),
+        _ => Err(wire::Malformed("response to a statement without a result set")),
     }
 }
 

@@ -1,8 +1,8 @@
-//! Requests by their command. Each goes behind what is planned for the connection, and none before that can
-//! no longer fail it.
+//! Queues protocol commands. Each follows the planned prefixes, and cannot run if a prefix that it depends on
+//! fails.
 
 use super::ServerConn;
-use crate::calls::CallClock;
+use crate::calls::CallTimer;
 use crate::error::ShardError;
 use crate::prepared::{ONCE, StatementKey};
 use std::task::{Context, Poll};
@@ -22,19 +22,18 @@ const TOO_MANY_PREPARED: u16 = 1461;
 const EVICTION_PAUSES_MS: [u64; 9] = [0, 5, 20, 100, 250, 500, 750, 1_000, 1_500];
 
 impl ServerConn {
-    /// Queues a statement as text; nothing is sent before the flush, unless something must be confirmed
-    /// first.
+    /// Queues a COM_QUERY. Nothing is sent until the flush, unless prefixes must be confirmed first.
     pub async fn query(&mut self, text: &[u8]) -> Result<(), ShardError> {
         self.put_query(text).await
     }
 
-    /// Queues an execution of a statement that is prepared here, after `long` data of its parameters.
+    /// Queues COM_STMT_EXECUTE, preceded by the `long` data of its parameters.
     pub async fn execute(
         &mut self,
         execution: &Execution<'_>,
         long: &[(u16, Vec<u8>)],
     ) -> Result<(), ShardError> {
-        self.confirm_what_matters().await?;
+        self.confirm_required().await?;
         for (parameter, bytes) in long {
             let (id, parameter) = (execution.id, *parameter);
             LongDataPiece {
@@ -46,30 +45,30 @@ impl ServerConn {
         }
         let start = self.out.len();
         execution.put(&mut self.out);
-        self.begins_answer(start);
+        self.note_request(start);
         Ok(())
     }
 
-    /// Queues many executions of a statement that is prepared here, in one command.
+    /// Queues COM_STMT_BULK_EXECUTE for a statement prepared on this connection.
     pub async fn bulk_execute(
         &mut self,
         id: u32,
         types: &[u8],
         rows: &[u8],
     ) -> Result<(), ShardError> {
-        self.confirm_what_matters().await?;
+        self.confirm_required().await?;
         let start = self.out.len();
         bulk_execute::put(&mut self.out, id, types, rows);
-        self.begins_answer(start);
+        self.note_request(start);
         Ok(())
     }
 
-    /// Queues a read of the next rows of a cursor.
+    /// Queues COM_STMT_FETCH for the next rows of a cursor.
     pub async fn fetch(&mut self, fetch: Fetch) -> Result<(), ShardError> {
-        self.confirm_what_matters().await?;
+        self.confirm_required().await?;
         let start = self.out.len();
         fetch.put(&mut self.out);
-        self.begins_answer(start);
+        self.note_request(start);
         Ok(())
     }
 
@@ -78,7 +77,7 @@ impl ServerConn {
         self.confirm().await?;
         let start = self.out.len();
         field_list::put(&mut self.out, body);
-        self.begins_answer(start);
+        self.note_request(start);
         Ok(())
     }
 
@@ -86,23 +85,23 @@ impl ServerConn {
         self.put_planned();
         let start = self.out.len();
         ping::put(&mut self.out);
-        self.begins_answer(start);
+        self.note_request(start);
     }
 
-    /// A request is queued, whose first byte is at `start`: its answer is numbered on from its packets. A
-    /// text that was written anew can have more of them than the client's.
-    pub(crate) fn begins_answer(&mut self, start: usize) {
+    /// Records that a request was queued at offset `start`. The response's sequence ids continue from the
+    /// request's packets, and a rewritten statement can have more packets than the client's.
+    pub(crate) fn note_request(&mut self, start: usize) {
         let bytes = self.out.len().saturating_sub(start);
         let packets = 1 + bytes.saturating_sub(1) / (HEADER_LEN + MAX_PAYLOAD);
-        // Numbers begin again after 255.
-        self.answer_seq = packets as u8;
+        // Sequence ids wrap around after 255.
+        self.response_seq = packets as u8;
         self.dirty = true;
-        // That was said of the request before, which may have failed.
+        // The flag applied to the previous request, which may have failed without clearing it.
         self.leaves_session = false;
-        self.calls.iter_mut().for_each(CallClock::asks);
+        self.calls.iter_mut().for_each(CallTimer::on_request);
     }
 
-    /// The server's id of a statement; prepared now if it is not yet.
+    /// Returns the server's id for a statement, preparing it first if it is not cached.
     pub async fn statement(
         &mut self,
         key: StatementKey,
@@ -122,14 +121,14 @@ impl ServerConn {
         }
     }
 
-    /// Notes a prepared statement and closes the one that has to go.
+    /// Caches a prepared statement and closes the one that it evicts.
     pub fn remember(&mut self, key: StatementKey, id: u32) {
         if let Some(old) = self.prepared.put(key, id) {
             self.queue_close(old);
         }
     }
 
-    /// Closes all statements prepared here.
+    /// Closes all cached prepared statements.
     pub fn forget_prepared(&mut self) {
         for id in self.prepared.take_all() {
             self.queue_close(id);
@@ -145,7 +144,7 @@ impl ServerConn {
         matches!(self.poll_flush(cx), Poll::Ready(Ok(())))
     }
 
-    /// True if there has been an eviction since the last call.
+    /// Queues closes for all cached statements and returns true if there was an eviction since the last call.
     fn queue_evicted(&mut self) -> bool {
         let eviction = self.health.as_ref().map_or(0, |h| h.evictions());
         let is_new = self.prepared.note_eviction(eviction);
@@ -155,13 +154,14 @@ impl ServerConn {
         is_new
     }
 
-    /// COM_STMT_CLOSE has no answer; it goes out with the next command.
+    /// Queues COM_STMT_CLOSE, which has no response and is sent with the next command.
     pub fn queue_close(&mut self, id: u32) {
         stmt_close::put(&mut self.out, id);
     }
 
-    /// Prepares a statement, and reads all definitions. What is planned goes along: an execution comes
-    /// after the answer. If the server has too many prepared statements, cached ones are evicted first.
+    /// Prepares a statement and reads its parameter and column definitions. Planned prefixes are sent along,
+    /// which is safe because execution follows the response. If the server has too many prepared statements,
+    /// cached ones are evicted first.
     pub async fn prepare(
         &mut self,
         text: &[u8],
@@ -182,7 +182,7 @@ impl ServerConn {
                 health.evict_prepared();
             }
             self.forget_prepared();
-            // Boxed: every execution has this future in it.
+            // Boxed, because this future is embedded in that of every execution.
             Box::pin(tokio::time::sleep(Duration::from_millis(pause_ms))).await;
         }
     }
@@ -194,11 +194,11 @@ impl ServerConn {
         self.put_planned();
         let start = self.out.len();
         prepare::put(&mut self.out, text);
-        self.begins_answer(start);
-        let answer = self.own_answer(Expect::Prepare).await?;
-        match answer.err {
+        self.note_request(start);
+        let response = self.read_response(Expect::Prepare).await?;
+        match response.err {
             Some(err) => Ok(Err(err)),
-            None => answer.prepared().map(Ok).map_err(|e| self.broken(e)),
+            None => response.prepared().map(Ok).map_err(|e| self.broken(e)),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Waiting for a server, but not for ever: every wait ends when the instance counts as down, and those for
-//! what the proxy asks for itself after their limit.
+//! Bounded waits for a server. Every wait fails when the instance is marked down, and waits for internal
+//! statements also have a timeout.
 
 use super::ServerConn;
 use crate::error::ShardError;
@@ -13,51 +13,51 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-/// How often a wait looks at the health of its instance.
-const LOOK: Duration = Duration::from_millis(500);
+/// Interval at which a wait polls the health of its instance.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why a wait was given up.
-pub(super) enum GivenUp {
-    /// The instance counts as down; what its checks say.
+/// Why a wait was aborted.
+pub(super) enum WaitAborted {
+    /// The instance is marked down; holds the health check error.
     Down(String),
-    /// The limit is over.
-    Late(Limit),
+    /// The timeout expired.
+    TimedOut(Limit),
 }
 
-impl GivenUp {
+impl WaitAborted {
     pub(super) fn replaced() -> Self {
         Self::Down(REPLACED.to_string())
     }
 }
 
-/// What says that a server is not worth waiting for.
+/// The signals that abort a wait: instance health and primary term.
 pub(super) struct Liveness {
     health: Option<Arc<InstanceHealth>>,
     term: PrimaryTerm,
 }
 
-/// Waits for `work`.
-pub(super) async fn for_answer<T>(
+/// Awaits `work` until `limit` expires, the term ends or the instance is marked down.
+pub(super) async fn wait_while_live<T>(
     Liveness { health, term }: Liveness,
     limit: Option<Limit>,
     work: impl Future<Output = T>,
-) -> Result<T, GivenUp> {
+) -> Result<T, WaitAborted> {
     let mut work = pin!(work);
-    // Most of the time it is done within a look, and a limit needs no timer of its own.
+    // Most waits finish within one poll interval, so the timeout needs no separate timer.
     let began = Instant::now();
     loop {
-        let left = limit.map_or(LOOK, |l| l.time.saturating_sub(began.elapsed()).min(LOOK));
+        let left = limit.map_or(POLL_INTERVAL, |l| l.time.saturating_sub(began.elapsed()).min(POLL_INTERVAL));
         if let Ok(done) = tokio::time::timeout(left, work.as_mut()).await {
             return Ok(done);
         }
         if let Some(limit) = limit.filter(|l| began.elapsed() >= l.time) {
-            return Err(GivenUp::Late(limit));
+            return Err(WaitAborted::TimedOut(limit));
         }
         if term.has_ended() {
-            return Err(GivenUp::replaced());
+            return Err(WaitAborted::replaced());
         }
         if let Some(health) = health.as_ref().filter(|h| h.is_down()) {
-            return Err(GivenUp::Down(health.detail().error));
+            return Err(WaitAborted::Down(health.detail().error));
         }
     }
 }
@@ -70,25 +70,25 @@ impl ServerConn {
         }
     }
 
-    /// The connection is to an instance that is checked: waits for it end when it counts as down.
+    /// Attaches the instance's health, so that waits fail when it is marked down.
     pub fn watch(&mut self, health: Arc<InstanceHealth>) {
         self.health = Some(health);
     }
 
-    /// Why nothing is waited for here any more, if the instance counts as down.
+    /// Returns an error and marks the connection dirty if the instance is marked down.
     pub fn down(&mut self) -> Option<ShardError> {
         let health = self.health.as_ref().filter(|h| h.is_down())?;
         let why = health.detail().error;
-        Some(self.given_up(GivenUp::Down(why)))
+        Some(self.aborted(WaitAborted::Down(why)))
     }
 
-    /// The error of an answer that is not waited for any longer.
-    pub(super) fn given_up(&mut self, why: GivenUp) -> ShardError {
+    /// Marks the connection dirty and returns the error for an aborted wait.
+    pub(super) fn aborted(&mut self, why: WaitAborted) -> ShardError {
         self.dirty = true;
         let shard = self.shard.to_string();
         ShardError::from(match why {
-            GivenUp::Down(why) => AvailabilityError::WentDown { shard, why },
-            GivenUp::Late(limit) => AvailabilityError::AnswerOverdue {
+            WaitAborted::Down(why) => AvailabilityError::WentDown { shard, why },
+            WaitAborted::TimedOut(limit) => AvailabilityError::ResponseTimeout {
                 shard,
                 waited_ms: limit.time.as_millis() as u64,
                 setting: limit.setting,
@@ -96,22 +96,22 @@ impl ServerConn {
         })
     }
 
-    /// Sends what is queued, and gives up when the instance counts as down.
+    /// Sends the queued bytes; fails if the instance is marked down while waiting.
     pub async fn flush(&mut self) -> Result<(), ShardError> {
-        self.patiently(|cx, conn| conn.poll_flush(cx)).await
+        self.poll_while_live(|cx, conn| conn.poll_flush(cx)).await
     }
 
-    /// Waits for something on the connection, and gives up when the instance counts as down.
-    pub(crate) async fn patiently<T>(
+    /// Drives `poll` to completion; fails if the instance is marked down while waiting.
+    pub(crate) async fn poll_while_live<T>(
         &mut self,
         mut poll: impl FnMut(&mut Context<'_>, &mut ServerConn) -> Poll<Result<T, ShardError>>,
     ) -> Result<T, ShardError> {
-        // Nearly always there is nothing to wait for: no timer is made then.
+        // Fast path: the result is usually ready, and no timer is needed.
         if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(poll(cx, self))).await {
             return done;
         }
         let liveness = self.liveness();
-        let done = for_answer(liveness, None, poll_fn(|cx| poll(cx, self))).await;
-        done.unwrap_or_else(|why| Err(self.given_up(why)))
+        let done = wait_while_live(liveness, None, poll_fn(|cx| poll(cx, self))).await;
+        done.unwrap_or_else(|why| Err(self.aborted(why)))
     }
 }

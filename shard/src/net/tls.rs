@@ -1,11 +1,11 @@
-//! What TLS has agreed on, in the words of servers, which are those of OpenSSL.
+//! Negotiated TLS parameters, with the OpenSSL names that MySQL servers report.
 
 use super::NetStream;
 use tokio_rustls::rustls::ProtocolVersion;
 
-/// What a client's TLS is.
+/// The negotiated TLS parameters of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TlsFacts {
+pub struct TlsParameters {
     /// The cipher suite, for example ECDHE-RSA-AES256-GCM-SHA384.
     pub cipher: String,
     /// The protocol's version, for example TLSv1.3.
@@ -13,14 +13,14 @@ pub struct TlsFacts {
 }
 
 impl NetStream {
-    /// What TLS has agreed on; `None` without TLS.
-    pub fn tls(&self) -> Option<TlsFacts> {
+    /// Returns the negotiated TLS parameters, or `None` without TLS.
+    pub fn tls(&self) -> Option<TlsParameters> {
         let NetStream::Tls(s) = self else {
             return None;
         };
         let (_, state) = s.get_ref();
         let suite = state.negotiated_cipher_suite()?.suite();
-        Some(TlsFacts {
+        Some(TlsParameters {
             cipher: openssl_name(suite.as_str().unwrap_or_default()),
             version: match state.protocol_version()? {
                 ProtocolVersion::TLSv1_3 => "TLSv1.3",
@@ -30,7 +30,8 @@ impl NetStream {
     }
 }
 
-/// TLS13_AES_256_GCM_SHA384 is TLS_AES_256_GCM_SHA384 there; before TLS 1.3 the names are written otherwise.
+/// Converts a rustls cipher suite name to OpenSSL's: TLS13_AES_256_GCM_SHA384 becomes TLS_AES_256_GCM_SHA384.
+/// Suites before TLS 1.3 use another format.
 fn openssl_name(suite: &str) -> String {
     if let Some(rest) = suite.strip_prefix("TLS13_") {
         return format!("TLS_{rest}");
@@ -48,7 +49,7 @@ mod tests {
     use super::openssl_name;
 
     #[test]
-    fn suites_are_named_as_servers_do() {
+    fn cipher_suites_have_openssl_names() {
         for (suite, name) in [
             ("TLS13_AES_256_GCM_SHA384", "TLS_AES_256_GCM_SHA384"),
             (

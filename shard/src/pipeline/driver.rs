@@ -1,4 +1,4 @@
-//! The task behind a pipeline: gets its connection, sends what was queued, hands answers out.
+//! The task that drives a pipeline: acquires a connection, sends queued requests and delivers responses.
 
 use super::slot::{SLOT_BYTES_WAKE, SlotState};
 use super::{Inner, Pipeline, SlotEnd};
@@ -16,7 +16,7 @@ use wire::caps::SERVER_SESSION_STATE_CHANGED;
 use wire::framer::{Control, Step};
 use wire::packet::HEADER_LEN;
 
-/// Bytes that a reader may leave in its slot before the whole pipeline waits for it.
+/// Unread bytes in a slot at which the whole pipeline waits for its reader (backpressure).
 const SLOT_BYTES_MAX: usize = 1 << 20;
 
 /// Drives a pipeline until it is closed and empty, or its connection breaks.
@@ -29,7 +29,7 @@ pub(super) async fn run(
     let mut lease = match connection(&pool, &profile).await {
         Ok(lease) => lease,
         Err(error) => {
-            tracing::debug!(%error, "a pipeline has no connection");
+            tracing::debug!(%error, "pipeline could not get a connection");
             return pipe.refuse(&error);
         }
     };
@@ -58,23 +58,23 @@ async fn connection(pool: &Rc<ShardPool>, profile: &Profile) -> Result<Lease, Sh
     Ok(lease)
 }
 
-/// How a turn of the driver ended.
+/// Why the driver stopped.
 enum End {
-    /// Closed, and every answer is out.
+    /// The pipeline was closed, and all responses were delivered.
     Closed,
     Broken,
 }
 
 pub(super) struct Driver {
     pipe: Rc<Pipeline>,
-    /// The connection's slot; the connection goes back there if it can be used again.
+    /// The pool slot, to which the connection is returned if it is reusable.
     lease: Lease,
     conn: Box<ServerConn>,
     last_end: Instant,
     writing: Vec<u8>,
     at: usize,
     stall: Duration,
-    /// Runs while an answer is due; not set anew with each of them.
+    /// Stall timer; runs while a response is pending, and is not reset for each one.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -107,7 +107,7 @@ impl Driver {
             }
             {
                 let mut inner = self.pipe.inner.borrow_mut();
-                if inner.given_up {
+                if inner.aborted {
                     return Poll::Ready(End::Broken);
                 }
                 if inner.closed && inner.queue.is_empty() && self.writing.is_empty() {
@@ -140,7 +140,7 @@ impl Driver {
         }
     }
 
-    /// Sends what sessions queued since the last turn; `Ready(false)` if the connection broke.
+    /// Sends the requests queued since the last poll. Returns `Ready(false)` if the connection broke.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         loop {
             if self.at == self.writing.len() {
@@ -162,7 +162,7 @@ impl Driver {
         }
     }
 
-    /// True if the reader at the front has too many bytes lying there.
+    /// Returns true if the slot at the head of the queue holds too many unread bytes.
     fn is_blocked(&self, cx: &mut Context<'_>) -> bool {
         let inner = self.pipe.inner.borrow();
         let Some(front) = inner.queue.front() else {
@@ -175,12 +175,12 @@ impl Driver {
         true
     }
 
-    /// Looks after an answer that does not come: those who wait behind it may run elsewhere.
+    /// Detects a stalled response, and releases the requests behind it to run elsewhere.
     fn watch(&mut self, cx: &mut Context<'_>) {
         loop {
             let due = self.pipe.inner.borrow().due_since(self.last_end);
             let Some(since) = due else {
-                // A timer that is armed stays: it costs less than arming one for each statement.
+                // Leave an armed timer running, which is cheaper than arming one per statement.
                 return;
             };
             let timer = self.timer.get_or_insert_with(|| {
@@ -191,8 +191,8 @@ impl Driver {
             }
             self.timer = None;
             if since.elapsed() >= self.stall {
-                self.pipe.inner.borrow_mut().part_company();
-                self.lease.pipeline_is_lease();
+                self.pipe.inner.borrow_mut().detach_followers();
+                self.lease.convert_to_lease();
                 return;
             }
         }
@@ -200,7 +200,8 @@ impl Driver {
 }
 
 impl Inner {
-    /// What sessions spend on their own turns is no time of the server's: it counts from here.
+    /// Stamps unsent requests with the send time, so that time spent in other sessions is not charged to the
+    /// server.
     fn note_sent(&mut self, now: Instant) {
         let unsent = self.queue.iter_mut().rev();
         let unsent = unsent.take_while(|p| p.sent.is_none());
@@ -208,15 +209,15 @@ impl Inner {
         self.last_use = now;
     }
 
-    /// Since when the answer at the front has been the next one due.
+    /// Returns since when the oldest request's response has been the next one expected.
     fn due_since(&self, last_end: Instant) -> Option<Instant> {
         let sent = self.queue.front()?.sent;
         sent.filter(|_| !self.closed).map(|s| s.max(last_end))
     }
 
-    /// The statement at the front holds the others up. They are reads and none has got a byte: they are
-    /// told to run elsewhere, and what the server answers them is thrown away.
-    fn part_company(&mut self) {
+    /// Detaches the requests behind a stalled statement. They are reads that have received no bytes, so they
+    /// are told to retry elsewhere and their responses are discarded.
+    fn detach_followers(&mut self) {
         self.closed = true;
         self.queue.iter().skip(1).for_each(|p| p.slot.lose());
         for p in self.queue.iter_mut().skip(1) {
@@ -228,13 +229,13 @@ impl Inner {
     }
 }
 
-/// Splits `buf` among the waiting slots. Returns bytes taken, and false if the protocol broke.
+/// Distributes `buf` to the waiting slots. Returns the bytes consumed, and false on a protocol error.
 fn deliver(pipe: &Pipeline, last_end: &mut Instant, buf: &mut [u8]) -> (usize, bool) {
     let mut inner = pipe.inner.borrow_mut();
     let mut at = 0;
     let mut now = None;
     while at < buf.len() {
-        // Bytes that answer nothing, or what was not sent yet.
+        // Unsolicited bytes, or a response to a request that was not sent yet.
         let Some((sent, p)) = inner.queue.front_mut().and_then(|p| Some((p.sent?, p))) else {
             return (at, false);
         };
@@ -249,7 +250,7 @@ fn deliver(pipe: &Pipeline, last_end: &mut Instant, buf: &mut [u8]) -> (usize, b
             let head = wire::command::prepare::PrepareOk::decode(&buf[at + HEADER_LEN..at + n]);
             p.prepared = head.ok().map(|h| h.id);
         }
-        // With one owner left the session is gone.
+        // A single remaining owner means that the session is gone.
         let has_reader = Rc::strong_count(&p.slot) > 1;
         p.slot.receive(&buf[at..at + n], has_reader);
         at += n;
@@ -266,7 +267,7 @@ fn deliver(pipe: &Pipeline, last_end: &mut Instant, buf: &mut [u8]) -> (usize, b
             };
             p.slot.finish(SlotState::Done(end));
             if p.framer.status & SERVER_SESSION_STATE_CHANGED != 0 {
-                // Who waits behind it would run in another session than his: they run elsewhere.
+                // Later requests would run with changed session state, so they must retry elsewhere.
                 inner.queue.pop_front();
                 return (at, false);
             }

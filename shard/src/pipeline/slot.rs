@@ -1,45 +1,45 @@
-//! Where the answer to one session's request arrives.
+//! The per-session buffer that receives the response to a pipelined request.
 
 use crate::error::ShardError;
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Poll, Waker};
 
-/// Bytes after which a reader is woken before its answer is complete.
+/// Buffered bytes at which the reader is woken before the response is complete.
 pub(super) const SLOT_BYTES_WAKE: usize = 256 * 1024;
 
-/// How an answer ended.
+/// Summary of a completed response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlotEnd {
-    /// Warnings of the statement.
+    /// Warning count of the statement.
     pub warnings: u16,
-    /// Rows of its result.
+    /// Number of result rows.
     pub rows: u64,
-    /// It was an ERR packet.
+    /// True if the response ended with an ERR packet.
     pub failed: bool,
-    /// Microseconds from the answer before, or from sending, to the end of this one.
+    /// Microseconds from the previous response, or from sending if later, to the end of this one.
     pub service_us: u64,
-    /// Bytes of the answer.
+    /// Size of the response in bytes.
     pub bytes: usize,
 }
 
-/// What became of a request.
+/// The state of a slot's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SlotState {
     Idle,
     Waiting,
-    /// The answer is the next one due and has been for long: the pipeline takes no more requests.
+    /// The response has been the next one expected for too long; the pipeline accepts no more requests.
     Stalled,
     Done(SlotEnd),
-    /// The connection broke; true if the reader had got bytes already.
+    /// The connection broke; true if the reader had already received bytes.
     Lost(bool),
     /// The request was not sent, and will not be.
     Refused,
 }
 
-/// Where one session's answer goes; kept by the session from statement to statement.
+/// Receives one session's pipelined responses. The session reuses it across statements.
 #[derive(Debug)]
 pub struct ReplySlot {
-    /// Bytes that arrived and were not taken yet.
+    /// Bytes received and not yet consumed.
     pub bytes: RefCell<Vec<u8>>,
     state: Cell<SlotState>,
     received: Cell<usize>,
@@ -48,18 +48,18 @@ pub struct ReplySlot {
     blocked: RefCell<Option<Waker>>,
 }
 
-/// News of a slot.
+/// An event reported to the reader of a slot.
 #[derive(Debug, Clone)]
-pub enum SlotNews {
-    /// The bytes hold all the rest of the answer.
+pub enum SlotEvent {
+    /// The buffer holds the rest of the response.
     Done(SlotEnd),
-    /// There are bytes to pass on, and more will come.
+    /// The buffer holds part of the response, and more will follow.
     Part,
-    /// The statement holds up the pipeline; its answer is still to come. Said once.
+    /// The statement is blocking the pipeline; its response is still pending. Reported once.
     Stalled,
-    /// The connection broke, or another statement held it up; true if part of the answer had come.
+    /// The connection broke, or another statement blocked it; true if part of the response had arrived.
     Lost(bool),
-    /// The pipeline has no connection.
+    /// The pipeline could not get a connection.
     Refused(ShardError),
 }
 
@@ -77,24 +77,24 @@ impl Default for ReplySlot {
 }
 
 impl ReplySlot {
-    /// Waits for the end of the answer, or for many bytes of it.
-    pub fn poll_news(&self, cx: &mut Context<'_>) -> Poll<SlotNews> {
+    /// Waits until the response ends or enough of it is buffered.
+    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<SlotEvent> {
         match self.state.get() {
-            SlotState::Done(end) => Poll::Ready(SlotNews::Done(end)),
-            SlotState::Lost(partial) => Poll::Ready(SlotNews::Lost(partial)),
+            SlotState::Done(end) => Poll::Ready(SlotEvent::Done(end)),
+            SlotState::Lost(partial) => Poll::Ready(SlotEvent::Lost(partial)),
             SlotState::Refused => Poll::Ready(match self.refusal.borrow_mut().take() {
-                Some(error) => SlotNews::Refused(error),
-                None => SlotNews::Lost(false),
+                Some(error) => SlotEvent::Refused(error),
+                None => SlotEvent::Lost(false),
             }),
-            SlotState::Idle => Poll::Ready(SlotNews::Lost(false)),
+            SlotState::Idle => Poll::Ready(SlotEvent::Lost(false)),
             SlotState::Waiting | SlotState::Stalled
                 if self.bytes.borrow().len() >= SLOT_BYTES_WAKE =>
             {
-                Poll::Ready(SlotNews::Part)
+                Poll::Ready(SlotEvent::Part)
             }
             SlotState::Stalled => {
                 self.state.set(SlotState::Waiting);
-                Poll::Ready(SlotNews::Stalled)
+                Poll::Ready(SlotEvent::Stalled)
             }
             SlotState::Waiting => {
                 let mut waker = self.waker.borrow_mut();
@@ -107,21 +107,21 @@ impl ReplySlot {
         }
     }
 
-    /// The reader made room: the pipeline may go on if it waited for that.
+    /// Signals that the reader has consumed the buffer, which resumes a blocked pipeline.
     pub fn drained(&self) {
         if let Some(w) = self.blocked.borrow_mut().take() {
             w.wake();
         }
     }
 
-    /// An answer is due.
+    /// Resets the slot for a new request.
     pub(super) fn begin(&self) {
         self.state.set(SlotState::Waiting);
         self.received.set(0);
         self.bytes.borrow_mut().clear();
     }
 
-    /// Takes bytes of the answer; they are only counted if no reader is there any more.
+    /// Appends response bytes, or only counts them if the reader is gone.
     pub(super) fn receive(&self, bytes: &[u8], has_reader: bool) {
         if has_reader {
             self.bytes.borrow_mut().extend_from_slice(bytes);
@@ -129,12 +129,12 @@ impl ReplySlot {
         self.received.set(self.received.get() + bytes.len());
     }
 
-    /// Bytes of the answer so far.
+    /// Returns the number of response bytes received so far.
     pub(super) fn received(&self) -> usize {
         self.received.get()
     }
 
-    /// Calls `waker` when the reader has taken its bytes.
+    /// Registers `waker` to be woken when the reader has consumed the buffer.
     pub(super) fn block(&self, waker: &Waker) {
         *self.blocked.borrow_mut() = Some(waker.clone());
     }
@@ -143,7 +143,7 @@ impl ReplySlot {
         self.finish(SlotState::Stalled);
     }
 
-    /// The answer will not come.
+    /// Reports that the response will never arrive.
     pub(super) fn lose(&self) {
         self.finish(SlotState::Lost(self.received.get() > 0));
     }

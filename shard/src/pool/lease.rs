@@ -1,4 +1,4 @@
-//! The right to a connection, until it is dropped.
+//! Exclusive use of a pooled connection until the lease is dropped.
 
 use super::{Purpose, ShardPool};
 use crate::account::AccountId;
@@ -10,14 +10,14 @@ use crate::profile::Profile;
 use errors::AvailabilityError;
 use std::rc::Rc;
 
-/// A connection that belongs to one session, or one pipeline, until this is dropped. A connection with an
-/// answer still due, or in a state of its own, is closed instead of given back.
+/// A connection owned by one session or pipeline until dropped. A connection with a pending response or
+/// session-specific state is closed instead of returned to the pool.
 pub struct Lease {
     pool: Rc<ShardPool>,
     purpose: Purpose,
-    /// Boxed, since it is large and goes from hand to hand.
+    /// Boxed, because it is large and moved often.
     conn: Option<Box<ServerConn>>,
-    /// It was given up while nothing ran on it.
+    /// True if the connection was discarded with no request running.
     was_idle: bool,
 }
 
@@ -35,7 +35,7 @@ impl Lease {
         }
     }
 
-    /// The connection. Only a lease whose making failed has none.
+    /// Returns the connection. Only a lease whose setup failed has none.
     pub fn conn(&mut self) -> Result<&mut ServerConn, ShardError> {
         let shard = &self.pool.login.shard;
         let lost = || {
@@ -45,12 +45,12 @@ impl Lease {
         self.conn.as_deref_mut().ok_or_else(lost)
     }
 
-    /// The pool it came from.
+    /// Returns the pool that the lease came from.
     pub fn pool(&self) -> &Rc<ShardPool> {
         &self.pool
     }
 
-    /// How to log in as the connection did, to end what it does.
+    /// Returns a login with the connection's account, for killing its statement.
     pub fn login(&self) -> Login {
         let id = self
             .conn
@@ -59,7 +59,7 @@ impl Lease {
         self.pool.login.with_account(id)
     }
 
-    /// True if there is a connection that can be brought to `profile` and was not closed while it was idle.
+    /// Returns true if the lease has a connection that is not stale and can be switched to `profile`.
     pub(super) fn has_live(&self, profile: &Profile) -> bool {
         let usable = |c: &ServerConn| profile.can_have(c) && !c.is_stale();
         self.conn.as_deref().is_some_and(usable)
@@ -69,27 +69,27 @@ impl Lease {
         self.conn = Some(conn);
     }
 
-    /// Takes the connection out, to drive it elsewhere; the slot stays taken.
+    /// Takes the connection out to drive it elsewhere; the pool slot stays occupied.
     pub(crate) fn take_conn(&mut self) -> Option<Box<ServerConn>> {
         self.conn.take()
     }
 
-    /// What was taken for a pipeline belongs to one session from now on.
-    pub(crate) fn pipeline_is_lease(&mut self) {
+    /// Converts a pipeline's lease into an exclusive lease of one session.
+    pub(crate) fn convert_to_lease(&mut self) {
         if self.purpose == Purpose::Pipeline {
             self.purpose = Purpose::Exclusive;
-            self.pool.pipeline_is_lease();
+            self.pool.convert_to_lease();
         }
     }
 
-    /// Notes in `calls` how long the shard takes for what is asked here, which has this number there.
+    /// Records the connection's wait times in `calls`, under shard number `shard`.
     pub fn note_calls(&mut self, calls: &Rc<ShardCalls>, shard: u32) {
         if let Some(conn) = &mut self.conn {
-            conn.timed(calls, shard);
+            conn.start_timing(calls, shard);
         }
     }
 
-    /// The connection is to be closed, not given back.
+    /// Marks the connection to be closed instead of returned to the pool.
     pub fn discard(&mut self) {
         if let Some(conn) = &mut self.conn {
             self.was_idle |= !conn.dirty;
@@ -97,33 +97,34 @@ impl Lease {
         }
     }
 
-    /// True if a server may still work for it: an answer is due, and the server has not closed it.
-    pub fn awaits_answer(&self) -> bool {
+    /// Returns true if the server may still be executing a request: a response is pending and the connection
+    /// is open.
+    pub fn awaits_response(&self) -> bool {
         let mut conn = self.conn.iter();
         !self.was_idle && conn.any(|c| c.dirty && !c.is_closed())
     }
 
-    /// True if the server last said that a transaction is open.
+    /// Returns true if the server last reported an open transaction.
     pub fn in_transaction(&self) -> bool {
         self.conn.as_ref().is_some_and(|c| c.in_transaction)
     }
 
-    /// True if the connection has a branch that was begun so that it can be prepared.
+    /// Returns true if the connection runs a transaction branch that can be prepared.
     pub fn is_branch(&self) -> bool {
         self.conn.as_ref().is_some_and(|c| c.is_branch())
     }
 
-    /// True if the shard keeps images of what changes on the connection.
-    pub fn is_kept(&self) -> bool {
-        self.conn.as_ref().is_some_and(|c| c.is_kept())
+    /// Returns true if the connection's changes are undo-logged.
+    pub fn is_undo_logged(&self) -> bool {
+        self.conn.as_ref().is_some_and(|c| c.is_undo_logged())
     }
 
-    /// True if the connection has changed in a way that nobody has accounted for.
+    /// Returns true if the connection's session state changed in an untracked way.
     pub fn state_is_unknown(&self) -> bool {
         self.conn.as_ref().is_some_and(|c| c.state_is_unknown())
     }
 
-    /// True if the connection cannot be used any more.
+    /// Returns true if the connection can no longer be used.
     pub fn is_dirty(&self) -> bool {
         self.conn.as_ref().is_none_or(|c| c.dirty)
     }
@@ -131,11 +132,11 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        // A transaction is nobody else's: the server rolls it back when the connection goes.
+        // An open transaction is never handed on; the server rolls it back when the connection closes.
         let mut conn = self.conn.take();
-        conn.iter_mut().for_each(|c| c.untimed());
-        let mut conn = conn.filter(|c| c.is_anybodys());
-        // What was planned for a request that never came is not for the next session's.
+        conn.iter_mut().for_each(|c| c.stop_timing());
+        let mut conn = conn.filter(|c| c.is_reusable());
+        // Unsent prefixes must not leak into the next session's request.
         if let Some(conn) = &mut conn {
             conn.unplan_all();
         }

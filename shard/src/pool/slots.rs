@@ -1,14 +1,14 @@
-//! Who has a pool's slots, who waits for one, and who is next.
+//! Slot accounting and wait queues of a pool.
 //!
-//! `leased + pipelines + idle <= max`; leases leave the slots that are kept for pipelines; an idle
-//! connection gives its slot to whoever needs one, unless that one sits out a turn (`turns.rs`).
+//! Invariants: `leased + pipelines + idle <= max`; leases never take the slots reserved for pipelines; an
+//! idle connection yields its slot to any waiter, unless that waiter is deferred (`fairness.rs`).
 
 #![allow(
     clippy::vec_box,
-    reason = "a connection is large, and stays in its place"
+    reason = "connections are large and should not be moved"
 )]
 
-use super::turns::{Turns, is_unused};
+use super::turns::{Fairness, is_unused};
 use super::{Lease, PoolCounts, PoolLimits, Purpose};
 use crate::conn::ServerConn;
 use crate::profile::Profile;
@@ -17,22 +17,22 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// A connection that was given back within this time is taken to be wanted again.
+/// A connection returned within this time is expected to be needed again.
 const IN_USE: Duration = Duration::from_millis(100);
-/// Waiters that are looked at for one connection; those behind them have not begun to sit out.
+/// Maximum waiters considered for one connection; those further back have not been deferred yet.
 const LOOK_AHEAD: usize = 256;
 
-/// Somebody who waits for a connection.
+/// A queued request for a connection.
 pub(super) struct Waiter {
     sender: oneshot::Sender<Lease>,
     profile: Profile,
-    /// Its account had just lost a connection when it came.
+    /// True if its account had just lost a connection when it was queued.
     is_busy: bool,
-    /// Since when it lets others go first.
-    sits_out: Option<Instant>,
+    /// When it was first deferred in favour of others.
+    deferred: Option<Instant>,
 }
 
-/// A waiter's turn: where the lease goes, what it is for, and the connection that it begins with.
+/// A granted request: the channel for the lease, its purpose, and its initial connection.
 type Served = (oneshot::Sender<Lease>, Purpose, Option<Box<ServerConn>>);
 
 pub(super) struct Slots {
@@ -45,7 +45,7 @@ pub(super) struct Slots {
     idle: Vec<Box<ServerConn>>,
     for_pipelines: VecDeque<Waiter>,
     for_leases: VecDeque<Waiter>,
-    turns: Turns,
+    fairness: Fairness,
 }
 
 impl Slots {
@@ -60,7 +60,7 @@ impl Slots {
             idle: Vec::new(),
             for_pipelines: VecDeque::new(),
             for_leases: VecDeque::new(),
-            turns: Turns::new(limits.wait),
+            fairness: Fairness::new(limits.wait),
         }
     }
 
@@ -105,7 +105,7 @@ impl Slots {
         }
     }
 
-    /// A slot without waiting, and the connection that it begins with: `Some(None)` is a slot alone.
+    /// Takes a slot without waiting and returns its idle connection. `Some(None)` is a slot without one.
     pub(super) fn take_at_once(
         &mut self,
         purpose: Purpose,
@@ -113,22 +113,23 @@ impl Slots {
     ) -> Option<Option<Box<ServerConn>>> {
         self.forget_gone();
         let front = self.queue(purpose).front();
-        if front.is_some_and(|w| w.sits_out.is_none()) || !self.has_room_for(purpose) {
+        if front.is_some_and(|w| w.deferred.is_none()) || !self.has_room_for(purpose) {
             return None;
         }
         let may_wait = purpose == Purpose::Exclusive && self.for_leases.len() < self.waiters_max;
-        let at = self.choose(profile, |turns, now| {
-            may_wait && turns.is_busy(profile.class, now) && !turns.end_turn(now, now)
+        let at = self.choose(profile, |fairness, now| {
+            may_wait && fairness.is_busy(profile.class, now) && !fairness.end_deferral(now, now)
         })?;
         Some(self.fill(purpose, at))
     }
 
-    /// The idle connection that a slot begins with, if any. In a full pool it may be another account's; where
-    /// all of those may be wanted again at once, `sits_out` is asked, and the answer may be `None`.
+    /// Chooses the idle connection for a slot, if any. In a full pool it may belong to another account. If
+    /// all of those are about to be reused, `deferred` decides whether to defer the request and return
+    /// `None`.
     fn choose(
         &mut self,
         profile: &Profile,
-        sits_out: impl FnOnce(&mut Turns, Instant) -> bool,
+        deferred: impl FnOnce(&mut Fairness, Instant) -> bool,
     ) -> Option<Option<usize>> {
         let exact = self.idle.iter().rposition(|c| profile.is_of(c));
         let own = exact.or_else(|| self.idle.iter().rposition(|c| profile.can_have(c)));
@@ -136,23 +137,23 @@ impl Slots {
             return Some(own);
         }
         let (now, since) = (Instant::now(), self.idle.iter().map(|c| c.idle_since));
-        let at = gives_way(since, now)?;
+        let at = eviction_victim(since, now)?;
         let (class, since) = (self.idle[at].class, self.idle[at].idle_since);
         if !is_unused(since, now) {
-            if sits_out(&mut self.turns, now) {
+            if deferred(&mut self.fairness, now) {
                 return None;
             }
-            self.turns.note_lost(class, since, now);
+            self.fairness.note_lost(class, since, now);
         }
         Some(Some(at))
     }
 
-    /// True if no connection can be opened before another is closed.
+    /// Returns true if a connection must be closed before another can be opened.
     pub(super) fn is_full(&self) -> bool {
         self.leased + self.pipelines + self.idle.len() >= self.max
     }
 
-    /// Takes a slot that there is room for, with an idle connection.
+    /// Occupies a free slot and takes the idle connection at index `at`.
     fn fill(&mut self, purpose: Purpose, at: Option<usize>) -> Option<Box<ServerConn>> {
         let conn = at.map(|at| self.idle.swap_remove(at));
         match purpose {
@@ -171,8 +172,8 @@ impl Slots {
         let waiter = Waiter {
             sender,
             profile: profile.clone(),
-            is_busy: self.turns.is_busy(profile.class, Instant::now()),
-            sits_out: None,
+            is_busy: self.fairness.is_busy(profile.class, Instant::now()),
+            deferred: None,
         };
         self.queue(purpose).push_back(waiter);
         receiver
@@ -182,7 +183,7 @@ impl Slots {
         match purpose {
             Purpose::Exclusive => {
                 self.leased = self.leased.saturating_sub(1);
-                self.turns.lease_ended();
+                self.fairness.lease_ended();
             }
             Purpose::Pipeline => self.pipelines = self.pipelines.saturating_sub(1),
         }
@@ -193,13 +194,13 @@ impl Slots {
         }
     }
 
-    /// A pipeline's connection is used by one session from now on.
-    pub(super) fn pipeline_is_lease(&mut self) {
+    /// Recounts a pipeline's connection as a lease.
+    pub(super) fn convert_to_lease(&mut self) {
         self.pipelines = self.pipelines.saturating_sub(1);
         self.leased += 1;
     }
 
-    /// Whose turn it is, if there is room: pipelines first.
+    /// Grants a free slot to the next eligible waiter, pipelines first.
     pub(super) fn next_served(&mut self) -> Option<Served> {
         self.forget_gone();
         for purpose in [Purpose::Pipeline, Purpose::Exclusive] {
@@ -222,26 +223,26 @@ impl Slots {
         if w.sender.is_closed() {
             return None;
         }
-        self.choose(&w.profile, |turns, now| {
-            let is_busy = w.is_busy || w.sits_out.is_some() || turns.is_busy(w.profile.class, now);
+        self.choose(&w.profile, |fairness, now| {
+            let is_busy = w.is_busy || w.deferred.is_some() || fairness.is_busy(w.profile.class, now);
             purpose == Purpose::Exclusive
                 && is_busy
-                && !turns.end_turn(*w.sits_out.get_or_insert(now), now)
+                && !fairness.end_deferral(*w.deferred.get_or_insert(now), now)
         })
     }
 
-    /// True while a lease may be waited for.
+    /// Returns true if the lease queue is not empty; it may include cancelled waiters.
     pub(super) fn has_waiters(&self) -> bool {
         !self.for_leases.is_empty()
     }
 
-    /// True if `max` leases are waited for already.
+    /// Returns true if at least `max` requests are waiting for a lease.
     pub(super) fn has_many_waiters(&mut self, max: usize) -> bool {
         self.for_leases.len() >= max && self.waiting() >= max
     }
 
-    /// Takes out who waits, and connections that nobody uses.
-    pub(super) fn give_up(&mut self) -> (Vec<Waiter>, Vec<Box<ServerConn>>) {
+    /// Removes and returns all waiters and idle connections.
+    pub(super) fn abort_waits(&mut self) -> (Vec<Waiter>, Vec<Box<ServerConn>>) {
         let waiters = self
             .for_pipelines
             .drain(..)
@@ -249,7 +250,7 @@ impl Slots {
         (waiters.collect(), std::mem::take(&mut self.idle))
     }
 
-    /// Leases that are waited for.
+    /// Returns the number of requests waiting for a lease.
     pub(super) fn waiting(&mut self) -> usize {
         self.for_leases.retain(|w| !w.sender.is_closed());
         self.for_leases.len()
@@ -269,10 +270,10 @@ impl Slots {
     }
 }
 
-/// Which of the connections that are idle since these times makes room: the one that was idle longest. Where
-/// more accounts than connections take turns, that one is needed next, and the one given back last is not.
-/// Those of busy accounts come last.
-pub(super) fn gives_way(
+/// Chooses the idle connection to evict: normally the one idle longest. If all were used recently, more
+/// accounts than connections are rotating and the oldest is needed next, so the newest is chosen. Connections
+/// of busy accounts are evicted last.
+pub(super) fn eviction_victim(
     idle_since: impl Iterator<Item = Instant> + Clone,
     now: Instant,
 ) -> Option<usize> {

@@ -1,4 +1,4 @@
-//! Who gets a slot, and when.
+//! Tests of slot allocation and waiter order.
 
 use super::*;
 use tokio::sync::oneshot;
@@ -34,7 +34,7 @@ fn waits(slots: &mut Slots, purpose: Purpose) -> oneshot::Receiver<Lease> {
 }
 
 #[test]
-fn leases_leave_the_slots_of_pipelines() {
+fn leases_do_not_take_reserved_slots() {
     let mut s = slots(4, 1, 2);
     let leases = (0..10)
         .filter(|_| takes(&mut s, Purpose::Exclusive))
@@ -42,7 +42,7 @@ fn leases_leave_the_slots_of_pipelines() {
     assert_eq!(leases, 3);
     assert!(takes(&mut s, Purpose::Pipeline));
     assert!(!takes(&mut s, Purpose::Pipeline), "the pool is full");
-    // The slot of a pipeline that ended is the next pipeline's, not a lease's.
+    // A closed pipeline's reserved slot goes to the next pipeline, not to a lease.
     let _lease = waits(&mut s, Purpose::Exclusive);
     s.give_back(Purpose::Pipeline, None);
     assert!(s.next_served().is_none());
@@ -82,13 +82,13 @@ fn pipelines_leave_room_for_leases() {
 }
 
 #[test]
-fn who_left_is_passed_over_and_nobody_overtakes() {
+fn waiters_are_fifo_and_cancelled_ones_are_skipped() {
     let mut s = slots(1, 0, 0);
     assert!(takes(&mut s, Purpose::Exclusive));
     drop(waits(&mut s, Purpose::Exclusive));
     let mut second = waits(&mut s, Purpose::Exclusive);
     s.give_back(Purpose::Exclusive, None);
-    assert!(!takes(&mut s, Purpose::Exclusive), "somebody waits");
+    assert!(!takes(&mut s, Purpose::Exclusive), "an earlier request is waiting");
     let (sender, ..) = s.next_served().unwrap();
     drop(sender);
     assert!(second.try_recv().is_err());
@@ -96,27 +96,27 @@ fn who_left_is_passed_over_and_nobody_overtakes() {
 }
 
 #[test]
-fn a_pipeline_that_one_session_keeps_makes_room_for_another() {
+fn pipeline_converted_to_lease_frees_its_slot() {
     let mut s = slots(4, 1, 1);
     assert!(takes(&mut s, Purpose::Pipeline));
     let _pipe = waits(&mut s, Purpose::Pipeline);
     assert!(s.next_served().is_none());
-    s.pipeline_is_lease();
+    s.convert_to_lease();
     assert!(s.next_served().is_some());
     let counts = s.counts();
     assert_eq!((counts.leased, counts.pipelines), (1, 1));
 }
 
 #[test]
-fn of_connections_in_use_the_one_given_back_last_makes_room() {
+fn newest_connection_is_evicted_when_all_are_in_use() {
     let hour = Duration::from_secs(3600);
-    // In the future, so that none has been idle for long however slowly this runs.
+    // Use future times, so that no connection looks long idle however slowly the test runs.
     let (now, later) = (Instant::now(), Instant::now() + hour);
     let in_use = [later, later + hour * 2, later + hour];
-    assert_eq!(slots::gives_way(in_use.into_iter(), now), Some(1));
+    assert_eq!(slots::eviction_victim(in_use.into_iter(), now), Some(1));
     let one_unused = [later, later + hour, now - Duration::from_secs(1)];
-    assert_eq!(slots::gives_way(one_unused.into_iter(), now), Some(2));
+    assert_eq!(slots::eviction_victim(one_unused.into_iter(), now), Some(2));
     let one_busy = [60, 0, 40].map(|ms| now - Duration::from_millis(ms));
-    assert_eq!(slots::gives_way(one_busy.into_iter(), now), Some(2));
-    assert_eq!(slots::gives_way([].into_iter(), now), None);
+    assert_eq!(slots::eviction_victim(one_busy.into_iter(), now), Some(2));
+    assert_eq!(slots::eviction_victim([].into_iter(), now), None);
 }

@@ -1,16 +1,16 @@
-//! Which settings a plain read can notice. Sessions that differ only in the others share a pipeline.
+//! The settings that affect a plain read. Sessions that differ only in other settings share a pipeline.
 
 use super::{Interner, Settings};
 use std::rc::Rc;
 
-/// Settings that change nothing of a plain read: a SELECT in autocommit mode from base tables, without a
-/// lock, a variable, or a call of something that may change rows. Whatever is not listed matters.
-const UNNOTICED: [&str; 16] = [
-    // A statement outside of a transaction is one of its own either way.
+/// Settings that do not affect a plain read: an autocommit SELECT from base tables without locks, variables
+/// or calls that may modify rows. All unlisted settings are assumed to affect it.
+const IRRELEVANT_TO_READS: [&str; 16] = [
+    // A statement outside a transaction is its own transaction either way.
     "autocommit",
     "tx_read_only",
     "transaction_read_only",
-    // Of changes of rows.
+    // These affect only writes.
     "auto_increment_increment",
     "auto_increment_offset",
     "foreign_key_checks",
@@ -19,9 +19,9 @@ const UNNOTICED: [&str; 16] = [
     "sql_warnings",
     "bulk_insert_buffer_size",
     "low_priority_updates",
-    // Row locks, which such a read never waits for (lock_wait_timeout it does, behind DDL).
+    // A plain read never waits for row locks. (lock_wait_timeout does apply, behind DDL.)
     "innodb_lock_wait_timeout",
-    // Of the connection with the client, which is the proxy's.
+    // These concern the client connection, which the proxy owns.
     "wait_timeout",
     "interactive_timeout",
     "net_read_timeout",
@@ -29,10 +29,10 @@ const UNNOTICED: [&str; 16] = [
 ];
 
 impl Settings {
-    /// What of these a plain read can notice; user variables are not among it.
-    fn noticed_by_plain_reads(&self) -> Settings {
-        let noticed = |k: &str| !k.starts_with('@') && !UNNOTICED.contains(&k);
-        let values = self.values.iter().filter(|(k, _)| noticed(k));
+    /// Returns the subset that affects plain reads, which excludes user variables.
+    fn relevant_to_plain_reads(&self) -> Settings {
+        let relevant = |k: &str| !k.starts_with('@') && !IRRELEVANT_TO_READS.contains(&k);
+        let values = self.values.iter().filter(|(k, _)| relevant(k));
         Settings {
             values: values.map(|(k, v)| (k.clone(), v.clone())).collect(),
             plain_reads: Default::default(),
@@ -41,16 +41,16 @@ impl Settings {
 }
 
 impl Interner {
-    /// What a plain read can notice of `settings`, which are interned; computed once.
+    /// Returns the interned subset of the interned `settings` that affects plain reads. The result is cached.
     pub fn for_plain_reads(&mut self, settings: &Rc<Settings>) -> Rc<Settings> {
         if let Some(known) = settings.plain_reads.get() {
             return known.as_ref().unwrap_or(settings).clone();
         }
-        let noticed = settings.noticed_by_plain_reads();
-        // Not of itself, which would never be freed.
-        let of_others = (noticed != **settings).then(|| self.intern(noticed));
-        let kept = settings.plain_reads.get_or_init(|| of_others);
-        kept.as_ref().unwrap_or(settings).clone()
+        let relevant = settings.relevant_to_plain_reads();
+        // Avoid a reference cycle with itself, which would never be freed.
+        let of_others = (relevant != **settings).then(|| self.intern(relevant));
+        let cached = settings.plain_reads.get_or_init(|| of_others);
+        cached.as_ref().unwrap_or(settings).clone()
     }
 }
 
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_matters_keeps_sessions_apart() {
+    fn only_relevant_settings_separate_sessions() {
         let mut interner = Interner::default();
         let mut of = |list: &[(&str, &str)]| {
             let mut s = Settings::default();

@@ -1,6 +1,6 @@
-//! Branches of transactions over several shards: XA, and the decision that home commits with.
+//! Branches of distributed transactions: XA statements and the coordinator's commit decision.
 
-use super::transaction::Begun;
+use super::transaction::TransactionKind;
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
 use crate::verbs::transaction::{Begin, NextTransaction};
@@ -8,8 +8,8 @@ use std::rc::Rc;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 
-/// The role that writes decisions. Clients' accounts have it, but not switched on: between two commits they
-/// see nothing of `shardwright_sys`.
+/// The role that writes commit decisions. Client accounts hold it but leave it inactive, so they cannot see
+/// `shardwright_sys` outside a commit.
 pub(crate) const COMMIT_ROLE: &str = "shardwright_commit";
 /// ER_DUP_ENTRY.
 const DUPLICATE: u16 = 1062;
@@ -17,19 +17,19 @@ const DUPLICATE: u16 = 1062;
 const NO_PRIVILEGE: u16 = 1227;
 /// XAER_NOTA.
 const UNKNOWN_XID: u16 = 1397;
-/// XA_RBROLLBACK: it is rolled back, as it had changed nothing.
+/// XA_RBROLLBACK: the branch was rolled back because it changed nothing.
 const ROLLED_BACK: u16 = 1402;
 
-/// A row of XA RECOVER: formatID, length of the first part of the name, both parts.
+/// A row of XA RECOVER: formatID, gtrid length, and the concatenated gtrid and bqual.
 pub type PreparedBranch = [String; 3];
 
 impl ServerConn {
-    /// True if its transaction was begun so that it can be prepared.
+    /// Returns true if the transaction was started as a branch that can be prepared.
     pub fn is_branch(&self) -> bool {
-        self.begun.is_of_several()
+        self.begun.is_distributed()
     }
 
-    /// Plans the beginning of a branch that can be prepared. `xid` is its name as XA statements take it.
+    /// Plans the start of an XA branch. `xid` is in the syntax of XA statements.
     pub(super) fn plan_branch(
         &mut self,
         xid: &Rc<str>,
@@ -44,8 +44,8 @@ impl ServerConn {
         let start = format!("XA START {xid}");
         self.plan(Section::Transaction, &start, Effect::Branch(xid.clone()));
         if begin.snapshot {
-            // The first plain SELECT makes it; DO and SET would lock what they read.
-            // The session's max_join_size and sql_select_limit must not keep it from reading.
+            // The first plain SELECT creates the snapshot; DO and SET would lock what they read. The
+            // session's max_join_size and sql_select_limit must not prevent the read.
             let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
                         SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
                         LIMIT 1 INTO @shardwright_snapshot";
@@ -57,57 +57,59 @@ impl ServerConn {
         }
     }
 
-    /// Plans a statement on the proxy's own tables, and `then` an assignment, which only MariaDB takes there.
+    /// Plans a statement on the system tables under the commit role, followed by the optional assignment
+    /// `then`, which only MariaDB accepts in that position.
     pub(super) fn plan_as_committer(&mut self, section: Section, sql: &str, then: Option<&str>) {
         if self.has_roles {
             self.plan(section, &format!("SET ROLE {COMMIT_ROLE}"), Effect::Done);
         }
         self.plan(section, sql, Effect::Done);
         let off = self.has_roles.then_some("ROLE NONE");
-        let behind: Vec<&str> = off.into_iter().chain(then).collect();
-        if !behind.is_empty() {
+        let trailing: Vec<&str> = off.into_iter().chain(then).collect();
+        if !trailing.is_empty() {
             let effect = if self.has_roles && self.loses_privileges_with_role() {
                 Effect::PrivilegesLost
             } else {
                 Effect::Done
             };
-            self.plan(section, &format!("SET {}", behind.join(", ")), effect);
+            self.plan(section, &format!("SET {}", trailing.join(", ")), effect);
         }
     }
 
-    /// Sends what prepares the branch, without waiting for the answer.
+    /// Sends the statements that prepare the branch, without waiting for the response.
     pub async fn send_prepare(&mut self) -> Result<(), ShardError> {
         self.unplan_all();
         match self.begun.clone() {
-            Begun::Xa(xid) => {
+            TransactionKind::Xa(xid) => {
                 self.plan(Section::Transaction, &format!("XA END {xid}"), Effect::Done);
                 let prepare = format!("XA PREPARE {xid}");
                 self.put_query(prepare.as_bytes()).await?;
             }
-            Begun::Kept(gid) => self.put_provisional_commit(&gid).await?,
-            // It cannot be prepared, and nobody may count on it.
-            _ if self.in_transaction => return Err(self.broken("a branch without a name")),
-            // Nothing was sent there yet.
+            TransactionKind::UndoLogged(gid) => self.put_provisional_commit(&gid).await?,
+            // This transaction cannot be prepared, so the commit must not rely on it.
+            _ if self.in_transaction => return Err(self.broken("cannot prepare a transaction branch that \
+                has no id")),
+            // Nothing has been sent to this shard yet.
             _ => self.put_query(b"DO 0").await?,
         }
         self.flush().await
     }
 
-    /// The answer to it.
+    /// Waits for the response to [`Self::send_prepare`].
     pub async fn prepared(&mut self) -> Result<(), ShardError> {
         let limit = self.timeouts().commit();
-        let answer = self.answer_within(Expect::Result, Some(limit)).await?;
-        self.unless_refused(answer)?;
+        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        self.check_response(response)?;
         self.begun = match std::mem::take(&mut self.begun) {
-            Begun::Xa(xid) => Begun::Prepared(xid),
-            Begun::Kept(_) => Begun::Provisional,
+            TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),
+            TransactionKind::UndoLogged(_) => TransactionKind::Provisional,
             other => other,
         };
         Ok(())
     }
 
-    /// Sends COMMIT together with the decision of transaction `gid` (hexadecimal digits): either both are
-    /// there or none is. If the decision is taken already, nothing commits.
+    /// Sends COMMIT together with the commit decision for `gid` (hexadecimal), so that both take effect
+    /// atomically. If a decision already exists, nothing commits.
     pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
         self.unplan_all();
         let decision = decision(gid, "committed");
@@ -116,29 +118,29 @@ impl ServerConn {
         self.flush().await
     }
 
-    /// Writes that the transaction is aborted, unless home has decided; true if it was committed. Waits for a
-    /// COMMIT that is on its way.
+    /// Records an abort decision unless the coordinator has already decided. Returns true if the transaction
+    /// committed. Waits for an in-flight COMMIT.
     pub async fn abort_unless_committed(&mut self, gid: &str) -> Result<bool, ShardError> {
-        match self.run_own(&decision(gid, "aborted")).await {
+        match self.run_internal(&decision(gid, "aborted")).await {
             Ok(_) => Ok(false),
             Err(ShardError::Server { err, .. }) if err.code == DUPLICATE => {
                 let decided = self.decision(gid).await?;
-                decided.ok_or_else(|| self.broken("a decision was there and is gone"))
+                decided.ok_or_else(|| self.broken("a commit decision record disappeared"))
             }
             Err(e) => Err(e),
         }
     }
 
-    /// What the shard has decided of a transaction, if anything: true if it is committed.
+    /// Reads the recorded decision on a transaction: true if committed, `None` if there is none.
     pub async fn decision(&mut self, gid: &str) -> Result<Option<bool>, ShardError> {
         let sql =
             format!("SELECT state = 'committed' FROM shardwright_sys.branch WHERE gid = X'{gid}'");
-        Ok(self.run_own(&sql).await?.number().map(|n| n == 1))
+        Ok(self.run_internal(&sql).await?.number().map(|n| n == 1))
     }
 
-    /// All prepared branches of the server.
+    /// Lists all prepared XA branches on the server.
     pub async fn prepared_branches(&mut self) -> Result<Vec<PreparedBranch>, ShardError> {
-        let rows = self.run_own("XA RECOVER").await?.text_rows();
+        let rows = self.run_internal("XA RECOVER").await?.text_rows();
         let rows = rows.map_err(|e| self.broken(e))?;
         let read = |row: Vec<String>| {
             let [format, first, _, data] = <[String; 4]>::try_from(row).ok()?;
@@ -147,8 +149,8 @@ impl ServerConn {
         Ok(rows.into_iter().filter_map(read).collect())
     }
 
-    /// Ends a prepared branch whose connection is gone. False if its connection is still there, or somebody
-    /// else has ended it.
+    /// Commits or rolls back a prepared branch whose connection is gone. Returns false if its connection is
+    /// still open or the branch has already been resolved.
     pub async fn end_prepared(&mut self, xid: &str, commit: bool) -> Result<bool, ShardError> {
         let verb = if commit { "COMMIT" } else { "ROLLBACK" };
         let ended = |err: &ErrPacket| match err.code {
@@ -156,7 +158,7 @@ impl ServerConn {
             ROLLED_BACK => Some(true),
             _ => None,
         };
-        match self.run_own(&format!("XA {verb} {xid}")).await {
+        match self.run_internal(&format!("XA {verb} {xid}")).await {
             Ok(_) => Ok(true),
             Err(ShardError::Server { shard, err }) => {
                 ended(&err).ok_or(ShardError::Server { shard, err })
@@ -165,28 +167,28 @@ impl ServerConn {
         }
     }
 
-    /// True if InnoDB has a transaction without a connection that is older than `age_s`, whether XA RECOVER
-    /// lists it or not. False if the account may not know (PROCESS).
+    /// Returns true if InnoDB has a transaction without a connection that is older than `age_s` seconds,
+    /// whether or not XA RECOVER lists it. Returns false if the account lacks PROCESS.
     pub async fn has_detached_transaction(&mut self, age_s: u64) -> Result<bool, ShardError> {
-        // The table is in the time zone of the server's system, whatever the session's is.
+        // The table uses the server's system time zone, regardless of the session's.
         let sql = format!(
             "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = 0 \
              AND trx_started < CONVERT_TZ(UTC_TIMESTAMP() - INTERVAL {age_s} SECOND, '+00:00', 'SYSTEM')"
         );
-        match self.run_own(&sql).await {
+        match self.run_internal(&sql).await {
             Err(ShardError::Server { err, .. }) if err.code == NO_PRIVILEGE => Ok(false),
-            answer => Ok(answer?.number() != Some(0)),
+            response => Ok(response?.number() != Some(0)),
         }
     }
 
-    /// The server's time in seconds since 1970, by which it dates decisions.
+    /// Returns the server's Unix time in seconds, the clock that timestamps decisions.
     pub async fn clock_s(&mut self) -> Result<u64, ShardError> {
-        let now = self.run_own("SELECT UNIX_TIMESTAMP()").await?.number();
-        now.ok_or_else(|| self.broken("its time is no number"))
+        let now = self.run_internal("SELECT UNIX_TIMESTAMP()").await?.number();
+        now.ok_or_else(|| self.broken("UNIX_TIMESTAMP() is not a number"))
     }
 
-    /// Forgets decisions from before `decided_s` of its clock, of transactions with a smaller gid, at most
-    /// `max`; how many. A gid says when the transaction began to use several shards, which can be long before
+    /// Deletes up to `max` decisions with a gid below `before` that were made before server time `decided_s`,
+    /// and returns the count. A gid encodes when the transaction became distributed, which can be long before
     /// its decision.
     pub async fn forget_decisions(
         &mut self,
@@ -199,13 +201,13 @@ impl ServerConn {
             "DELETE FROM shardwright_sys.branch WHERE gid < X'{before}' AND state = '{state}' \
              AND UNIX_TIMESTAMP(decided) < {decided_s} ORDER BY gid LIMIT {max}"
         );
-        let answer = self.run_own(&sql).await?;
-        Ok(answer.ok.map_or(0, |ok| ok.affected_rows))
+        let response = self.run_internal(&sql).await?;
+        Ok(response.ok.map_or(0, |ok| ok.affected_rows))
     }
 }
 
 fn decision(gid: &str, state: &str) -> String {
-    // NOW() is what the client has set it to.
+    // Use SYSDATE(), because the client can override NOW().
     format!(
         "INSERT INTO shardwright_sys.branch (gid, state, decided) \
          VALUES (X'{gid}', '{state}', SYSDATE())"

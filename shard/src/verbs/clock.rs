@@ -1,4 +1,4 @@
-//! The server's clock as statements see it: several shards of one statement are given the same time.
+//! The session timestamp, through which all shards of a statement see the same time.
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
@@ -6,9 +6,9 @@ use catalog::TableName;
 use sql::ident::{quote_name, quote_qualified};
 
 impl ServerConn {
-    /// True if a TIMESTAMP in one of the columns is not what its text means in the connection's time zone, in
-    /// a row whose column `number` is above `above`.
-    pub async fn has_repeated_time(
+    /// Returns true if a TIMESTAMP in `columns` is ambiguous, that is, its string form means another instant
+    /// in the connection's time zone. Checks only rows whose column `number` exceeds `above`.
+    pub async fn has_ambiguous_timestamp(
         &mut self,
         table: &TableName,
         columns: &[&str],
@@ -27,7 +27,7 @@ impl ServerConn {
         Ok(!self.rows_of(&sql).await?.is_empty())
     }
 
-    /// What `timestamp` was set to; `DEFAULT` where it goes on, so that two looks differ.
+    /// Returns the value of `timestamp` if it is fixed, or `DEFAULT` if two reads differ.
     pub async fn clock(&mut self) -> Result<String, ShardError> {
         let first = self.rows_of("SELECT @@timestamp LIMIT 1").await?;
         let stands = first == self.rows_of("SELECT @@timestamp LIMIT 1").await?;
@@ -35,13 +35,13 @@ impl ServerConn {
         Ok(set.unwrap_or_else(|| "DEFAULT".to_string()))
     }
 
-    /// Plans that NOW() is this time, in seconds since 1970, until a session wants the connection anew.
+    /// Plans fixing NOW() at `time` (Unix seconds), until a session next sets up the connection.
     pub fn plan_clock(&mut self, time: &str) {
         let sql = format!("SET timestamp = {time}");
         self.plan(Section::Request, &sql, Effect::Clock(true));
     }
 
-    /// Plans that time goes on as the connection's settings have it.
+    /// Plans resetting the timestamp to the value in the connection's settings.
     pub(crate) fn plan_running_clock(&mut self) {
         if self.clock_is_set() {
             let time = self.settings.get("timestamp").unwrap_or("DEFAULT");

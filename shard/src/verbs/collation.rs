@@ -1,21 +1,21 @@
-//! Default collations, and what the weights of a collation say about values of different lengths.
+//! Default collations, and how a collation's weight strings compare when their lengths differ.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use sql::ident::{quote_name, quote_string};
 use std::rc::Rc;
 
-/// How the weights of a collation go on behind their last character.
+/// A collation's pad attribute: how a weight string continues after its last character.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pad {
-    /// The shorter one is smaller.
+    /// NO PAD: the shorter string sorts first.
     None,
-    /// As if spaces followed, whose weight this is.
+    /// PAD SPACE: the shorter string is padded with this weight of a space.
     Spaces(Rc<[u8]>),
 }
 
 impl ServerConn {
-    /// The collation that new tables of a database get; `None` if there is no such database.
+    /// Returns a database's default collation, or `None` if the database does not exist.
     pub async fn database_collation(&mut self, name: &str) -> Result<Option<String>, ShardError> {
         let sql = format!(
             "SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {} LIMIT 1",
@@ -24,7 +24,7 @@ impl ServerConn {
         self.own_cell(&sql).await
     }
 
-    /// Gives a database this default, unless it has it or is not there.
+    /// Sets a database's default collation, unless it already matches or the database does not exist.
     pub async fn put_database_collation(
         &mut self,
         name: &str,
@@ -38,31 +38,31 @@ impl ServerConn {
             return Ok(());
         }
         let (name, collation) = (quote_name(name), quote_name(collation));
-        self.run_own(&format!("ALTER DATABASE {name} COLLATE {collation}"))
+        self.run_internal(&format!("ALTER DATABASE {name} COLLATE {collation}"))
             .await
             .map(drop)
     }
 
-    /// The collation that a character set means where it is named alone; `None` for an unknown one.
+    /// Returns a character set's default collation, or `None` if the character set is unknown.
     pub async fn collation_of(&mut self, charset: &str) -> Result<Option<String>, ShardError> {
         if !charset.chars().all(|c| c.is_ascii_alphanumeric()) {
             return Ok(None);
         }
-        // CONVERT does not follow MySQL's default_collation_for_utf8mb4, as definitions do.
+        // Unlike column definitions, CONVERT ignores MySQL's default_collation_for_utf8mb4.
         let sql = format!("SELECT CAST(COLLATION(_{charset}'') AS BINARY) LIMIT 1");
         match self.own_cell(&sql).await {
             Err(ShardError::Server { .. }) => Ok(None),
-            answer => answer,
+            result => result,
         }
     }
 
     async fn own_cell(&mut self, sql: &str) -> Result<Option<String>, ShardError> {
-        let rows = self.run_own(sql).await?.text_rows();
+        let rows = self.run_internal(sql).await?.text_rows();
         let rows = rows.map_err(|e| self.broken(e))?;
         Ok(rows.into_iter().flatten().next())
     }
 
-    /// How the weights of a collation go on; `None` if they do not give its order.
+    /// Probes a collation's pad attribute. Returns `None` if its weight strings do not determine its order.
     pub async fn pad_of(&mut self, collation: &str) -> Result<Option<Pad>, ShardError> {
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let charset = collation.split('_').next().unwrap_or_default();
@@ -87,12 +87,13 @@ impl ServerConn {
     }
 }
 
-/// From the weights of 'a', 'a ' and 'a  ', in hex digits, and whether the first two are equal.
+/// Derives the pad attribute from the hex weights of 'a' with 0, 1 and 2 trailing spaces, and whether the
+/// first two strings are equal.
 fn pad(one: &str, two: &str, three: &str, are_equal: bool) -> Option<Pad> {
     if !are_equal {
         return (!one.is_empty() && two != one).then_some(Pad::None);
     }
-    // Several levels of weights stand one behind the other: more text changes the middle.
+    // Multi-level weights are concatenated, so appending characters changes the middle.
     let space = two.strip_prefix(one).filter(|s| !s.is_empty())?;
     (three.strip_prefix(two)? == space).then_some(())?;
     let bytes = (0..space.len() / 2).map(|i| u8::from_str_radix(&space[2 * i..2 * i + 2], 16).ok());

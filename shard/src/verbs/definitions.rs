@@ -1,4 +1,4 @@
-//! Definitions as a server writes them. Names are given quoted.
+//! Reads object definitions from a server. Callers pass quoted names.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
@@ -6,19 +6,19 @@ use catalog::TableName;
 use sql::ident::{quote_name, quote_string};
 
 impl ServerConn {
-    /// The CREATE statement of a table, or of a temporary one that hides it.
+    /// Returns the CREATE statement of a table, or of a temporary table that shadows it.
     pub async fn table_definition(&mut self, table: &str) -> Result<String, ShardError> {
         self.cell_of(&format!("SHOW CREATE TABLE {table}"), 1).await
     }
 
-    /// The CREATE statement of a procedure; empty for an account that may not see it.
+    /// Returns the CREATE statement of a procedure; empty if the account may not see it.
     pub async fn procedure_definition(&mut self, name: &str) -> Result<String, ShardError> {
         self.cell_of(&format!("SHOW CREATE PROCEDURE {name}"), 2)
             .await
     }
 
-    /// The CREATE statement of a FUNCTION or PROCEDURE, which is empty for an account that may not see it,
-    /// and its sql_mode; `None` if there is no such routine.
+    /// Returns the CREATE statement and sql_mode of a FUNCTION or PROCEDURE, or `None` if it does not exist.
+    /// The statement is empty if the account may not see it.
     pub async fn routine_definition(
         &mut self,
         kind: &str,
@@ -44,8 +44,8 @@ impl ServerConn {
             .await
     }
 
-    /// The text columns of a view that MariaDB takes for JSON, of which SHOW COLUMNS says nothing.
-    /// No row is read.
+    /// Returns the string columns of a view that MariaDB treats as JSON, which SHOW COLUMNS does not reveal.
+    /// Reads no rows.
     pub async fn json_columns(
         &mut self,
         view: &str,
@@ -54,20 +54,20 @@ impl ServerConn {
         if texts.is_empty() {
             return Ok(Vec::new());
         }
-        // An object stays one beside JSON, and becomes a string beside any other text.
+        // Coalesced with JSON, an object stays an object; with any other string it becomes a string.
         let probe = |c: &&str| format!("JSON_ARRAY(COALESCE(v.{}, JSON_OBJECT()))", quote_name(c));
         let probes = Vec::from_iter(texts.iter().map(probe)).join(", ");
         let sql = format!(
             "SELECT {probes} FROM (SELECT 1) AS one LEFT JOIN (SELECT * FROM {view} LIMIT 0) AS v ON TRUE \
              LIMIT 1"
         );
-        let answers = self.rows_of(&sql).await?.into_iter().flatten();
-        let json = texts.iter().zip(answers).filter(|(_, a)| a == "[{}]");
+        let results = self.rows_of(&sql).await?.into_iter().flatten();
+        let json = texts.iter().zip(results).filter(|(_, a)| a == "[{}]");
         Ok(json.map(|(c, _)| c.to_string()).collect())
     }
 
-    /// True if a view that only joins and filters tables is merged into a SELECT, whose locking clause then
-    /// reaches these. MySQL shows the algorithm by whether the view can be changed.
+    /// Returns true if a view that only joins and filters tables is merged into a SELECT, whose locking
+    /// clause then applies to those tables. On MySQL the algorithm is inferred from IS_UPDATABLE.
     pub async fn merges_view(
         &mut self,
         view: &TableName,
@@ -78,7 +78,7 @@ impl ServerConn {
             false => "IS_UPDATABLE = 'YES'",
         };
         let hex = |name: &str| String::from_iter(name.bytes().map(|b| format!("{b:02x}")));
-        // Whatever the session's sql_mode says of backslashes.
+        // Hex literals are independent of NO_BACKSLASH_ESCAPES.
         let (database, name) = (hex(&view.database), hex(&view.table));
         let sql = format!(
             "SELECT MIN({merged}) FROM information_schema.VIEWS \
@@ -87,7 +87,7 @@ impl ServerConn {
         Ok(self.run(&sql).await?.number() == Some(1))
     }
 
-    /// True if a text column of a view is a constant, whose collation gives way to any column's.
+    /// Returns true if a string column of a view is a constant, whose collation is coercible to any column's.
     pub async fn is_constant_text(&mut self, view: &str, column: &str) -> Result<bool, ShardError> {
         const OF_CONSTANTS: u64 = 4;
         let column = quote_name(column);
@@ -95,10 +95,10 @@ impl ServerConn {
         Ok(self.run(&sql).await?.number() >= Some(OF_CONSTANTS))
     }
 
-    /// The next AUTO_INCREMENT value of a table. A connection to MySQL is not used again.
+    /// Returns the next AUTO_INCREMENT value of a table. On MySQL the connection is not reused afterwards.
     pub async fn next_id(&mut self, table: &TableName, mariadb: bool) -> Result<u64, ShardError> {
         if !mariadb {
-            // It keeps an old answer for a day.
+            // MySQL caches this statistic for a day.
             self.set_session("information_schema_stats_expiry = 0")
                 .await?;
         }
@@ -108,9 +108,9 @@ impl ServerConn {
             quote_string(&table.database, false),
             quote_string(&table.table, false)
         );
-        let answer = self.run(&sql).await;
+        let response = self.run(&sql).await;
         self.dirty |= !mariadb;
-        Ok(answer?.number().unwrap_or(1))
+        Ok(response?.number().unwrap_or(1))
     }
 
     pub(crate) async fn cell_of(&mut self, sql: &str, column: usize) -> Result<String, ShardError> {

@@ -1,25 +1,26 @@
-//! The disk that a server's data is on.
+//! Disk usage of a server's data directory.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 
-/// A file system.
+/// Used and free space of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// What files take.
+    /// Bytes used by files.
     pub used_bytes: u64,
-    /// What the server can still write; blocks that are reserved for root are in neither.
+    /// Bytes that the server can still write. Blocks reserved for root count in neither field.
     pub free_bytes: u64,
 }
 
 impl ServerConn {
-    /// `None` if it cannot be seen: MariaDB shows disks by a plugin, and MySQL has nothing of the kind.
+    /// Returns the disk space of the data directory, or `None` if it is unavailable: MariaDB needs a plugin,
+    /// and MySQL has no equivalent.
     pub async fn disk_space(&mut self) -> Result<Option<DiskSpace>, ShardError> {
         let sql = "SELECT d.Used, d.Available FROM information_schema.DISKS d \
                    WHERE @@datadir LIKE CONCAT(TRIM(TRAILING '/' FROM d.Path), '/%') \
                    ORDER BY LENGTH(d.Path) DESC LIMIT 1";
         let rows = match self.run(sql).await {
-            Ok(answer) => answer.text_rows().map_err(|e| self.broken(e))?,
+            Ok(response) => response.text_rows().map_err(|e| self.broken(e))?,
             Err(ShardError::Server { .. }) => return Ok(None),
             Err(e) => return Err(e),
         };

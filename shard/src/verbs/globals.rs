@@ -1,23 +1,23 @@
-//! Global settings of a server.
+//! Reads and sets global server variables.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use sql::ident::quote_string;
 use std::collections::BTreeMap;
 
-/// ER_INCORRECT_GLOBAL_LOCAL_VAR: it has no value of a session's own.
+/// ER_INCORRECT_GLOBAL_LOCAL_VAR: the variable has no session scope.
 const GLOBAL_ONLY: u16 = 1238;
 
 impl ServerConn {
-    /// One as the server prints it. The name must be that of a variable.
+    /// Returns a global variable as the server prints it. `name` must be a valid variable name.
     pub async fn global(&mut self, name: &str) -> Result<Option<String>, ShardError> {
-        let answer = self.run(&format!("SELECT @@global.{name}")).await?;
-        let rows = answer.text_rows().map_err(|e| self.broken(e))?;
+        let response = self.run(&format!("SELECT @@global.{name}")).await?;
+        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         Ok(rows.into_iter().flatten().next())
     }
 
-    /// True if sessions have a value of their own.
-    pub async fn is_of_sessions(&mut self, name: &str) -> Result<bool, ShardError> {
+    /// Returns true if the variable has session scope.
+    pub async fn has_session_scope(&mut self, name: &str) -> Result<bool, ShardError> {
         match self.run(&format!("SELECT @@session.{name}")).await {
             Ok(_) => Ok(true),
             Err(ShardError::Server { err, .. }) if err.code == GLOBAL_ONLY => Ok(false),
@@ -25,8 +25,8 @@ impl ServerConn {
         }
     }
 
-    /// Brings those that differ to these values, as servers print them.
-    pub async fn bring_globals(
+    /// Sets each global variable that differs from `wanted`, whose values are as servers print them.
+    pub async fn sync_globals(
         &mut self,
         wanted: &BTreeMap<String, String>,
     ) -> Result<(), ShardError> {
@@ -40,7 +40,7 @@ impl ServerConn {
     }
 }
 
-/// Numbers are taken as numbers alone.
+/// Quotes a value unless it is a number; numeric variables reject strings.
 fn literal(value: &str) -> String {
     let is_number =
         value.parse::<f64>().is_ok() && !value.starts_with(|c: char| c.is_ascii_alphabetic());
@@ -55,7 +55,7 @@ mod tests {
     use super::literal;
 
     #[test]
-    fn only_numbers_stand_without_quotes() {
+    fn only_numbers_are_unquoted() {
         for (value, text) in [
             ("7.000000", "7.000000"),
             ("-1", "-1"),

@@ -1,4 +1,4 @@
-//! LAST_INSERT_ID() of a session, which a connection does not know by itself.
+//! Transfers a session's LAST_INSERT_ID() to and from pooled connections.
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
@@ -6,24 +6,24 @@ use catalog::TableName;
 use sql::ident::{quote_name, quote_qualified};
 
 impl ServerConn {
-    /// Plans that LAST_INSERT_ID() is this.
+    /// Plans setting LAST_INSERT_ID() to `id`.
     pub fn plan_last_insert_id(&mut self, id: u64) {
         let sql = format!("SET last_insert_id = {id}");
         self.plan(Section::Request, &sql, Effect::Done);
     }
 
-    /// FOUND_ROWS() and LAST_INSERT_ID() as a routine left them. Conditions stay.
-    pub async fn left_by_routine(&mut self) -> Result<(Option<u64>, Option<u64>), ShardError> {
-        let answer = self
-            .run_own("SELECT FOUND_ROWS(), LAST_INSERT_ID() LIMIT 1")
+    /// Returns FOUND_ROWS() and LAST_INSERT_ID() after a routine call, without clearing warnings.
+    pub async fn counters_after_routine(&mut self) -> Result<(Option<u64>, Option<u64>), ShardError> {
+        let response = self
+            .run_internal("SELECT FOUND_ROWS(), LAST_INSERT_ID() LIMIT 1")
             .await?;
-        let rows = answer.text_rows().map_err(|e| self.broken(e))?;
+        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         let numbers = rows.into_iter().next().unwrap_or_default();
         let number = |i: usize| numbers.get(i).and_then(|n| n.parse().ok());
         Ok((number(0), number(1)))
     }
 
-    /// The smallest of these ids that a row has in `column`.
+    /// Returns the smallest of `ids` that occurs in `column`.
     pub async fn smallest_stored(
         &mut self,
         table: &TableName,
@@ -36,13 +36,13 @@ impl ServerConn {
         );
         let list = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
         let sql = format!("SELECT MIN({id}) FROM {table} WHERE {id} IN ({list}) LIMIT 1");
-        Ok(self.run_own(&sql).await?.number())
+        Ok(self.run_internal(&sql).await?.number())
     }
 
-    /// What the last statement left as LAST_INSERT_ID().
+    /// Returns the connection's current LAST_INSERT_ID().
     pub async fn last_insert_id(&mut self) -> Result<Option<u64>, ShardError> {
         Ok(self
-            .run_own("SELECT LAST_INSERT_ID() LIMIT 1")
+            .run_internal("SELECT LAST_INSERT_ID() LIMIT 1")
             .await?
             .number())
     }

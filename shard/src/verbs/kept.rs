@@ -1,26 +1,26 @@
-//! Branches whose changes can be undone after they have committed: the shard keeps images of the rows that
-//! change while the connection has the transaction's number (`txn::undo`).
+//! Undo-logged branches, which can be compensated after they commit. The shard records before images of
+//! changed rows while the transaction id is set on the connection (`txn::undo`).
 
-use super::transaction::Begun;
+use super::transaction::TransactionKind;
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
 use crate::verbs::transaction::{Begin, NextTransaction};
 use std::rc::Rc;
 
-/// The assignment that ends the keeping of images.
-const KEEP_NO_MORE: &str = "@shardwright_gid = NULL";
+/// The assignment that stops undo logging.
+const STOP_UNDO_LOGGING: &str = "@shardwright_gid = NULL";
 
-/// How a branch that is not the home of its transaction can wait for the others.
+/// The id of a participant branch, and the mechanism by which it awaits the commit decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BranchName {
-    /// It is prepared, under this name as XA statements take it.
+    /// The branch is prepared with XA; holds the xid in the syntax of XA statements.
     Xa(Rc<str>),
-    /// It commits, and can be undone: the transaction's number, hexadecimal digits.
-    Kept(Rc<str>),
+    /// The branch commits provisionally and can be compensated; holds the hexadecimal transaction id.
+    UndoLogged(Rc<str>),
 }
 
 impl ServerConn {
-    /// Plans the beginning of a branch that waits for the others before it stays.
+    /// Plans the start of a participant branch, either XA or undo-logged.
     pub fn plan_named_branch(
         &mut self,
         name: &BranchName,
@@ -30,12 +30,12 @@ impl ServerConn {
     ) {
         match name {
             BranchName::Xa(xid) => self.plan_branch(xid, next, begin, savepoints),
-            BranchName::Kept(gid) => self.plan_kept_branch(gid, next, begin, savepoints),
+            BranchName::UndoLogged(gid) => self.plan_undo_logged_branch(gid, next, begin, savepoints),
         }
     }
 
-    /// Plans the beginning of a branch whose changes are kept under `gid` (hexadecimal digits).
-    fn plan_kept_branch(
+    /// Plans the start of a branch whose changes are undo-logged under `gid` (hexadecimal).
+    fn plan_undo_logged_branch(
         &mut self,
         gid: &Rc<str>,
         next: Option<&NextTransaction>,
@@ -43,33 +43,33 @@ impl ServerConn {
         savepoints: &[String],
     ) {
         self.plan_transaction(next, Some(begin), savepoints);
-        self.plan_to_keep(gid.clone(), false);
+        self.plan_undo_logging(gid.clone(), false);
     }
 
-    fn plan_to_keep(&mut self, gid: Rc<str>, amounts: bool) {
-        // Whatever the connection's last transaction did; what is planned next counts from here.
-        self.amounts = amounts;
-        let relative = u8::from(amounts);
+    fn plan_undo_logging(&mut self, gid: Rc<str>, relative_updates: bool) {
+        // Overrides the value of the previous transaction; later prefixes are planned against this one.
+        self.relative_updates = relative_updates;
+        let relative = u8::from(relative_updates);
         let keep = format!("SET @shardwright_gid = X'{gid}', @shardwright_relative = {relative}");
-        self.plan(Section::Transaction, &keep, Effect::Kept(gid));
+        self.plan(Section::Transaction, &keep, Effect::UndoLogged(gid));
     }
 
-    /// Plans that the next changes are noted as such by an amount, or not any more.
-    pub fn plan_amounts(&mut self, amounts: bool) {
-        if self.amounts == amounts {
+    /// Plans whether the undo log records the next changes as relative updates (deltas).
+    pub fn plan_relative_updates(&mut self, relative_updates: bool) {
+        if self.relative_updates == relative_updates {
             return;
         }
-        // Each statement of a packet costs its server a send of its own.
-        match self.unplan_kept(Section::Transaction) {
-            Some(gid) => self.plan_to_keep(gid, amounts),
+        // Merge with the previous SET: each statement in a packet costs the server a separate send.
+        match self.unplan_undo_logging(Section::Transaction) {
+            Some(gid) => self.plan_undo_logging(gid, relative_updates),
             None => {
-                let sql = format!("SET @shardwright_relative = {}", u8::from(amounts));
-                self.plan(Section::Request, &sql, Effect::Amounts(amounts));
+                let sql = format!("SET @shardwright_relative = {}", u8::from(relative_updates));
+                self.plan(Section::Request, &sql, Effect::RelativeUpdates(relative_updates));
             }
         }
     }
 
-    /// Numbers of transactions whose part here is committed and may be undone, as hexadecimal digits.
+    /// Lists the hexadecimal ids of transactions with a provisional commit on this shard.
     pub async fn provisional_branches(&mut self) -> Result<Vec<String>, ShardError> {
         let sql = "SELECT LOWER(HEX(gid)) FROM shardwright_sys.provisional";
         let rows = self.run(sql).await?.text_rows();
@@ -77,33 +77,33 @@ impl ServerConn {
         Ok(rows.into_iter().flatten().collect())
     }
 
-    /// True if the shard keeps images of what changes on it.
-    pub fn is_kept(&self) -> bool {
-        matches!(self.begun, Begun::Kept(_))
+    /// Returns true if the connection's changes are undo-logged.
+    pub fn is_undo_logged(&self) -> bool {
+        matches!(self.begun, TransactionKind::UndoLogged(_))
     }
 
-    /// True if its part of a transaction is committed already, and undone if the others do not follow.
+    /// Returns true if the branch has committed provisionally, and is compensated if the transaction aborts.
     pub(crate) fn is_provisional(&self) -> bool {
-        matches!(self.begun, Begun::Provisional)
+        matches!(self.begun, TransactionKind::Provisional)
     }
 
-    /// It is decided what becomes of what was committed: the connection has nothing more to do with it.
+    /// Detaches the connection from its provisional commit once the outcome is decided.
     pub fn leave_provisional(&mut self) {
         if self.is_provisional() {
-            self.begun = Begun::Plainly;
+            self.begun = TransactionKind::Local;
         }
     }
 
-    /// Queues a COMMIT that leaves word that it may be undone.
+    /// Queues a COMMIT together with the record that marks it as provisional.
     pub(super) async fn put_provisional_commit(&mut self, gid: &str) -> Result<(), ShardError> {
         let note = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{gid}')");
-        self.plan_as_committer(Section::Request, &note, Some(KEEP_NO_MORE));
+        self.plan_as_committer(Section::Request, &note, Some(STOP_UNDO_LOGGING));
         self.put_query(b"COMMIT").await
     }
 
-    /// Plans that what comes later is not kept: the connection may serve somebody else then.
-    pub(super) fn plan_to_keep_no_more(&mut self) {
-        let sql = format!("SET {KEEP_NO_MORE}");
+    /// Plans the end of undo logging, so that the connection can serve another session.
+    pub(super) fn plan_stop_undo_logging(&mut self) {
+        let sql = format!("SET {STOP_UNDO_LOGGING}");
         self.plan(Section::Request, &sql, Effect::Done);
     }
 }

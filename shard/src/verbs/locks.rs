@@ -1,7 +1,7 @@
-//! Who waits for a row lock, and who is in the way.
+//! Reads row lock waits: which transactions wait, and which block them.
 //!
-//! Of transactions that have only read rows to lock them, MariaDB does not say which one is in the way: they
-//! all have the number 0. Then it is one of those that had locks before the wait began.
+//! MariaDB does not identify a blocker that has only done locking reads, because all such transactions have
+//! id 0. The blocker is then one of those that held locks before the wait began.
 
 use super::transaction::{Begin, NextTransaction};
 use crate::conn::ServerConn;
@@ -9,8 +9,7 @@ use crate::error::ShardError;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Pairs of a request and a transaction in its way that are read at once. A row for which n transactions wait
-/// has up to n * n / 2 of them.
+/// Maximum (request, blocker) pairs read at once. A row with n waiters has up to n * n / 2 pairs.
 const PAIRS_MAX: usize = 20_000;
 
 const MARIADB: &str = "\
@@ -29,33 +28,33 @@ FROM performance_schema.data_lock_waits w \
 JOIN information_schema.INNODB_TRX r ON r.trx_id = w.REQUESTING_ENGINE_TRANSACTION_ID \
 JOIN information_schema.INNODB_TRX b ON b.trx_id = w.BLOCKING_ENGINE_TRANSACTION_ID";
 
-/// A transaction in the way of a request.
+/// A transaction that blocks a lock request.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RowHolder {
-    /// Its thread.
+pub struct LockBlocker {
+    /// The blocker's server thread id.
     pub thread_id: u64,
-    /// What tells it from the next one of this thread.
+    /// Distinguishes this transaction from later ones on the same thread.
     pub transaction: String,
 }
 
-/// A request for a row lock that waits.
+/// A waiting row lock request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RowWait {
-    /// The thread that waits.
+pub struct RowLockWait {
+    /// The waiting server thread's id.
     pub thread_id: u64,
-    /// What tells it from the next request of this thread.
+    /// Distinguishes this request from later ones on the same thread.
     pub request: String,
-    /// It waits for all of these.
-    pub all_of: Vec<RowHolder>,
-    /// And for at least one of these, if there are any.
-    pub one_of: Vec<RowHolder>,
+    /// Certain blockers: the request waits for all of them.
+    pub all_of: Vec<LockBlocker>,
+    /// Possible blockers: if the list is not empty, the request waits for at least one of them.
+    pub one_of: Vec<LockBlocker>,
 }
 
 impl ServerConn {
-    /// The requests for row locks that wait now. `None` if the server only has what it said to somebody who
-    /// asked less than a tenth of a second ago: it keeps that for as long as others go on asking.
-    pub async fn row_waits(&mut self) -> Result<Option<Vec<RowWait>>, ShardError> {
-        // A transaction of its own shows in the list, with the text of what it asks: so the list is new.
+    /// Returns the current row lock waits, or `None` if the server served a stale cache. InnoDB refreshes
+    /// that cache only after 0.1 s without a read, so other readers can keep it stale.
+    pub async fn row_lock_waits(&mut self) -> Result<Option<Vec<RowLockWait>>, ShardError> {
+        // Start a transaction: if the list shows it with the current query text, the list is fresh.
         let repeatable = NextTransaction {
             isolation: Some("REPEATABLE READ".to_string()),
             read_only: None,
@@ -65,12 +64,12 @@ impl ServerConn {
             read_only: None,
         };
         self.plan_transaction(Some(&repeatable), Some(begin), &[]);
-        let waits = self.row_waits_if_new().await;
+        let waits = self.row_lock_waits_if_fresh().await;
         self.rollback().await?;
         waits
     }
 
-    async fn row_waits_if_new(&mut self) -> Result<Option<Vec<RowWait>>, ShardError> {
+    async fn row_lock_waits_if_fresh(&mut self) -> Result<Option<Vec<RowLockWait>>, ShardError> {
         static ASKED: AtomicU64 = AtomicU64::new(0);
         let number = ASKED.fetch_add(1, Ordering::Relaxed);
         let sql = format!(
@@ -78,8 +77,8 @@ impl ServerConn {
              WHERE trx_mysql_thread_id = {} AND {number} = {number}",
             self.thread_id
         );
-        let answer = self.run_own(&sql).await?;
-        let seen = answer.text_rows().map_err(|e| self.broken(e))?;
+        let response = self.run_internal(&sql).await?;
+        let seen = response.text_rows().map_err(|e| self.broken(e))?;
         if !seen.iter().flatten().any(|query| *query == sql) {
             return Ok(None);
         }
@@ -88,16 +87,16 @@ impl ServerConn {
             false => MYSQL,
         };
         let sql = format!("{pairs} LIMIT {PAIRS_MAX}");
-        let answer = self.run_own(&sql).await?;
-        let pairs = answer.text_rows().map_err(|e| self.broken(e))?;
+        let response = self.run_internal(&sql).await?;
+        let pairs = response.text_rows().map_err(|e| self.broken(e))?;
         Ok(Some(waits(&pairs, PAIRS_MAX)))
     }
 }
 
-/// The requests of rows of (request, its thread, sure, thread in the way, its transaction). With `max` of
-/// them some may be missing.
-fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowWait> {
-    let mut out: BTreeMap<(u64, &str), RowWait> = BTreeMap::new();
+/// Groups rows of (request, thread, certain, blocking thread, blocking transaction) by request. With `max`
+/// rows the input may be truncated.
+fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowLockWait> {
+    let mut out: BTreeMap<(u64, &str), RowLockWait> = BTreeMap::new();
     for pair in pairs {
         let [request, thread_id, sure, holder, transaction] = &pair[..] else {
             continue;
@@ -105,12 +104,12 @@ fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowWait> {
         let (Ok(thread_id), Ok(holder)) = (thread_id.parse(), holder.parse()) else {
             continue;
         };
-        let wait = out.entry((thread_id, request)).or_insert_with(|| RowWait {
+        let wait = out.entry((thread_id, request)).or_insert_with(|| RowLockWait {
             thread_id,
             request: request.clone(),
             ..Default::default()
         });
-        let holder = RowHolder {
+        let holder = LockBlocker {
             thread_id: holder,
             transaction: transaction.clone(),
         };
@@ -119,14 +118,14 @@ fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowWait> {
             false => wait.one_of.push(holder),
         }
     }
-    let mut out: Vec<RowWait> = out.into_values().collect();
+    let mut out: Vec<RowLockWait> = out.into_values().collect();
     for wait in &mut out {
         wait.all_of.sort();
         wait.all_of.dedup();
         wait.one_of.sort();
         wait.one_of.dedup();
         if pairs.len() >= max {
-            // It may be one that is missing.
+            // The actual blocker may be among the truncated rows.
             wait.one_of.clear();
         }
     }
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_in_the_way_for_certain_is_told_from_who_may_be() {
+    fn certain_and_possible_blockers_are_separated() {
         let pairs = [
             "r1,5,1,6,a",
             "r1,5,0,7,b",
@@ -152,7 +151,7 @@ mod tests {
         ]
         .map(pair);
         let found = waits(&pairs, 10);
-        let threads = |list: &[RowHolder]| list.iter().map(|h| h.thread_id).collect::<Vec<_>>();
+        let threads = |list: &[LockBlocker]| list.iter().map(|h| h.thread_id).collect::<Vec<_>>();
         assert_eq!(found.len(), 2);
         assert_eq!((found[0].thread_id, &*found[0].request), (5, "r1"));
         assert_eq!(threads(&found[0].all_of), [6]);
@@ -160,6 +159,6 @@ mod tests {
         assert_eq!(threads(&found[1].all_of), [5]);
         let cut = waits(&pairs, 5);
         assert_eq!(threads(&cut[0].all_of), [6]);
-        assert!(cut[0].one_of.is_empty(), "somebody else may be in the way");
+        assert!(cut[0].one_of.is_empty(), "the actual blocker may have been truncated");
     }
 }

@@ -1,20 +1,20 @@
-//! Is the server there?
+//! COM_PING.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use wire::framer::Expect;
 
 impl ServerConn {
-    /// Asks without waiting for the answer, so that several servers can be asked at once.
+    /// Sends a ping without waiting, so that several servers can be pinged in parallel.
     pub async fn send_ping(&mut self) -> Result<(), ShardError> {
         self.put_ping();
         self.flush().await
     }
 
-    /// The answer to a ping.
+    /// Waits for the response to a ping.
     pub async fn pong(&mut self) -> Result<(), ShardError> {
         let limit = self.timeouts().ping();
-        let answer = self.answer_within(Expect::Result, Some(limit)).await?;
-        self.unless_refused(answer).map(drop)
+        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        self.check_response(response).map(drop)
     }
 }

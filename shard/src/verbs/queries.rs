@@ -1,28 +1,28 @@
-//! What a connection does with tables and queries that the proxy names. Names are given quoted.
+//! Small statements over tables and queries that the proxy supplies. Callers pass quoted names.
 
-use crate::conn::{ServerAnswer, ServerConn};
+use crate::conn::{ServerResponse, ServerConn};
 use crate::error::ShardError;
 use sql::insert::InsertVerb;
 
 impl ServerConn {
-    /// The server's error if a table, as FROM names it, is not there or lacks a partition.
+    /// Fails with the server's error if `table`, a FROM item, names a missing table or partition.
     pub async fn check_readable(&mut self, table: &str) -> Result<(), ShardError> {
         self.run(&format!("SELECT 1 FROM {table} WHERE 1 = 0"))
             .await
             .map(drop)
     }
 
-    /// The columns of a query, and no more than `limit` of its rows.
+    /// Returns the columns of a query and at most `limit` rows.
     pub async fn first_rows(
         &mut self,
         query: &str,
         limit: usize,
-    ) -> Result<ServerAnswer, ShardError> {
+    ) -> Result<ServerResponse, ShardError> {
         self.run(&format!("SELECT * FROM ({query}) AS v LIMIT {limit}"))
             .await
     }
 
-    /// Adds all rows of one table to another, in a list of columns that both have.
+    /// Copies all rows from one table into another; both must have `columns`.
     pub async fn copy_rows(
         &mut self,
         from: &str,
@@ -35,7 +35,7 @@ impl ServerConn {
             .map(drop)
     }
 
-    /// Adds the rows of a query to a table with its columns.
+    /// Inserts the rows of a query into a table with matching columns.
     pub async fn store_rows(&mut self, query: &str, into: &str) -> Result<(), ShardError> {
         self.run(&format!("INSERT INTO {into} {query}"))
             .await

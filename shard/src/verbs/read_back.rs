@@ -1,4 +1,4 @@
-//! Variables as the server has them, as literals that give them again on any connection.
+//! Reads variables from a server as SQL literals that reproduce their values on any connection.
 
 use crate::{ServerConn, ShardError, TextRow};
 use sql::ident::quote_name;
@@ -6,9 +6,9 @@ use sql::parameters::ParameterValue;
 use wire::charset::charset_of;
 use wire::column::{ResultColumn, column_type as t};
 
-/// UNSIGNED, in the flags of a column.
+/// The UNSIGNED column flag.
 const UNSIGNED: u16 = 32;
-const NO_ROW: &str = "no row of variables";
+const NO_ROW: &str = "the query for variables returned no valid row";
 
 /// A variable and the literal of its value; user variables begin with @.
 pub type VariableValue = (String, String);
@@ -18,21 +18,22 @@ pub async fn system_variables(
     conn: &mut ServerConn,
     names: &[String],
 ) -> Result<Vec<VariableValue>, ShardError> {
-    variables_behind(conn, "", names).await
+    variables_with_hints(conn, "", names).await
 }
 
-/// The values that a comment with MySQL's hints gives them; `None` if the server objects to a hint.
+/// Reads session variables under the MySQL optimizer hints in `comment`. Returns `None` if the server rejects
+/// a hint.
 pub async fn hinted_variables(
     conn: &mut ServerConn,
     comment: &str,
     names: &[String],
 ) -> Result<Option<Vec<VariableValue>>, ShardError> {
-    // Other hints name query blocks and tables, which this statement has not.
+    // Other hints may name query blocks and tables that this statement lacks.
     const UNRESOLVED: [&str; 2] = ["3127", "3128"];
     // ER_PARSE_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE, ER_INCORRECT_GLOBAL_LOCAL_VAR.
     const NO_VARIABLE: [u16; 3] = [1064, 1193, 1238];
     conn.plan_no_warnings();
-    let values = match variables_behind(conn, comment, names).await {
+    let values = match variables_with_hints(conn, comment, names).await {
         Err(ShardError::Server { err, .. }) if NO_VARIABLE.contains(&err.code) => return Ok(None),
         values => values?,
     };
@@ -41,7 +42,7 @@ pub async fn hinted_variables(
     Ok(is_taken.then_some(values))
 }
 
-async fn variables_behind(
+async fn variables_with_hints(
     conn: &mut ServerConn,
     comment: &str,
     names: &[String],
@@ -70,7 +71,7 @@ pub async fn user_variables(
     read.ok_or_else(|| conn.broken(NO_ROW))
 }
 
-/// The same; `None` if together they have more than so many bytes.
+/// Reads user variables by name, or returns `None` if their values total more than `bytes_max`.
 pub async fn user_variables_within(
     conn: &mut ServerConn,
     names: &[String],
@@ -120,8 +121,8 @@ async fn one_row(
 ) -> Result<Option<(Vec<ResultColumn>, TextRow)>, ShardError> {
     // The session's sql_select_limit may be 0.
     let sql = format!("SELECT {} {condition} LIMIT 1", list.join(", "));
-    let answer = conn.run(&sql).await?;
-    let (columns, rows) = answer.rows().map_err(|e| conn.broken(e))?;
+    let response = conn.run(&sql).await?;
+    let (columns, rows) = response.rows().map_err(|e| conn.broken(e))?;
     match rows.into_iter().next() {
         Some(row) if row.len() == width && columns.len() == row.len() => Ok(Some((columns, row))),
         Some(_) => Err(conn.broken(NO_ROW)),
@@ -136,20 +137,20 @@ fn is_number(kind: u8) -> bool {
     )
 }
 
-/// True for the literal of a user variable that has no value, of whatever type.
-pub fn is_nothing(literal: &str) -> bool {
+/// Returns true if `literal` is the NULL of a user variable, of any type.
+pub fn is_null_literal(literal: &str) -> bool {
     ["NULL", "CAST(NULL ", "CONVERT(NULL "]
         .iter()
         .any(|n| literal.starts_with(n))
 }
 
-/// Letters that mean themselves between quotes under every sql_mode and in every character set.
+/// Returns true if `text` needs no escaping in a string literal under any sql_mode and character set.
 fn is_plain(text: &[u8]) -> bool {
     let plain = |b: &u8| (0x20..0x7f).contains(b) && !matches!(b, b'\'' | b'"' | b'\\' | b'`');
     text.iter().all(plain)
 }
 
-/// Two digits a byte.
+/// Encodes bytes as lower-case hexadecimal.
 pub fn hex_of(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
@@ -158,7 +159,7 @@ fn system_literal(cell: Option<Vec<u8>>, column: &ResultColumn) -> String {
     let Some(bytes) = cell else {
         return "NULL".to_string();
     };
-    // A client may want results in UTF-16: what variables say is ASCII.
+    // The client may have requested UTF-16 results; system variable values are ASCII.
     let bytes: Vec<u8> = bytes.into_iter().filter(|b| *b != 0).collect();
     let text = String::from_utf8_lossy(&bytes);
     match is_plain(&bytes) {
@@ -171,8 +172,8 @@ fn system_literal(cell: Option<Vec<u8>>, column: &ResultColumn) -> String {
     }
 }
 
-/// The literal has the type that the variable has: a number with an exponent is a double, one with a point
-/// a decimal, and a string has its character set and collation.
+/// Builds a literal that preserves a user variable's type: a double has an exponent, a decimal has a point,
+/// and a string has its character set and collation.
 fn user_literal(
     value: Option<Vec<u8>>,
     hex: Option<Vec<u8>>,
@@ -180,7 +181,7 @@ fn user_literal(
     column: &ResultColumn,
 ) -> String {
     let (Some(value), Some(hex)) = (value, hex) else {
-        return nothing_of(column, &collation.unwrap_or_default());
+        return typed_null(column, &collation.unwrap_or_default());
     };
     let text = || plain_name(&String::from_utf8_lossy(&value));
     match column.kind {
@@ -197,7 +198,7 @@ fn user_literal(
     }
 }
 
-/// A user variable with this column and these bytes as a parameter.
+/// Converts a user variable's column definition and value into a statement parameter.
 pub(super) fn parameter(
     column: &ResultColumn,
     value: Option<Vec<u8>>,
@@ -216,27 +217,27 @@ pub(super) fn parameter(
     }
 }
 
-/// NULL has the type of what the variable was before, or would be.
-fn nothing_of(column: &ResultColumn, collation: &[u8]) -> String {
+/// Builds a typed NULL, since a NULL variable still has a type.
+fn typed_null(column: &ResultColumn, collation: &[u8]) -> String {
     let kind = match column.kind {
         t::LONGLONG if column.flags & UNSIGNED != 0 => "UNSIGNED",
         t::DOUBLE | t::FLOAT => "DOUBLE",
         t::NEWDECIMAL | t::DECIMAL => "DECIMAL",
         kind if is_number(kind) => "SIGNED",
-        _ => return no_text_in(&plain_name(&String::from_utf8_lossy(collation))),
+        _ => return null_string(&plain_name(&String::from_utf8_lossy(collation))),
     };
     format!("CAST(NULL AS {kind})")
 }
 
-/// A variable that there never was is binary.
-fn no_text_in(collation: &str) -> String {
+/// Builds a NULL string with this collation. A variable that was never set is binary.
+fn null_string(collation: &str) -> String {
     match collation.split('_').next() {
         None | Some("" | "binary") => "NULL".to_string(),
         Some(charset) => format!("CONVERT(NULL USING {charset}) COLLATE {collation}"),
     }
 }
 
-/// A client may want results in UTF-16.
+/// Strips NUL characters, which appear if the client requested UTF-16 results.
 fn plain_name(name: &str) -> String {
     name.chars().filter(|c| *c != '\0').collect()
 }

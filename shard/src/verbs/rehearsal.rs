@@ -1,4 +1,4 @@
-//! Whether the rows of a table would forbid a change of its structure, found out without changing it.
+//! DDL validation: checks whether existing rows would make a schema change fail, without changing the table.
 
 use crate::Settings;
 use crate::conn::ServerConn;
@@ -8,27 +8,28 @@ use catalog::{Table, TableName};
 use sql::ident::{quote_name, quote_names, quote_qualified, quote_string};
 use std::rc::Rc;
 
-/// The copy's name until it takes the table's own, which it hides on its connection.
+/// Initial name of the temporary copy, before it is renamed to shadow the table on its connection.
 const COPY: &str = "shardwright rehearsal";
 
-/// A column as SHOW FULL COLUMNS has it.
+/// A column as reported by SHOW FULL COLUMNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownColumn {
-    /// `bigint(20) unsigned`.
+    /// The type, for example `bigint(20) unsigned`.
     pub data_type: String,
-    /// Empty unless it is a text.
+    /// The collation; empty for non-string columns.
     pub collation: String,
-    /// NULL may be stored.
+    /// True if the column allows NULL.
     pub nullable: bool,
-    /// `None` if there is none, or NULL.
+    /// The default value; `None` if there is none or it is NULL.
     pub default: Option<String>,
-    /// AUTO_INCREMENT, ON UPDATE, that it is generated or invisible.
+    /// Extra attributes: AUTO_INCREMENT, ON UPDATE, generated, invisible.
     pub extra: String,
 }
 
 impl ServerConn {
-    /// A column as it is, and as an action of ALTER TABLE would make it in a session with these settings and
-    /// this database. That is tried on a temporary table: the connection must end afterwards.
+    /// Returns a column's definition before and after an ALTER TABLE `action`, in a session with these
+    /// settings and database. The action runs on a temporary table, so the connection must be closed
+    /// afterwards.
     pub async fn redefined_column(
         &mut self,
         (table, column, may_count): (&Table, &str, bool),
@@ -44,12 +45,12 @@ impl ServerConn {
             quote_string(&name.table, false)
         );
         let collation = self.rows_of(&sql).await?.into_iter().flatten().next();
-        let collation = collation.ok_or_else(|| self.broken("no collation of a table"))?;
-        // The action may name any of them, and AUTO_INCREMENT needs a key.
+        let collation = collation.ok_or_else(|| self.broken("no collation found for the table"))?;
+        // The action may reference any column, and AUTO_INCREMENT needs a key.
         let columns = table.definition.columns.iter();
         let mut parts = Vec::from_iter(columns.map(|c| format!("{} INT", quote_name(&c.name))));
         parts.extend(may_count.then(|| format!("KEY ({})", quote_name(column))));
-        // Servers may insist on a primary key, or make one up. An action with its own can do without.
+        // Servers may require or generate a primary key. An action that adds its own needs none here.
         let keys = &table.definition.unique_keys;
         let is_key = |word: &str| word.eq_ignore_ascii_case("KEY");
         let mut words = action.split(|c: char| !c.is_alphanumeric() && c != '_');
@@ -68,8 +69,8 @@ impl ServerConn {
     }
 
     async fn shown_column(&mut self, table: &str, column: &str) -> Result<ShownColumn, ShardError> {
-        let answer = self.run(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
-        let (_, rows) = answer.rows().map_err(|e| self.broken(e))?;
+        let response = self.run(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
+        let (_, rows) = response.rows().map_err(|e| self.broken(e))?;
         let found = rows.iter().find_map(|row| {
             let cell = |n: usize| Some(String::from_utf8_lossy(row.get(n)?.as_ref()?).into_owned());
             cell(0).filter(|name| name.is_name(column))?;
@@ -78,14 +79,14 @@ impl ServerConn {
                 collation: cell(2).unwrap_or_default(),
                 nullable: cell(3)? == "YES",
                 default: cell(5),
-                // Of a temporary table MySQL has this word for nothing.
+                // For a temporary table, MySQL prints the string NULL instead of nothing.
                 extra: cell(6).filter(|e| e != "NULL").unwrap_or_default(),
             })
         });
-        found.ok_or_else(|| self.broken("a table lacks a column that the catalog has"))
+        found.ok_or_else(|| self.broken("a column in the catalog is missing from the table"))
     }
 
-    /// True if a row has values in `columns` that no row of `parent` has in `referred`.
+    /// Returns true if a row's values in `columns` have no matching row in `referred` of `parent`.
     pub async fn has_orphans(
         &mut self,
         (table, columns): (&TableName, &[String]),
@@ -109,8 +110,8 @@ impl ServerConn {
         Ok(!self.rows_of(&sql).await?.is_empty())
     }
 
-    /// True if a row would get a number when `column` becomes AUTO_INCREMENT.
-    pub async fn has_unnumbered(
+    /// Returns true if a row would be assigned a generated value when `column` becomes AUTO_INCREMENT.
+    pub async fn has_rows_without_id(
         &mut self,
         (table, column): (&TableName, &str),
         zero_is_value: bool,
@@ -124,9 +125,9 @@ impl ServerConn {
         Ok(!self.rows_of(&sql).await?.is_empty())
     }
 
-    /// Puts a copy in front of the table on this connection, which must end with it; false if the table has
-    /// more than `bytes_max`, or the copy would be written to the binary log.
-    pub async fn hide_by_copy(
+    /// Shadows the table with a temporary copy; the connection must be closed afterwards. Returns false if
+    /// the table exceeds `bytes_max` or the copy would be written to the binlog.
+    pub async fn shadow_with_copy(
         &mut self,
         table: &Table,
         bytes_max: u64,
@@ -138,7 +139,7 @@ impl ServerConn {
             quote_string(&name.database, false),
             quote_string(&name.table, false)
         );
-        // Replicas would make the copy too, where the binary log has statements.
+        // With statement-based logging, replicas would create the copy too.
         if self.logs_temporary_tables().await? || self.rows_of(&is_small).await?.is_empty() {
             return Ok(false);
         }
@@ -148,7 +149,7 @@ impl ServerConn {
         let columns = quote_names(stored.map(|c| &c.name));
         let like = format!("CREATE TEMPORARY TABLE {copy} LIKE {name}");
         match self.run(&like).await {
-            // No temporary table has partitions, FULLTEXT or compression: this one has the columns alone.
+            // Temporary tables support no partitions, FULLTEXT or compression: copy only the columns.
             Err(ShardError::Server { .. }) => {
                 let plain =
                     format!("CREATE TEMPORARY TABLE {copy} SELECT {columns} FROM {name} LIMIT 0");
@@ -158,7 +159,7 @@ impl ServerConn {
         };
         for sql in [
             "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-            // Rows that are there may be such as no INSERT would take today.
+            // Existing rows may hold values that the current sql_mode would reject.
             "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'",
             &format!("INSERT INTO {copy} ({columns}) SELECT {columns} FROM {name}"),
             "SET SESSION sql_mode = DEFAULT",

@@ -1,6 +1,6 @@
 //! GTID positions, and whether a server takes writes.
 
-use crate::conn::ServerAnswer;
+use crate::conn::ServerResponse;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use errors::AvailabilityError;
@@ -44,7 +44,7 @@ impl ServerConn {
     }
 
     /// Runs a write of the management account after [`Self::require_writable`].
-    pub async fn run_write(&mut self, sql: &str) -> Result<ServerAnswer, ShardError> {
+    pub async fn run_write(&mut self, sql: &str) -> Result<ServerResponse, ShardError> {
         self.require_writable().await?;
         self.run(sql).await
     }

@@ -5,27 +5,28 @@ use crate::error::ShardError;
 use sql::ident::quote_name;
 
 impl ServerConn {
-    /// Plans a savepoint around the next request. That does the same without it: what fails is going back.
+    /// Plans a savepoint before the next request. The request does not depend on it; only a rollback to it
+    /// does.
     pub fn plan_savepoint(&mut self, name: &str) {
         let sql = format!("SAVEPOINT {}", quote_name(name));
         self.plan(Section::Request, &sql, Effect::Harmless);
     }
 
-    /// Plans a savepoint of the open transaction, to which the client may want to go back.
+    /// Plans a client's savepoint in the open transaction.
     pub fn plan_transaction_savepoint(&mut self, name: &str) {
         let sql = format!("SAVEPOINT {}", quote_name(name));
         self.plan(Section::Transaction, &sql, Effect::Done);
     }
 
-    /// Takes back what came after a savepoint.
+    /// Rolls back to a savepoint.
     pub async fn rollback_to(&mut self, name: &str) -> Result<(), ShardError> {
         let sql = format!("ROLLBACK TO SAVEPOINT {}", quote_name(name));
-        self.run_own(&sql).await.map(drop)
+        self.run_internal(&sql).await.map(drop)
     }
 
-    /// Forgets a savepoint and those after it.
+    /// Releases a savepoint and all later ones.
     pub async fn release_savepoint(&mut self, name: &str) -> Result<(), ShardError> {
         let sql = format!("RELEASE SAVEPOINT {}", quote_name(name));
-        self.run_own(&sql).await.map(drop)
+        self.run_internal(&sql).await.map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! Settings and current database.
+//! Applies a session's settings and current database to a connection.
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
@@ -8,9 +8,9 @@ use sql::ident::quote_name;
 use std::rc::Rc;
 
 impl ServerConn {
-    /// Plans what brings settings, database and clock to what a session wants, in place of what was planned
-    /// for another request; the beginning of a transaction stays planned. A current database cannot be
-    /// taken away again, so a session without one must be given a connection without one.
+    /// Plans the prefixes that apply a session's settings, database and timestamp. They replace those planned
+    /// for an earlier request, except a transaction start. A current database cannot be unset, so a session
+    /// without one needs a connection without one.
     pub fn plan_session(&mut self, settings: &Rc<Settings>, database: Option<&Rc<str>>) {
         self.unplan(Section::Session);
         self.unplan(Section::Request);
@@ -35,7 +35,7 @@ impl ServerConn {
     fn plan_use(&mut self, section: Section, database: Rc<str>, settings: &Settings) {
         let sql = format!("USE {}", quote_name(&database));
         self.plan(section, &sql, Effect::Database(database));
-        if let Some(set) = settings.behind_use() {
+        if let Some(set) = settings.set_after_use() {
             self.plan(section, &set, Effect::Harmless);
         }
     }
@@ -65,8 +65,8 @@ impl ServerConn {
         }
     }
 
-    /// Behind [`Self::plan_session`] with these settings: plans unique_checks for one request, if they would
-    /// let MariaDB insert in bulk. The next request finds the session's own again.
+    /// Plans unique_checks=1 for one request if `settings` would enable MariaDB's bulk insert mode. Call it
+    /// after [`Self::plan_session`] with the same settings. The next request gets the session's value again.
     pub fn plan_no_bulk(&mut self, settings: &Settings) {
         let is_on = |v: &str| v == "1" || v.trim_matches('\'').eq_ignore_ascii_case("ON");
         let is_off = |name| settings.get(name).is_some_and(|v| !is_on(v));
@@ -78,7 +78,7 @@ impl ServerConn {
         }
     }
 
-    /// Brings settings and database to what a session wants.
+    /// Applies a session's settings and database, and waits for the server to confirm.
     pub async fn use_session(
         &mut self,
         settings: &Rc<Settings>,

@@ -1,4 +1,4 @@
-//! What information_schema.TABLES says of the sizes of tables.
+//! Table sizes from information_schema.TABLES.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
@@ -7,15 +7,15 @@ use sql::ident::quote_string;
 use std::collections::BTreeSet;
 
 impl ServerConn {
-    /// The columns of information_schema.TABLES, which differ between versions.
+    /// Returns the column names of information_schema.TABLES, which differ between versions.
     pub async fn columns_about_tables(&mut self) -> Result<Vec<String>, ShardError> {
         let sql = "SHOW COLUMNS FROM information_schema.TABLES";
         let rows = self.rows_of(sql).await?.into_iter();
         Ok(rows.filter_map(|row| row.into_iter().next()).collect())
     }
 
-    /// The numbers in some of them, 0 for NULL, for those of `tables` that the account sees. `raw` is the
-    /// connection's NO_BACKSLASH_ESCAPES.
+    /// Returns the numeric `columns` (0 for NULL) for those of `tables` that the account can see. `raw` is
+    /// the connection's NO_BACKSLASH_ESCAPES.
     pub async fn sizes_of(
         &mut self,
         tables: &[&TableName],

@@ -1,25 +1,25 @@
-//! What a server has counted: SHOW STATUS, and sums of it.
+//! Status variables (SHOW STATUS) and their aggregation across servers.
 
 use crate::conn::{ServerConn, TextRow};
 use crate::error::ShardError;
 use std::collections::HashMap;
 use wire::column::ResultColumn;
 
-/// Whose counters.
+/// The scope of SHOW STATUS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// The connection's.
+    /// Counters of the connection.
     Session,
-    /// The server's.
+    /// Counters of the whole server.
     Global,
 }
 
 /// Names and values of SHOW STATUS, in the server's order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Counted(pub Vec<(String, String)>);
+pub struct StatusVariables(pub Vec<(String, String)>);
 
-/// What a connection has, or had at last, rather than what it has done.
-const OF_NOW: [&str; 5] = [
+/// Session status variables that are gauges (current or last values) rather than counters.
+const GAUGES: [&str; 5] = [
     "Last_query_cost",
     "Last_query_partial_plans",
     "Max_memory_used",
@@ -27,16 +27,16 @@ const OF_NOW: [&str; 5] = [
     "Stack_usage",
 ];
 
-/// How the values of several servers become one.
+/// How a status variable is aggregated across servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Together {
+enum Aggregation {
     Sum,
     Least,
     Largest,
     First,
 }
 
-impl Together {
+impl Aggregation {
     fn of(name: &str) -> Self {
         let is = |what: &[&str]| what.iter().any(|w| name.contains(w));
         match name {
@@ -52,7 +52,7 @@ impl Together {
             {
                 Self::Largest
             }
-            // Sizes, limits and numbers that name something.
+            // Sizes, limits and identifiers.
             _ if name.starts_with("wsrep_") && !is(&["_bytes", "_aborts", "_failures"]) => {
                 Self::First
             }
@@ -80,44 +80,44 @@ impl Together {
     }
 }
 
-impl Counted {
-    /// The value of a name.
+impl StatusVariables {
+    /// Returns the value of a status variable.
     pub fn get(&self, name: &str) -> Option<&str> {
         let found = self.0.iter().find(|(n, _)| n == name);
         found.map(|(_, value)| &value[..])
     }
 
-    /// Takes in what another server has counted.
-    pub fn add(&mut self, other: &Counted) {
+    /// Merges in the status variables of another server.
+    pub fn add(&mut self, other: &StatusVariables) {
         let others = other.by_name();
         for (name, value) in &mut self.0 {
             let Some(other) = others.get(&name[..]) else {
                 continue;
             };
-            let together = match Together::of(name) {
-                Together::Sum => combined(value, other, u64::saturating_add, |a, b| a + b),
-                Together::Least => combined(value, other, u64::min, f64::min),
-                Together::Largest => combined(value, other, u64::max, f64::max),
-                Together::First => None,
+            let aggregated = match Aggregation::of(name) {
+                Aggregation::Sum => combined(value, other, u64::saturating_add, |a, b| a + b),
+                Aggregation::Least => combined(value, other, u64::min, f64::min),
+                Aggregation::Largest => combined(value, other, u64::max, f64::max),
+                Aggregation::First => None,
             };
-            if let Some(together) = together {
-                *value = together;
+            if let Some(aggregated) = aggregated {
+                *value = aggregated;
             }
         }
     }
 
-    /// What was counted since an earlier reading of the same connection.
-    pub fn since(&self, before: &Counted) -> Counted {
+    /// Returns the increase since an earlier reading of the same connection.
+    pub fn since(&self, before: &StatusVariables) -> StatusVariables {
         let before = before.by_name();
         let less = |(name, value): &(String, String)| {
-            if OF_NOW.contains(&&name[..]) {
+            if GAUGES.contains(&&name[..]) {
                 return (name.clone(), value.clone());
             }
             let earlier = before.get(&name[..]);
             let rest = earlier.and_then(|b| combined(value, b, u64::saturating_sub, |a, b| a - b));
             (name.clone(), rest.unwrap_or_else(|| value.clone()))
         };
-        Counted(self.0.iter().map(less).collect())
+        StatusVariables(self.0.iter().map(less).collect())
     }
 
     fn by_name(&self) -> HashMap<&str, &str> {
@@ -126,7 +126,7 @@ impl Counted {
     }
 }
 
-/// `None` where one is no number.
+/// Combines two numeric values; returns `None` if either is not a number.
 fn combined(
     a: &str,
     b: &str,
@@ -142,33 +142,34 @@ fn combined(
 }
 
 impl ServerConn {
-    /// What SHOW says of the server itself; `what` are words such as `GLOBAL STATUS`, never a client's text.
+    /// Runs a SHOW statement about the server. `what` holds keywords such as `GLOBAL STATUS`, never client
+    /// input.
     pub async fn show(
         &mut self,
         what: &str,
     ) -> Result<(Vec<ResultColumn>, Vec<TextRow>), ShardError> {
-        let answer = self.run(&format!("SHOW {what}")).await?;
-        answer.rows().map_err(|e| self.broken(e))
+        let response = self.run(&format!("SHOW {what}")).await?;
+        response.rows().map_err(|e| self.broken(e))
     }
 
-    /// What was counted; `like` is the text of a pattern, with its quotes. Asking does not count.
+    /// Runs SHOW STATUS; `like` is a quoted pattern. The query itself is not counted.
     pub async fn counted(
         &mut self,
         scope: Scope,
         like: Option<&str>,
-    ) -> Result<Counted, ShardError> {
+    ) -> Result<StatusVariables, ShardError> {
         let scope = match scope {
             Scope::Session => "SESSION",
             Scope::Global => "GLOBAL",
         };
         let like = like.map(|text| format!(" LIKE {text}")).unwrap_or_default();
-        let answer = self.run_own(&format!("SHOW {scope} STATUS{like}")).await?;
-        let rows = answer.text_rows().map_err(|e| self.broken(e))?;
+        let response = self.run_internal(&format!("SHOW {scope} STATUS{like}")).await?;
+        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         let pair = |row: Vec<String>| {
             let mut cells = row.into_iter();
             Some((cells.next()?, cells.next()?))
         };
-        Ok(Counted(rows.into_iter().filter_map(pair).collect()))
+        Ok(StatusVariables(rows.into_iter().filter_map(pair).collect()))
     }
 }
 
@@ -176,13 +177,13 @@ impl ServerConn {
 mod tests {
     use super::*;
 
-    fn counted(list: &[(&str, &str)]) -> Counted {
+    fn counted(list: &[(&str, &str)]) -> StatusVariables {
         let pair = |(n, v): &(&str, &str)| (n.to_string(), v.to_string());
-        Counted(list.iter().map(pair).collect())
+        StatusVariables(list.iter().map(pair).collect())
     }
 
     #[test]
-    fn servers_are_added_up() {
+    fn status_is_aggregated_across_servers() {
         let mut all = counted(&[
             ("Busy_time", "1.500000"),
             ("Innodb_page_size", "16384"),
@@ -206,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_since() {
+    fn since_subtracts_earlier_reading() {
         let before = counted(&[("Handler_read_key", "7"), ("Query_time", "0.5")]);
         let now = counted(&[
             ("Handler_read_key", "9"),

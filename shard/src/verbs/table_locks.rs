@@ -1,4 +1,4 @@
-//! LOCK TABLES, and who waits for such locks.
+//! LOCK TABLES, and detection of metadata lock waits.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
@@ -6,14 +6,14 @@ use catalog::TableName;
 use sql::ident::quote_qualified;
 
 impl ServerConn {
-    /// Keeps all others off the tables; waits for as long as lock_wait_timeout says.
+    /// Takes WRITE locks on the tables, waiting up to lock_wait_timeout.
     pub async fn lock_tables(&mut self, tables: &[TableName]) -> Result<(), ShardError> {
         let lock = |t: &TableName| format!("{} WRITE", quote_qualified(&t.database, &t.table));
         let locks: Vec<_> = tables.iter().map(lock).collect();
         self.lock_tables_as_written(&locks, "").await
     }
 
-    /// The same for tables with their aliases and kinds of locks, and what a client wrote behind them.
+    /// Runs LOCK TABLES with the given items (table, alias, lock type) and the client's trailing clause.
     pub async fn lock_tables_as_written(
         &mut self,
         locks: &[String],
@@ -24,17 +24,17 @@ impl ServerConn {
             .map(drop)
     }
 
-    /// Lets go of all locked tables.
+    /// Releases all table locks.
     pub async fn unlock_tables(&mut self) -> Result<(), ShardError> {
-        self.run_own("UNLOCK TABLES").await.map(drop)
+        self.run_internal("UNLOCK TABLES").await.map(drop)
     }
 
-    /// True if another connection of the account waits for a table.
+    /// Returns true if another thread of this account is waiting for a table metadata lock.
     pub async fn waits_for_table(&mut self, thread_id: u32) -> Result<bool, ShardError> {
         let sql = format!(
             "SELECT COUNT(*) FROM information_schema.processlist WHERE id = {thread_id} \
              AND state LIKE 'Waiting for table metadata lock%'"
         );
-        Ok(self.run_own(&sql).await?.number() != Some(0))
+        Ok(self.run_internal(&sql).await?.number() != Some(0))
     }
 }

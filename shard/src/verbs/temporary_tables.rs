@@ -1,19 +1,19 @@
-//! Temporary tables, and where a server writes what they hold.
+//! Creates and drops temporary tables, and checks whether a server logs or encrypts them.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 
-/// What servers with innodb_force_primary_key or sql_require_primary_key say of a table without one.
+/// Error codes for a missing primary key under innodb_force_primary_key or sql_require_primary_key.
 pub const LACKS_PRIMARY_KEY: [u16; 2] = [1173, 3750];
-/// A key that no `*` shows and that keeps rows in the order in which they come. AUTO_INCREMENT would change
-/// LAST_INSERT_ID(), and a table can have only one.
+/// An invisible primary key that preserves insertion order. AUTO_INCREMENT would change LAST_INSERT_ID(), and
+/// a table can have only one such column.
 const ADDED_KEY: &str =
     "`__shardwright_key` BIGINT UNSIGNED NOT NULL DEFAULT (UUID_SHORT()) INVISIBLE PRIMARY KEY";
 
 impl ServerConn {
-    /// Runs the CREATE TEMPORARY TABLE of a table for copies, whose quoted name this is. It gets a primary
-    /// key if the server insists on one.
-    pub async fn create_for_copies(&mut self, name: &str, create: &str) -> Result<(), ShardError> {
+    /// Runs `create`, the CREATE TEMPORARY TABLE for the gather table with quoted name `name`. Adds a primary
+    /// key if the server requires one.
+    pub async fn create_gather_table(&mut self, name: &str, create: &str) -> Result<(), ShardError> {
         let made = self.run(create).await.map(drop);
         let lacks_key = matches!(&made, Err(ShardError::Server { err, .. })
             if LACKS_PRIMARY_KEY.contains(&err.code));
@@ -28,19 +28,19 @@ impl ServerConn {
         self.run(&keyed).await.map(drop)
     }
 
-    /// The same by what follows its name there.
-    pub async fn define_for_copies(
+    /// Like [`Self::create_gather_table`], but takes only the definition that follows the table name.
+    pub async fn define_gather_table(
         &mut self,
         name: &str,
         definition: &str,
     ) -> Result<(), ShardError> {
         let create = format!("CREATE TEMPORARY TABLE {name} {definition}");
-        self.create_for_copies(name, &create).await?;
-        self.state_is_known();
+        self.create_gather_table(name, &create).await?;
+        self.mark_state_known();
         Ok(())
     }
 
-    /// Makes a temporary table: its quoted name, and what follows that in CREATE TABLE.
+    /// Creates a temporary table from its quoted name and the definition that follows it in CREATE TABLE.
     pub async fn create_temporary_table(
         &mut self,
         name: &str,
@@ -48,27 +48,27 @@ impl ServerConn {
     ) -> Result<(), ShardError> {
         self.run(&format!("CREATE TEMPORARY TABLE {name} {definition}"))
             .await?;
-        self.state_is_known();
+        self.mark_state_known();
         Ok(())
     }
 
-    /// Drops temporary tables by their quoted names. They are all that has changed of the session.
+    /// Drops temporary tables by their quoted names. They must be the only change to the session state.
     pub async fn drop_temporary_tables(&mut self, names: &[String]) -> Result<(), ShardError> {
         if !names.is_empty() {
             self.run(&format!("DROP TEMPORARY TABLE {}", names.join(", ")))
                 .await?;
         }
-        self.state_is_known();
+        self.mark_state_known();
         Ok(())
     }
 
-    /// True if the binary log gets statements on temporary tables: it does unless it has rows only.
+    /// Returns true if statements on temporary tables go to the binlog, as they do unless its format is ROW.
     pub async fn logs_temporary_tables(&mut self) -> Result<bool, ShardError> {
         let sql = "SELECT @@log_bin AND @@binlog_format <> 'ROW' LIMIT 1";
-        Ok(self.run_own(sql).await?.number() == Some(1))
+        Ok(self.run_internal(sql).await?.number() == Some(1))
     }
 
-    /// True if a MariaDB server encrypts InnoDB's temporary tables on its disk.
+    /// Returns true if a MariaDB server encrypts InnoDB temporary tables on disk.
     pub async fn encrypts_temporary_tables(&mut self) -> Result<bool, ShardError> {
         let sql = "SELECT @@innodb_encrypt_temporary_tables LIMIT 1";
         Ok(self.run(sql).await?.number() != Some(0))

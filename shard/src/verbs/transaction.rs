@@ -1,4 +1,4 @@
-//! Transactions: how one begins, and that it ends.
+//! Starts, commits and rolls back transactions on one connection.
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
@@ -7,41 +7,41 @@ use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 
-/// How the transaction on a connection was begun, which decides how it ends.
+/// How the transaction on a connection was started, which determines how it is ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum Begun {
-    /// By START TRANSACTION, or by the server itself.
+pub(crate) enum TransactionKind {
+    /// Started by START TRANSACTION, or implicitly by the server.
     #[default]
-    Plainly,
-    /// Under LOCK TABLES, by turning autocommit off; it ends when that is turned on again.
+    Local,
+    /// Started under LOCK TABLES by turning autocommit off; ends when it is turned on again.
     UnderLocks,
-    /// By XA START, under this name.
+    /// Started by XA START with this xid.
     Xa(Rc<str>),
-    /// The same, and it is prepared: nothing but its end may follow.
+    /// A prepared XA branch, which can only be committed or rolled back.
     Prepared(Rc<str>),
-    /// By START TRANSACTION, and its changes are kept under this number.
-    Kept(Rc<str>),
-    /// The same, and it has committed: whether that stays is decided elsewhere.
+    /// Started by START TRANSACTION, and undo-logged under this transaction id.
+    UndoLogged(Rc<str>),
+    /// An undo-logged branch that has committed provisionally; the coordinator decides the outcome.
     Provisional,
 }
 
-impl Begun {
+impl TransactionKind {
     pub(crate) fn is_xa(&self) -> bool {
-        matches!(self, Begun::Xa(_) | Begun::Prepared(_))
+        matches!(self, TransactionKind::Xa(_) | TransactionKind::Prepared(_))
     }
 
-    /// True if it can commit or be undone after the others have said that they can.
-    pub(crate) fn is_of_several(&self) -> bool {
-        !matches!(self, Begun::Plainly | Begun::UnderLocks)
+    /// Returns true for a branch of a distributed transaction, which can be prepared or compensated.
+    pub(crate) fn is_distributed(&self) -> bool {
+        !matches!(self, TransactionKind::Local | TransactionKind::UnderLocks)
     }
 }
 
-/// How a transaction begins.
+/// Options of START TRANSACTION.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Begin {
     /// WITH CONSISTENT SNAPSHOT.
     pub snapshot: bool,
-    /// READ ONLY or READ WRITE, if one was asked for.
+    /// READ ONLY (true) or READ WRITE (false), if specified.
     pub read_only: Option<bool>,
 }
 
@@ -58,12 +58,12 @@ impl Begin {
     }
 }
 
-/// What SET TRANSACTION says of the next transaction.
+/// Characteristics that SET TRANSACTION gives the next transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NextTransaction {
-    /// The isolation level, in words.
+    /// The isolation level, as SQL keywords.
     pub isolation: Option<String>,
-    /// READ ONLY or READ WRITE.
+    /// READ ONLY (true) or READ WRITE (false), if specified.
     pub read_only: Option<bool>,
 }
 
@@ -83,20 +83,21 @@ impl NextTransaction {
 }
 
 impl ServerConn {
-    /// Ends what SET TRANSACTION has said of the next transaction; none must be open.
+    /// Clears the characteristics set by SET TRANSACTION. No transaction may be open.
     pub async fn forget_next_transaction(&mut self) -> Result<(), ShardError> {
-        self.run_own("COMMIT").await.map(drop)
+        self.run_internal("COMMIT").await.map(drop)
     }
 
-    /// The server's error if a table, by its quoted name, may not be changed now: in a READ ONLY transaction.
+    /// Fails with the server's error if the quoted `table` cannot be written now, as in a READ ONLY
+    /// transaction.
     pub async fn check_writable(&mut self, table: &str) -> Result<(), ShardError> {
         self.run(&format!("DELETE FROM {table} WHERE 1 = 0"))
             .await
             .map(drop)
     }
 
-    /// Plans the beginning of a transaction: what it is like, that it begins, and its savepoints so far.
-    /// Without `begin` the next statement is a transaction of its own.
+    /// Plans the start of a transaction: its characteristics, START TRANSACTION, and its existing savepoints.
+    /// Without `begin`, the next statement is its own transaction.
     pub fn plan_transaction(
         &mut self,
         next: Option<&NextTransaction>,
@@ -116,66 +117,67 @@ impl ServerConn {
         }
     }
 
-    /// Plans the beginning of a transaction that leaves LOCK TABLES alone, which START TRANSACTION does not:
-    /// with autocommit off, if it is on, a server begins one by itself.
+    /// Plans a transaction start that keeps table locks, which START TRANSACTION would release. It turns
+    /// autocommit off if it is on, so that the server starts a transaction implicitly.
     pub fn plan_transaction_under_locks(&mut self, autocommit: bool, savepoints: &[String]) {
         self.unplan(Section::Transaction);
         if autocommit {
             self.plan(Section::Transaction, "SET autocommit=0", Effect::Done);
-            self.begun = Begun::UnderLocks;
+            self.begun = TransactionKind::UnderLocks;
         }
         for name in savepoints {
             self.plan_transaction_savepoint(name);
         }
     }
 
-    /// A transaction was begun by turning autocommit off, and must be ended by turning it on again.
+    /// Returns true if the transaction was started by turning autocommit off, and must end by turning it on.
     pub fn begun_under_locks(&self) -> bool {
-        self.begun == Begun::UnderLocks
+        self.begun == TransactionKind::UnderLocks
     }
 
-    /// A transaction is prepared here, and has not ended.
+    /// Returns true if the connection has a prepared XA branch that has not ended.
     pub fn has_prepared_branch(&self) -> bool {
-        matches!(self.begun, Begun::Prepared(_))
+        matches!(self.begun, TransactionKind::Prepared(_))
     }
 
-    /// Sends COMMIT without waiting for the answer, so that several servers work on theirs at once.
+    /// Sends COMMIT without waiting for the response, so that several servers commit in parallel.
     pub async fn send_commit(&mut self) -> Result<(), ShardError> {
         self.unplan_all();
         self.put_commit().await?;
         self.flush().await
     }
 
-    /// Queues COMMIT behind what is planned.
+    /// Queues COMMIT after the planned prefixes.
     pub(super) async fn put_commit(&mut self) -> Result<(), ShardError> {
         match self.begun.clone() {
-            Begun::Plainly => self.put_query(b"COMMIT").await,
-            Begun::UnderLocks => {
-                self.begun = Begun::Plainly;
-                // It commits.
+            TransactionKind::Local => self.put_query(b"COMMIT").await,
+            TransactionKind::UnderLocks => {
+                self.begun = TransactionKind::Local;
+                // Turning autocommit on commits.
                 self.put_query(b"SET autocommit=1").await
             }
-            Begun::Xa(xid) => {
+            TransactionKind::Xa(xid) => {
                 self.plan(Section::Transaction, &format!("XA END {xid}"), Effect::Done);
                 let commit = format!("XA COMMIT {xid} ONE PHASE");
                 self.put_query(commit.as_bytes()).await
             }
-            Begun::Prepared(xid) => self.put_query(format!("XA COMMIT {xid}").as_bytes()).await,
-            Begun::Kept(_) => {
-                self.plan_to_keep_no_more();
+            TransactionKind::Prepared(xid) => self.put_query(format!("XA COMMIT {xid}").as_bytes()).await,
+            TransactionKind::UndoLogged(_) => {
+                self.plan_stop_undo_logging();
                 self.put_query(b"COMMIT").await
             }
-            Begun::Provisional => self.put_query(b"DO 0").await,
+            TransactionKind::Provisional => self.put_query(b"DO 0").await,
         }
     }
 
-    /// The answer to COMMIT: done, or the server's refusal. Without an answer nobody knows.
+    /// Waits for the response to COMMIT. The inner error is the server's; after an outer error the outcome is
+    /// unknown.
     pub async fn committed(&mut self) -> Result<Result<(), ErrPacket>, ShardError> {
         let limit = self.timeouts().commit();
-        let answer = self.answer_within(Expect::Result, Some(limit)).await?;
-        let done = answer.err.map_or(Ok(()), Err);
+        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        let done = response.err.map_or(Ok(()), Err);
         if std::mem::take(&mut self.begun).is_xa() && done.is_err() {
-            // What is left of the branch is the server's to end.
+            // Close the connection, and let the server clean up the rest of the branch.
             self.dirty = true;
         }
         Ok(done)
@@ -187,48 +189,48 @@ impl ServerConn {
         self.rolled_back().await
     }
 
-    /// Sends ROLLBACK without waiting for the answer.
+    /// Sends ROLLBACK without waiting for the response.
     pub async fn send_rollback(&mut self) -> Result<(), ShardError> {
         self.unplan_all();
         match self.begun.clone() {
-            Begun::Plainly => self.put_query(b"ROLLBACK").await?,
-            Begun::UnderLocks => {
-                self.begun = Begun::Plainly;
+            TransactionKind::Local => self.put_query(b"ROLLBACK").await?,
+            TransactionKind::UnderLocks => {
+                self.begun = TransactionKind::Local;
                 self.plan(Section::Transaction, "ROLLBACK", Effect::Done);
                 self.put_query(b"SET autocommit=1").await?;
             }
-            Begun::Xa(xid) | Begun::Prepared(xid) => {
-                // After a deadlock the server has ended it already, but for this.
-                if matches!(self.begun, Begun::Xa(_)) && self.in_transaction {
+            TransactionKind::Xa(xid) | TransactionKind::Prepared(xid) => {
+                // After a deadlock the server has already ended the branch; only XA ROLLBACK is needed.
+                if matches!(self.begun, TransactionKind::Xa(_)) && self.in_transaction {
                     self.plan(Section::Transaction, &format!("XA END {xid}"), Effect::Done);
                 }
                 let rollback = format!("XA ROLLBACK {xid}");
                 self.put_query(rollback.as_bytes()).await?;
             }
-            Begun::Kept(_) => {
-                self.plan_to_keep_no_more();
+            TransactionKind::UndoLogged(_) => {
+                self.plan_stop_undo_logging();
                 self.put_query(b"ROLLBACK").await?;
             }
-            // Recovery undoes it.
-            Begun::Provisional => self.put_query(b"DO 0").await?,
+            // Recovery compensates it.
+            TransactionKind::Provisional => self.put_query(b"DO 0").await?,
         }
         self.flush().await
     }
 
-    /// The answer to ROLLBACK.
+    /// Waits for the response to ROLLBACK.
     pub async fn rolled_back(&mut self) -> Result<(), ShardError> {
         let limit = self.timeouts().own();
-        let answer = self.answer_within(Expect::Result, Some(limit)).await?;
-        self.unless_refused(answer)?;
-        self.begun = Begun::Plainly;
+        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        self.check_response(response)?;
+        self.begun = TransactionKind::Local;
         Ok(())
     }
 
-    /// Asks whether a transaction is open: an ERR packet does not say.
+    /// Asks the server whether a transaction is open, which an ERR packet does not report.
     pub async fn is_transaction_open(&mut self) -> Result<bool, ShardError> {
         self.unplan_all();
-        let answer = self.run_own("DO 0").await?;
-        Ok(answer.status & SERVER_STATUS_IN_TRANS != 0)
+        let response = self.run_internal("DO 0").await?;
+        Ok(response.status & SERVER_STATUS_IN_TRANS != 0)
     }
 }
 
@@ -237,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn set_transaction_in_words() {
+    fn builds_set_transaction() {
         let next = NextTransaction {
             isolation: Some("READ COMMITTED".to_string()),
             read_only: Some(true),

@@ -1,16 +1,16 @@
-//! The write guard along cascades over several foreign keys.
+//! Global row locks along multi-level foreign key cascades.
 
-use super::foreign_keys::{AT_HOME, Family, family_of, stops_in};
+use super::foreign_keys::{BEGIN_S1, FkFixture, fixture_with, assert_blocked_in};
 use super::guard::WAITING;
-use super::{behind, refused_commit, veto};
-use crate::atomic::comes_to;
+use super::{direct, abort_commit, block_decision};
+use crate::atomic::wait_for;
 use crate::cluster::error_of;
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Row n of each table belongs to row n of the one above it.
-pub(super) async fn shop() -> Family {
+/// Creates a chain of tables in which row n of each table references row n of its parent.
+pub(super) async fn shop() -> FkFixture {
     let tables = [
         "customers (id INT PRIMARY KEY)",
         "orders (id INT PRIMARY KEY, c INT, v INT, \
@@ -28,7 +28,7 @@ pub(super) async fn shop() -> Family {
         "INSERT INTO options VALUES (1, 1, 0), (2, 2, 0)",
         "INSERT INTO claims VALUES (3, 'C3 ')",
     ];
-    family_of(&tables, &rows).await
+    fixture_with(&tables, &rows).await
 }
 
 async fn number(c: &mut Conn, sql: &str) -> u64 {
@@ -36,7 +36,7 @@ async fn number(c: &mut Conn, sql: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn the_ancestors_of_a_row_in_doubt_stay() {
+async fn ancestors_of_in_doubt_row_cannot_be_deleted() {
     let cases = [
         (
             "UPDATE options SET v = 1",
@@ -47,14 +47,14 @@ async fn the_ancestors_of_a_row_in_doubt_stay() {
             "INSERT INTO options VALUES (7, 1, 0)",
             "DELETE orders FROM orders JOIN items ON o = orders.id WHERE code = 'c1'",
         ),
-        // Its own key does not cascade.
+        // The foreign key of `claims` itself does not cascade.
         ("DELETE FROM claims", "DELETE FROM customers WHERE id = 3"),
     ];
-    stops_in(shop().await, &cases).await;
+    assert_blocked_in(shop().await, &cases).await;
 }
 
 #[tokio::test]
-async fn keys_that_cascade_to_a_row_in_doubt_stay() {
+async fn keys_that_cascade_to_in_doubt_row_cannot_change() {
     let tables = [
         "lands (id INT PRIMARY KEY)",
         "towns (land INT, n INT, UNIQUE (land, n), \
@@ -71,12 +71,12 @@ async fn keys_that_cascade_to_a_row_in_doubt_stay() {
         ("DELETE FROM streets", "UPDATE lands SET id = 7"),
         ("UPDATE streets SET n = 1", "DELETE FROM lands"),
     ];
-    stops_in(family_of(&tables, &rows).await, &cases).await;
+    assert_blocked_in(fixture_with(&tables, &rows).await, &cases).await;
 }
 
-/// The second chain is as long as a server follows one.
+/// The second chain has the maximum cascade depth that a server allows.
 #[tokio::test]
-async fn the_ancestors_in_a_tree_stay() {
+async fn ancestors_in_self_referencing_table_cannot_be_deleted() {
     let tables = [
         "posts (id INT PRIMARY KEY, up INT, root INT, v INT, \
          FOREIGN KEY (up) REFERENCES posts (id) ON DELETE CASCADE, \
@@ -99,23 +99,23 @@ async fn the_ancestors_in_a_tree_stay() {
         ("UPDATE posts SET v = 1 WHERE id = 24", &second),
         ("DELETE FROM likes", &second),
     ];
-    stops_in(family_of(&tables, &rows).await, &cases).await;
+    assert_blocked_in(fixture_with(&tables, &rows).await, &cases).await;
 }
 
 #[tokio::test]
-async fn others_go_on_and_a_row_between_takes_the_guard_to_its_new_parent() {
+async fn other_writes_proceed_and_lock_follows_a_reparented_row() {
     let ([mut a, mut b, mut second], _alone) = shop().await;
-    // All at the first attempt.
+    // Every statement succeeds on the first attempt.
     let first = [
         "INSERT INTO orders VALUES (7, 1, 0)",
         "INSERT INTO items VALUES (7, 7, NULL, 0)",
         "INSERT INTO options VALUES (7, 7, 0)",
         "COMMIT",
     ];
-    run(&mut a, &[&AT_HOME[..], &first].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &first].concat()).await;
     let change = ["UPDATE options SET v = 1 WHERE id = 1"];
-    run(&mut a, &[&AT_HOME[..], &change].concat()).await;
-    // Nothing above the row is locked.
+    run(&mut a, &[&BEGIN_S1[..], &change].concat()).await;
+    // No ancestor of the row is locked.
     let others = [
         "SET innodb_lock_wait_timeout = 0",
         "UPDATE orders SET v = 1",
@@ -123,7 +123,7 @@ async fn others_go_on_and_a_row_between_takes_the_guard_to_its_new_parent() {
         "DELETE FROM customers WHERE id = 2",
     ];
     run(&mut b, &others).await;
-    let (error, _) = refused_commit(&mut a, async {
+    let (error, _) = abort_commit(&mut a, async {
         let moves = [
             "SET innodb_lock_wait_timeout = DEFAULT",
             "UPDATE items SET o = 7 WHERE id = 1",
@@ -145,28 +145,29 @@ async fn others_go_on_and_a_row_between_takes_the_guard_to_its_new_parent() {
     assert_eq!(rows, [(1, 0), (7, 0)]);
 }
 
-/// Under READ COMMITTED no gap is locked: the rows themselves must be, or the guard would miss new children.
+/// READ COMMITTED takes no gap locks, so the rows themselves must be locked, or the lock check would miss new
+/// children.
 #[tokio::test]
-async fn a_cascade_waits_with_its_rows_locked_and_goes_on_when_home_commits() {
+async fn cascade_waits_with_rows_locked_until_coordinator_commits() {
     let ([mut a, mut b, mut second], _alone) = shop().await;
     let claim = ["DELETE FROM claims", "ROLLBACK"];
-    run(&mut a, &[&AT_HOME[..], &claim].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &claim].concat()).await;
     let level = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
     run(&mut b, &[level]).await;
     run(&mut second, &["SET innodb_lock_wait_timeout = 0"]).await;
-    run(&mut a, &[&AT_HOME[..], &claim[..1]].concat()).await;
-    let (mut veto, gid) = veto(&mut a).await;
+    run(&mut a, &[&BEGIN_S1[..], &claim[..1]].concat()).await;
+    let (mut blocker, gid) = block_decision(&mut a).await;
     let is_there = format!("SELECT COUNT(*) FROM shardwright_sys.provisional WHERE gid = X'{gid}'");
     tokio::join!(run(&mut a, &["COMMIT"]), async {
-        comes_to(&mut second, &is_there, 1).await;
+        wait_for(&mut second, &is_there, 1).await;
         let (deleted, ()) =
             tokio::join!(b.query_drop("DELETE FROM customers WHERE id = 3"), async {
-                comes_to(&mut second, WAITING, 1).await;
+                wait_for(&mut second, WAITING, 1).await;
                 for child in ["items VALUES (8, 3, NULL, 0)", "claims VALUES (8, 'c3')"] {
                     let (_, text) = error_of(&mut second, &format!("INSERT INTO {child}")).await;
                     assert!(text.contains("Lock wait timeout"), "{child}: {text}");
                 }
-                run(&mut veto, &["ROLLBACK"]).await;
+                run(&mut blocker, &["ROLLBACK"]).await;
             });
         deleted.unwrap();
     });
@@ -175,9 +176,9 @@ async fn a_cascade_waits_with_its_rows_locked_and_goes_on_when_home_commits() {
 }
 
 #[tokio::test]
-async fn tables_on_the_way_can_be_changed() {
+async fn tables_on_the_cascade_path_can_be_altered() {
     let ([mut a, mut b, mut second], _alone) = shop().await;
-    let change = [&AT_HOME[..], &["UPDATE options SET v = v + 1"]].concat();
+    let change = [&BEGIN_S1[..], &["UPDATE options SET v = v + 1"]].concat();
     run(&mut a, &[&change[..], &["COMMIT"]].concat()).await;
     let steps = [
         "ALTER TABLE items RENAME INDEX o TO of_order",
@@ -193,9 +194,9 @@ async fn tables_on_the_way_can_be_changed() {
             1213
         )
     };
-    assert_eq!(refused_commit(&mut a, write).await.0.0, 1213);
+    assert_eq!(abort_commit(&mut a, write).await.0.0, 1213);
     let index = "ALTER TABLE items RENAME INDEX of_order TO o";
-    run(&mut behind(&mut b, 1).await, &[index]).await;
+    run(&mut direct(&mut b, 1).await, &[index]).await;
     run(&mut b, &["DELETE FROM customers WHERE id = 1"]).await;
 
     for table in ["options", "claims", "items", "orders"] {
@@ -208,7 +209,7 @@ async fn tables_on_the_way_can_be_changed() {
 }
 
 #[tokio::test]
-async fn keys_that_cascade_nowhere_cost_nothing_and_too_many_ways_are_refused() {
+async fn dead_end_cascades_need_no_triggers_and_too_many_paths_are_refused() {
     let key = |column, to| format!("FOREIGN KEY ({column}) REFERENCES {to} (id) ON");
     let tree = |name, to| {
         let [up, above] = [key("up", name), key("p", to)];
@@ -231,20 +232,20 @@ async fn keys_that_cascade_nowhere_cost_nothing_and_too_many_ways_are_refused() 
         &tree("two", "one"),
         &tree("three", "two"),
     ];
-    let ([mut a, _, mut second], _alone) = family_of(&tables, &[]).await;
+    let ([mut a, _, mut second], _alone) = fixture_with(&tables, &[]).await;
     let low = ["INSERT INTO low VALUES (1, NULL)"];
-    run(&mut a, &[&AT_HOME[..], &low].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &low].concat()).await;
     let walks = "SELECT COUNT(*) FROM information_schema.TRIGGERS \
         WHERE TRIGGER_SCHEMA = DATABASE() AND ACTION_TIMING = 'BEFORE'";
     assert_eq!(number(&mut second, walks).await, 0);
     let insert = "INSERT INTO three (id) VALUES (1)";
     let (code, text) = error_of(&mut a, insert).await;
-    assert!(code == 1235 && text.contains("more ways"), "{text}");
+    assert!(code == 1235 && text.contains("more paths"), "{text}");
     run(&mut a, &["COMMIT", insert]).await;
 }
 
 #[tokio::test]
-async fn cascades_of_updates_that_the_guard_cannot_follow_are_refused() {
+async fn update_cascades_that_cannot_be_locked_are_refused() {
     let tables = [
         "pairs (a INT, b INT, kind ENUM('x') NOT NULL, PRIMARY KEY (a, b))",
         "whole (a INT, b INT, n INT, PRIMARY KEY (a, b, n), \
@@ -255,8 +256,8 @@ async fn cascades_of_updates_that_the_guard_cannot_follow_are_refused() {
          FOREIGN KEY (a, b) REFERENCES pairs (a, b) ON UPDATE CASCADE)",
         "below (id INT PRIMARY KEY, a INT, b INT, n INT, FOREIGN KEY (a, b, n) REFERENCES whole (a, b, n))",
     ];
-    let ([mut a, _, _], _alone) = family_of(&tables, &[]).await;
-    run(&mut a, &[&AT_HOME[..], &["DELETE FROM whole"]].concat()).await;
+    let ([mut a, _, _], _alone) = fixture_with(&tables, &[]).await;
+    run(&mut a, &[&BEGIN_S1[..], &["DELETE FROM whole"]].concat()).await;
     for (table, why) in [
         ("half", "its key PRIMARY"),
         ("other", "writes into its key"),

@@ -1,26 +1,27 @@
-//! The write guard along foreign keys: no session changes a parent or a child so that an undo cannot be done.
+//! Global row locks along foreign keys: no session can change a parent or child row in a way that would
+//! prevent an undo.
 
-use super::guard::{WAITING, beside};
-use super::{behind, refused_commit, two_sessions, veto};
-use crate::atomic::comes_to;
+use super::guard::{WAITING, new_session};
+use super::{direct, abort_commit, two_sessions, block_decision};
+use crate::atomic::wait_for;
 use crate::cluster::error_of;
 use crate::objects::run;
-use crate::undo::twins::{contents, guard_table};
+use crate::undo::twins::{contents, lock_table_of};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::sync::{Mutex, MutexGuard};
 
-/// A transaction whose home is the first shard.
-pub(super) const AT_HOME: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
+/// Begins a transaction whose coordinator is the first shard.
+pub(super) const BEGIN_S1: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
 
-/// Two sessions, and one past the proxy to the second shard.
+/// Two proxy sessions and a direct connection to the second shard.
 ///
-/// One test at a time has them: a server makes the triggers of one table after the other, and who waits for
-/// that too long gets 1213.
-pub(super) type Family = ([Conn; 3], MutexGuard<'static, ()>);
+/// Only one test holds a fixture at a time: a server creates triggers one table at a time, and a session that
+/// waits too long for them gets 1213.
+pub(super) type FkFixture = ([Conn; 3], MutexGuard<'static, ()>);
 
-/// Makes tables on the second shard, and fills them.
-pub(super) async fn family_of(tables: &[&str], rows: &[&str]) -> Family {
+/// Creates and fills tables on the second shard.
+pub(super) async fn fixture_with(tables: &[&str], rows: &[&str]) -> FkFixture {
     static ALONE: Mutex<()> = Mutex::const_new(());
     let alone = ALONE.lock().await;
     let [mut a, b] = two_sessions("compensating").await;
@@ -29,12 +30,12 @@ pub(super) async fn family_of(tables: &[&str], rows: &[&str]) -> Family {
         run(&mut a, &[&create]).await;
     }
     run(&mut a, rows).await;
-    let second = behind(&mut a, 1).await;
+    let second = direct(&mut a, 1).await;
     ([a, b, second], alone)
 }
 
-/// Parents 1 and 2 have a child each, in `kept` and in `goes`. `notes` has no primary key, and so no images.
-async fn family() -> Family {
+/// Parent 1 has a child in `kept`, parent 2 in `goes`. `notes` has no primary key and therefore no undo log.
+async fn fixture() -> FkFixture {
     let tables = [
         "parent (id INT PRIMARY KEY, name VARCHAR(9) UNIQUE, v INT)",
         "kept (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id))",
@@ -49,23 +50,24 @@ async fn family() -> Family {
         "INSERT INTO goes VALUES (1, 2, 0)",
         "INSERT INTO tree VALUES (1, NULL), (2, 1)",
     ];
-    family_of(&tables, &rows).await
+    fixture_with(&tables, &rows).await
 }
 
-async fn stops(cases: &[(&str, &str)]) {
-    stops_in(family().await, cases).await;
+async fn assert_blocked(cases: &[(&str, &str)]) {
+    assert_blocked_in(fixture().await, cases).await;
 }
 
-/// Each change is in doubt while its write is stopped, and is undone completely.
-pub(super) async fn stops_in(([mut a, mut b, mut second], _alone): Family, cases: &[(&str, &str)]) {
+/// For each `(change, write)`, asserts that `write` is blocked while `change` is in doubt, and that `change`
+/// is then undone completely.
+pub(super) async fn assert_blocked_in(([mut a, mut b, mut second], _alone): FkFixture, cases: &[(&str, &str)]) {
     let before = contents(&mut second).await;
     for (change, write) in cases {
-        // The guard tables are made now: a snapshot that is older cannot use them.
-        run(&mut a, &[&AT_HOME[..], &[change, "ROLLBACK"]].concat()).await;
-        // Its snapshot is older than the mark.
+        // Create the lock tables now: an older snapshot could not use them.
+        run(&mut a, &[&BEGIN_S1[..], &[change, "ROLLBACK"]].concat()).await;
+        // This session's snapshot is older than the lock record.
         run(&mut b, &["BEGIN", "SELECT * FROM t WHERE id = 2"]).await;
-        run(&mut a, &[&AT_HOME[..], &[change]].concat()).await;
-        let (error, _) = refused_commit(&mut a, async {
+        run(&mut a, &[&BEGIN_S1[..], &[change]].concat()).await;
+        let (error, _) = abort_commit(&mut a, async {
             let (code, text) = error_of(&mut b, write).await;
             assert!(code == 1213 && text.contains("in doubt"), "{write}: {text}");
         })
@@ -76,9 +78,9 @@ pub(super) async fn stops_in(([mut a, mut b, mut second], _alone): Family, cases
 }
 
 #[tokio::test]
-async fn a_parent_in_doubt_gets_no_children() {
+async fn in_doubt_parent_cannot_be_referenced() {
     let new = "INSERT INTO parent VALUES (7, 'new', 0)";
-    stops(&[
+    assert_blocked(&[
         (new, "INSERT INTO kept VALUES (7, 7)"),
         (new, "UPDATE IGNORE goes SET p = 7"),
         (new, "INSERT INTO notes VALUES ('NEW ')"),
@@ -95,9 +97,9 @@ async fn a_parent_in_doubt_gets_no_children() {
 }
 
 #[tokio::test]
-async fn the_parent_of_a_child_in_doubt_stays() {
+async fn parent_of_in_doubt_child_cannot_be_removed() {
     let [first, second, third] = [1, 2, 3].map(|id| format!("DELETE FROM parent WHERE id = {id}"));
-    stops(&[
+    assert_blocked(&[
         ("DELETE FROM kept", &first),
         (
             "UPDATE kept SET p = 3",
@@ -119,8 +121,8 @@ async fn the_parent_of_a_child_in_doubt_stays() {
 }
 
 #[tokio::test]
-async fn writers_wait_and_go_on_when_home_commits() {
-    let ([mut a, mut b, mut second], _alone) = family().await;
+async fn writers_wait_until_coordinator_commits() {
+    let ([mut a, mut b, mut second], _alone) = fixture().await;
     for (change, write) in [
         (
             "INSERT INTO parent (id) VALUES (7)",
@@ -131,52 +133,52 @@ async fn writers_wait_and_go_on_when_home_commits() {
             "DELETE FROM parent WHERE id = 1",
         ),
     ] {
-        run(&mut a, &[&AT_HOME[..], &[change]].concat()).await;
-        let (mut veto, _) = veto(&mut a).await;
+        run(&mut a, &[&BEGIN_S1[..], &[change]].concat()).await;
+        let (mut blocker, _) = block_decision(&mut a).await;
         let is_there = "SELECT COUNT(*) FROM shardwright_sys.provisional WHERE gid = UNHEX('{}')";
         let gid: Option<String> = a.query_first("SELECT @@shardwright_gid").await.unwrap();
         let is_there = is_there.replace("{}", &gid.unwrap());
         tokio::join!(run(&mut a, &["COMMIT"]), async {
-            comes_to(&mut second, &is_there, 1).await;
+            wait_for(&mut second, &is_there, 1).await;
             let (written, ()) = tokio::join!(b.query_drop(write), async {
-                comes_to(&mut second, WAITING, 1).await;
-                run(&mut veto, &["ROLLBACK"]).await;
+                wait_for(&mut second, WAITING, 1).await;
+                run(&mut blocker, &["ROLLBACK"]).await;
             });
             written.unwrap();
         });
         assert_eq!((b.affected_rows(), b.get_warnings()), (1, 0));
     }
     for table in ["parent", "kept"] {
-        let guard = guard_table(&mut second, table).await;
-        comes_to(&mut second, &format!("SELECT COUNT(*) FROM {guard}"), 1024).await;
+        let locks = lock_table_of(&mut second, table).await;
+        wait_for(&mut second, &format!("SELECT COUNT(*) FROM {locks}"), 1024).await;
     }
 }
 
-/// No lock is waited for here, and each transaction uses both tables at its first attempt.
+/// No statement waits for a lock here, and each transaction uses both tables on its first attempt.
 #[tokio::test]
-async fn children_of_one_parent_and_other_parents_do_not_meet() {
-    let ([mut a, b, mut second], _alone) = family().await;
+async fn siblings_and_unrelated_parents_do_not_block_each_other() {
+    let ([mut a, b, mut second], _alone) = fixture().await;
     let first = [
         "INSERT INTO parent (id) SELECT id + 10 FROM parent",
         "INSERT INTO parent (id) VALUES (4), (20)",
-        // The last two bound the gap that the server locks when it searches for children.
+        // The last two rows bound the gap that the server locks when it searches for children.
         "INSERT INTO kept VALUES (11, 3), (12, 3), (13, 3), (4, 4), (20, 20)",
         "INSERT INTO goes VALUES (9, 3, 0)",
         "COMMIT",
     ];
-    run(&mut a, &[&AT_HOME[..], &first].concat()).await;
-    // Without posts, a lock on a gap would be in the way of all.
+    run(&mut a, &[&BEGIN_S1[..], &first].concat()).await;
+    // Without the lock table's sentinel rows, a single gap lock would block every session.
     for table in ["parent", "kept", "goes"] {
-        let guard = guard_table(&mut second, table).await;
-        comes_to(&mut second, &format!("SELECT COUNT(gid) FROM {guard}"), 0).await;
-        run(&mut second, &[&format!("DELETE FROM {guard}")]).await;
+        let locks = lock_table_of(&mut second, table).await;
+        wait_for(&mut second, &format!("SELECT COUNT(gid) FROM {locks}"), 0).await;
+        run(&mut second, &[&format!("DELETE FROM {locks}")]).await;
     }
-    let mut sessions = [beside(&mut a).await, b, a];
+    let mut sessions = [new_session(&mut a).await, b, a];
     for (n, c) in (1..).zip(&mut sessions) {
         run(c, &["SET innodb_lock_wait_timeout = 0", "BEGIN"]).await;
-        // The first stays on the second shard.
-        let at_home = [None, Some(1), Some(10)][n - 1];
-        if let Some(id) = at_home {
+        // The first session uses only the second shard.
+        let first_id = [None, Some(1), Some(10)][n - 1];
+        if let Some(id) = first_id {
             run(c, &[&format!("REPLACE INTO t VALUES ({id}, 0)")]).await;
         }
     }
@@ -196,9 +198,9 @@ async fn children_of_one_parent_and_other_parents_do_not_meet() {
 }
 
 #[tokio::test]
-async fn related_tables_can_be_locked_and_changed() {
-    let ([mut a, mut b, mut second], _alone) = family().await;
-    let change = [&AT_HOME[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
+async fn related_tables_can_be_locked_and_altered() {
+    let ([mut a, mut b, mut second], _alone) = fixture().await;
+    let change = [&BEGIN_S1[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
     run(&mut a, &change).await;
     let writes = [
         "INSERT INTO parent (id) VALUES (7)",
@@ -209,12 +211,12 @@ async fn related_tables_can_be_locked_and_changed() {
     let lock = ["LOCK TABLES parent WRITE, kept WRITE"];
     let isolate = ["UNLOCK TABLES", "SET innodb_snapshot_isolation = ON"];
     run(&mut b, &[&lock[..], &writes, &isolate, &writes].concat()).await;
-    // Its own triggers go, and those of its parent's stay in working order.
+    // The table's own triggers are dropped, and those that serve its parent keep working.
     run(&mut b, &["ALTER TABLE kept CHANGE p q INT"]).await;
     run(&mut b, &writes).await;
-    run(&mut a, &[&AT_HOME[..], &writes[..1]].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &writes[..1]].concat()).await;
     let write = async { assert_eq!(error_of(&mut b, writes[1]).await.0, 1213) };
-    assert_eq!(refused_commit(&mut a, write).await.0.0, 1213);
+    assert_eq!(abort_commit(&mut a, write).await.0.0, 1213);
 
     for table in ["parent", "kept", "goes"] {
         run(&mut b, &[&format!("ALTER TABLE {table} COMMENT 'changed'")]).await;
@@ -226,33 +228,33 @@ async fn related_tables_can_be_locked_and_changed() {
 }
 
 #[tokio::test]
-async fn triggers_that_have_lost_a_column_or_their_guard_table_stop_no_write() {
-    let ([mut a, _, mut second], _alone) = family().await;
-    let change = [&AT_HOME[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
+async fn triggers_with_missing_column_or_lock_table_block_no_write() {
+    let ([mut a, _, mut second], _alone) = fixture().await;
+    let change = [&BEGIN_S1[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
     run(&mut a, &change).await;
-    let guard = guard_table(&mut second, "kept").await;
+    let locks = lock_table_of(&mut second, "kept").await;
     let behind_the_proxy = [
         "ALTER TABLE notes CHANGE name title CHAR(20)",
         "INSERT INTO notes VALUES (NULL)",
-        &format!("DROP TABLE {guard}"),
+        &format!("DROP TABLE {locks}"),
         "DELETE FROM parent WHERE id = 3",
     ];
     run(&mut second, &behind_the_proxy).await;
 }
 
 #[tokio::test]
-async fn children_share_the_mark_of_their_parent() {
-    let ([mut a, mut b, mut second], _alone) = family().await;
+async fn children_share_the_lock_record_of_their_parent() {
+    let ([mut a, mut b, mut second], _alone) = fixture().await;
     let new = ["INSERT INTO parent (id) VALUES (7)"];
-    run(&mut a, &[&AT_HOME[..], &new].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &new].concat()).await;
     let gid: Option<String> = a.query_first("SELECT @@shardwright_gid").await.unwrap();
-    let word = format!(
+    let signal = format!(
         "DO GET_LOCK('shardwright_stays_{}', 0)",
         gid.unwrap().to_uppercase()
     );
-    let mut other = behind(&mut b, 1).await;
-    let (error, _) = refused_commit(&mut a, async {
-        run(&mut second, &[&word]).await;
+    let mut other = direct(&mut b, 1).await;
+    let (error, _) = abort_commit(&mut a, async {
+        run(&mut second, &[&signal]).await;
         for (id, c) in [(7, &mut second), (8, &mut other)] {
             let child = format!("INSERT INTO kept VALUES ({id}, 7)");
             run(c, &["SET innodb_lock_wait_timeout = 0", "BEGIN", &child]).await;
@@ -265,17 +267,18 @@ async fn children_share_the_mark_of_their_parent() {
     assert_eq!(error.0, 1213, "{error:?}");
 }
 
-/// The parent's proxy died right after its COMMIT, and there is always a child that shares its mark.
+/// The parent's proxy died right after its COMMIT, and some child always holds a shared lock on the lock
+/// record.
 #[tokio::test]
-async fn the_sweep_waits_its_turn_for_the_mark_of_a_parent() {
-    let ([mut a, _, mut second], _alone) = family().await;
-    let change = [&AT_HOME[..], &["UPDATE parent SET v = 1", "ROLLBACK"]].concat();
+async fn sweep_queues_for_the_lock_record_of_a_parent() {
+    let ([mut a, _, mut second], _alone) = fixture().await;
+    let change = [&BEGIN_S1[..], &["UPDATE parent SET v = 1", "ROLLBACK"]].concat();
     run(&mut a, &change).await;
-    let (gid, mut child) = ("0000000000FF00000001000000000007", behind(&mut a, 1).await);
-    let guard = guard_table(&mut second, "parent").await;
-    let marks = format!("SELECT COUNT(gid) FROM {guard}");
-    // A sweep for another test may take the mark before the child has it.
-    while second.query_first(&marks).await.unwrap() == Some(0) {
+    let (gid, mut child) = ("0000000000FF00000001000000000007", direct(&mut a, 1).await);
+    let locks = lock_table_of(&mut second, "parent").await;
+    let count_locks = format!("SELECT COUNT(gid) FROM {locks}");
+    // A sweep caused by another test may delete the lock record before the child has locked it.
+    while second.query_first(&count_locks).await.unwrap() == Some(0) {
         let steps = [
             "ROLLBACK",
             &format!("DO GET_LOCK('shardwright_stays_{gid}', 30)"),
@@ -290,7 +293,7 @@ async fn the_sweep_waits_its_turn_for_the_mark_of_a_parent() {
         ];
         run(&mut child, &steps).await;
     }
-    // One that fails asks for a sweep.
+    // A failed write requests a sweep.
     let writer = tokio::spawn(async move {
         loop {
             let _ = a.query_drop("REPLACE INTO kept VALUES (8, 7)").await;
@@ -298,10 +301,10 @@ async fn the_sweep_waits_its_turn_for_the_mark_of_a_parent() {
     });
     let waits = format!(
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
-         AND INFO LIKE 'DELETE FROM {guard} WHERE mark = x%'"
+         AND INFO LIKE 'DELETE FROM {locks} WHERE mark = x%'"
     );
-    comes_to(&mut second, &waits, 1).await;
+    wait_for(&mut second, &waits, 1).await;
     run(&mut child, &["COMMIT"]).await;
-    comes_to(&mut second, &marks, 0).await;
+    wait_for(&mut second, &count_locks, 0).await;
     writer.abort();
 }

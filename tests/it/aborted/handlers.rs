@@ -1,15 +1,15 @@
-//! No handler of stored code gets a write past the write guard.
+//! Condition handlers in stored programs cannot get a write past a global row lock.
 
-use super::foreign_keys::{AT_HOME, family_of};
-use super::refused_commit;
+use super::foreign_keys::{BEGIN_S1, fixture_with};
+use super::abort_commit;
 use crate::cluster::error_of;
 use crate::objects::run;
 use crate::undo::twins::contents;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn stored_code_cannot_swallow_the_error_of_the_guard() {
-    let ([mut a, mut b, mut second], _alone) = family_of(&[], &[]).await;
+async fn stored_programs_cannot_swallow_the_lock_error() {
+    let ([mut a, mut b, mut second], _alone) = fixture_with(&[], &[]).await;
     let db: String = a.query_first("SELECT DATABASE()").await.unwrap().unwrap();
     let swallow = |what| {
         format!("DECLARE CONTINUE HANDLER FOR {what} BEGIN END; UPDATE g SET v = 7 WHERE id = 1;")
@@ -35,13 +35,13 @@ async fn stored_code_cannot_swallow_the_error_of_the_guard() {
         "INSERT INTO fires VALUES (1)",
         "SELECT calls()",
     ] {
-        run(&mut a, &[&AT_HOME[..], &[&change]].concat()).await;
-        let (error, _) = refused_commit(&mut a, async {
+        run(&mut a, &[&BEGIN_S1[..], &[&change]].concat()).await;
+        let (error, _) = abort_commit(&mut a, async {
             run(&mut b, &["BEGIN"]).await;
             let (code, text) = error_of(&mut b, write).await;
             assert!(code == 1213 && text.contains("in doubt"), "{write}: {text}");
-            let said: Vec<(String, u16, String)> = b.query("SHOW WARNINGS").await.unwrap();
-            assert_eq!(said, [("Error".to_string(), code, text)]);
+            let warnings: Vec<(String, u16, String)> = b.query("SHOW WARNINGS").await.unwrap();
+            assert_eq!(warnings, [("Error".to_string(), code, text)]);
         })
         .await;
         assert_eq!(error.0, 1213, "{write}: {error:?}");

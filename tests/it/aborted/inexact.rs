@@ -1,10 +1,10 @@
-//! Tables that an undo could not put back exactly are changed by home alone.
+//! Tables that an undo could not restore exactly can be written only on the coordinator.
 
 use super::two_sessions;
 use crate::cluster::error_of;
 use crate::objects::run;
 
-/// Further columns and options of a table, and why it is refused.
+/// Additional columns and options of a table, and the reason why a participant refuses to write it, if any.
 const TABLES: &[(&str, Option<&str>)] = &[
     ("v INT) WITH SYSTEM VERSIONING", Some("system-versioned")),
     ("v INT WITH SYSTEM VERSIONING)", Some("system-versioned")),
@@ -41,7 +41,7 @@ const TABLES: &[(&str, Option<&str>)] = &[
 ];
 
 #[tokio::test]
-async fn history_periods_and_columns_computed_by_the_session_are_refused_beside_home() {
+async fn participants_refuse_temporal_tables_and_session_dependent_columns() {
     let [mut c, _] = two_sessions("compensating").await;
     for (i, (rest, _)) in TABLES.iter().enumerate() {
         let table = format!(

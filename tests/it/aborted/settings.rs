@@ -1,8 +1,8 @@
-//! No setting of a session gets it past the write guard, or makes the proxies' own statements fail.
+//! No session variable lets a write bypass a global row lock or makes the proxy's internal statements fail.
 
 use super::cascades::shop;
-use super::foreign_keys::{AT_HOME, family_of};
-use super::refused_commit;
+use super::foreign_keys::{BEGIN_S1, fixture_with};
+use super::abort_commit;
 use crate::cluster::error_of;
 use crate::objects::run;
 use crate::undo::twins::contents;
@@ -12,16 +12,16 @@ const STRICTEST: &str = "SET max_join_size = 1, sql_select_limit = 0, sql_safe_u
     max_error_count = 0, sql_buffer_result = 1, max_sort_length = 64";
 
 #[tokio::test]
-async fn no_limit_of_a_session_gets_it_past_the_guard() {
+async fn session_limits_do_not_bypass_global_row_locks() {
     let ([mut a, mut b, mut second], _alone) = shop().await;
     let changes = [
         "UPDATE options SET v = 1 WHERE id = 1",
         "INSERT INTO items VALUES (7, 2, NULL, 0)",
     ];
     let before = contents(&mut second).await;
-    run(&mut a, &[&AT_HOME[..], &changes].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &changes].concat()).await;
     run(&mut b, &[STRICTEST]).await;
-    let (error, _) = refused_commit(&mut a, async {
+    let (error, _) = abort_commit(&mut a, async {
         for write in [
             "UPDATE options SET v = 2 WHERE id = 1",
             "INSERT INTO options VALUES (7, 7, 0)",
@@ -37,7 +37,7 @@ async fn no_limit_of_a_session_gets_it_past_the_guard() {
 }
 
 #[tokio::test]
-async fn writes_work_under_the_limits_of_their_session() {
+async fn writes_succeed_under_session_limits() {
     let ([mut a, mut b, _], _alone) = shop().await;
     let writes = [
         "INSERT INTO items VALUES (7, 1, 'c7', 0)",
@@ -49,7 +49,7 @@ async fn writes_work_under_the_limits_of_their_session() {
         "DELETE FROM items WHERE id = 7",
         "DELETE FROM customers WHERE id = 1",
     ];
-    for sql in [&[STRICTEST], &AT_HOME[..], &writes].concat() {
+    for sql in [&[STRICTEST], &BEGIN_S1[..], &writes].concat() {
         run(&mut a, &[sql]).await;
         assert_eq!(a.get_warnings(), 0, "{sql}");
     }
@@ -59,9 +59,10 @@ async fn writes_work_under_the_limits_of_their_session() {
     assert_eq!(left, [2]);
 }
 
-/// So dumps are restored. A server then fills empty tables in bulk, and takes all of that back at any error.
+/// Dumps are restored with these checks off. A server then bulk-loads empty tables and rolls the whole load
+/// back on any error.
 #[tokio::test]
-async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
+async fn rows_persist_and_statements_are_atomic_with_key_checks_off() {
     let tables = [
         "parent (id INT PRIMARY KEY)",
         "child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
@@ -69,20 +70,20 @@ async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
         "bare (id INT PRIMARY KEY)",
     ];
     let ([mut a, mut b, _], _alone) =
-        family_of(&tables, &["INSERT INTO filled VALUES (1, 0)"]).await;
+        fixture_with(&tables, &["INSERT INTO filled VALUES (1, 0)"]).await;
     let unchecked = ["SET unique_checks = 0, foreign_key_checks = 0"];
     let children = ["INSERT INTO child VALUES (1, 1), (2, 1), (3, 1)", "COMMIT"];
-    run(&mut a, &[&unchecked[..], &AT_HOME, &children].concat()).await;
+    run(&mut a, &[&unchecked[..], &BEGIN_S1, &children].concat()).await;
     let ids: Vec<u32> = b.query("SELECT id FROM child ORDER BY id").await.unwrap();
     assert_eq!(ids, [1, 2, 3]);
 
-    // Its undo table is empty.
+    // The table's undo table is empty.
     run(
         &mut a,
-        &[&AT_HOME[..], &["UPDATE filled SET v = 1 WHERE id = 1"]].concat(),
+        &[&BEGIN_S1[..], &["UPDATE filled SET v = 1 WHERE id = 1"]].concat(),
     )
     .await;
-    let mut second = super::behind(&mut b, 1).await;
+    let mut second = super::direct(&mut b, 1).await;
     let other = [
         "SET innodb_lock_wait_timeout = 0, @shardwright_gid = X'0000000000ff00000001000000000009'",
         "BEGIN",
@@ -93,7 +94,7 @@ async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
     let twice = "INSERT INTO bare VALUES (1), (2), (1)";
     assert_eq!(error_of(&mut a, twice).await.0, 1062);
     run(&mut a, &["COMMIT", "BEGIN"]).await;
-    // The same on a transaction's first shard.
+    // Repeat the check on a transaction's first shard.
     let twice = "INSERT INTO parent VALUES (1), (2), (1)";
     assert_eq!(error_of(&mut a, twice).await.0, 1062);
     run(&mut a, &["COMMIT"]).await;
@@ -103,10 +104,10 @@ async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
 }
 
 #[tokio::test]
-async fn inserts_that_turn_the_checks_off_behind_the_proxy_are_refused() {
-    let ([mut a, _, mut second], _alone) = family_of(&["bare (id INT PRIMARY KEY)"], &[]).await;
+async fn direct_inserts_with_key_checks_off_are_refused() {
+    let ([mut a, _, mut second], _alone) = fixture_with(&["bare (id INT PRIMARY KEY)"], &[]).await;
     let steps = ["INSERT INTO bare VALUES (1)", "ROLLBACK"];
-    run(&mut a, &[&AT_HOME[..], &steps].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &steps].concat()).await;
     let unchecked = "SET unique_checks = OFF, foreign_key_checks = OFF";
     run(&mut second, &["TRUNCATE bare", unchecked]).await;
     let (code, text) = error_of(&mut second, "INSERT INTO bare VALUES (1), (2)").await;
@@ -127,25 +128,26 @@ async fn inserts_that_turn_the_checks_off_behind_the_proxy_are_refused() {
     assert_eq!(a.query_first(left).await.unwrap(), Some(expected));
 }
 
-/// With a trigger in front of its inserts or updates, MariaDB would refuse the first and store 0 by the last.
+/// With a BEFORE INSERT or BEFORE UPDATE trigger, MariaDB would reject the INSERT, and the UPDATE would
+/// store 0.
 #[tokio::test]
-async fn columns_that_are_not_null_get_what_a_plain_server_gives_them() {
+async fn not_null_columns_behave_as_on_a_single_server() {
     let table =
         "kinds (id INT PRIMARY KEY, kind ENUM('a', 'b') NOT NULL, v INT NOT NULL, w INT NOT NULL)";
-    let ([mut a, _, _], _alone) = family_of(&[table], &[]).await;
+    let ([mut a, _, _], _alone) = fixture_with(&[table], &[]).await;
     let steps = [
         "INSERT INTO kinds (id, v, w) VALUES (1, 1, 1)",
         "UPDATE IGNORE kinds SET v = NULL, w = v + 5",
         "COMMIT",
     ];
-    run(&mut a, &[&AT_HOME[..], &steps].concat()).await;
+    run(&mut a, &[&BEGIN_S1[..], &steps].concat()).await;
     let row = a.query_first("SELECT kind, w FROM kinds").await.unwrap();
     assert_eq!(row, Some(("a".to_string(), 5)));
 }
 
 #[tokio::test]
-async fn what_the_proxy_reads_for_a_session_is_not_cut_by_its_limit() {
-    let ([mut a, _, _], _alone) = family_of(&[], &[]).await;
+async fn internal_reads_ignore_sql_select_limit() {
+    let ([mut a, _, _], _alone) = fixture_with(&[], &[]).await;
     let steps = [
         "CREATE PROCEDURE sets () SET @left = 7, timestamp = 1700000000",
         "SET sql_select_limit = 0",
@@ -167,7 +169,7 @@ async fn rows_are_deleted_under_sql_mode_oracle() {
     let steps = [
         "SET sql_mode = ORACLE",
         "START TRANSACTION",
-        AT_HOME[1],
+        BEGIN_S1[1],
         "DELETE FROM options WHERE id = 1",
         "DELETE FROM t WHERE id = 2",
         "COMMIT",

@@ -1,19 +1,21 @@
-//! Every way to write rows is undone through the proxy in mode `compensating`, and stays if home commits.
+//! In mode `compensating`, every kind of write is undone if the coordinator aborts and persists if it
+//! commits.
 
-use super::{behind, refused_commit, two_sessions};
+use super::{direct, abort_commit, two_sessions};
 use crate::cluster::error_of;
 use crate::objects::run;
-use crate::undo::twins::{contents, remove_marks};
+use crate::undo::twins::{contents, delete_lock_records};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 const ROWS: u32 = 3_000;
-/// Makes the first shard home.
+/// Makes the first shard the coordinator.
 const BEGIN: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
 
-/// Runs a statement in a transaction that home refuses, which must leave nothing, then in one that commits.
-async fn is_undone_then_stays(c: &mut Conn, sql: &str) {
-    let mut shards = [behind(c, 0).await, behind(c, 1).await];
+/// Runs a statement in a transaction that the coordinator aborts, which must leave no change, and then in one
+/// that commits.
+async fn abort_then_commit(c: &mut Conn, sql: &str) {
+    let mut shards = [direct(c, 0).await, direct(c, 1).await];
     let before = [
         contents(&mut shards[0]).await,
         contents(&mut shards[1]).await,
@@ -22,30 +24,30 @@ async fn is_undone_then_stays(c: &mut Conn, sql: &str) {
     run(c, &BEGIN).await;
     run(c, &[sql]).await;
     let meanwhile = async { provisional = contents(&mut shards[1]).await };
-    let ((code, text), gid) = refused_commit(c, meanwhile).await;
-    // Recovery may have begun the undo, and take longer than COMMIT waits for it.
+    let ((code, text), gid) = abort_commit(c, meanwhile).await;
+    // Recovery may have started the undo, and may take longer than COMMIT waits for it.
     assert!(
-        code == 1213 || text.contains("not undone yet"),
+        code == 1213 || text.contains("have not been undone yet"),
         "{sql}: {text}"
     );
     let waiting = format!("SELECT COUNT(*) FROM shardwright_sys.provisional WHERE gid = X'{gid}'");
-    crate::atomic::comes_to(&mut shards[1], &waiting, 0).await;
+    crate::atomic::wait_for(&mut shards[1], &waiting, 0).await;
     assert!(provisional != before[1], "{sql}: there was nothing to undo");
     for (shard, before) in shards.iter_mut().zip(&before) {
-        assert!(contents(shard).await == *before, "{sql}: something is left");
+        assert!(contents(shard).await == *before, "{sql}: the undo is incomplete");
     }
     run(c, &BEGIN).await;
     run(c, &[sql]).await;
     run(c, &["COMMIT"]).await;
     assert!(
         contents(&mut shards[1]).await != before[1],
-        "{sql}: it is not there"
+        "{sql}: the committed change is missing"
     );
 }
 
 #[tokio::test]
-async fn writes_of_many_rows_key_changes_and_reference_tables() {
-    let dir = crate::folder::Folder::new("aborted-load");
+async fn bulk_writes_key_updates_and_reference_writes_are_undone() {
+    let dir = crate::folder::TestDir::new("aborted-load");
     let file = dir.join("rows");
     let lines: String = (1..=ROWS).map(|id| format!("{id}\tloaded\n")).collect();
     std::fs::write(&file, lines).unwrap();
@@ -61,7 +63,7 @@ async fn writes_of_many_rows_key_changes_and_reference_tables() {
         .await
         .unwrap()
         .unwrap();
-    let mut c = crate::writes::sender(super::cluster().port, &file).await;
+    let mut c = crate::writes::connect_with_infile(super::cluster().port, &file).await;
     let tables = [
         &format!("USE {db}"),
         "SET shardwright_transaction_mode = compensating",
@@ -82,7 +84,7 @@ async fn writes_of_many_rows_key_changes_and_reference_tables() {
         "DELETE FROM same WHERE id % 2 = 0",
         "DELETE big FROM big JOIN copied ON copied.id = big.id + 7 WHERE big.id < 300",
     ] {
-        is_undone_then_stays(&mut c, sql).await;
+        abort_then_commit(&mut c, sql).await;
     }
     let counts = "SELECT (SELECT COUNT(*) FROM big), (SELECT COUNT(*) FROM copied)";
     assert_eq!(
@@ -92,29 +94,29 @@ async fn writes_of_many_rows_key_changes_and_reference_tables() {
 }
 
 #[tokio::test]
-async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
+async fn triggers_that_assign_columns_do_not_affect_restored_rows() {
     let [mut c, _] = two_sessions("compensating").await;
     let rows: Vec<String> = (1..=20).map(|id| format!("({id}, 'v')")).collect();
     let insert = format!("INSERT INTO g (id, v) VALUES {}", rows.join(", "));
     let table = "CREATE TABLE g (id INT PRIMARY KEY, v VARCHAR(20), n INT DEFAULT 0, at DATETIME(6)) \
                  SHARD BY HASH (id)";
-    // The second trigger is made while the shard keeps images of the table.
+    // The second trigger is created while the table already has undo triggers on the shard.
     let mark =
         "CREATE TRIGGER marks BEFORE INSERT ON g FOR EACH ROW SET NEW.v = CONCAT(NEW.v, '!')";
     let count = "CREATE TRIGGER counts BEFORE UPDATE ON g FOR EACH ROW \
          SET NEW.n = OLD.n + 1, NEW.at = NOW(6)";
     run(&mut c, &[table, mark]).await;
-    is_undone_then_stays(&mut c, &insert).await;
+    abort_then_commit(&mut c, &insert).await;
     run(&mut c, &[count]).await;
     for sql in [
         "UPDATE g SET v = CONCAT(v, id)",
         "DELETE FROM g WHERE id > 10",
     ] {
-        is_undone_then_stays(&mut c, sql).await;
+        abort_then_commit(&mut c, sql).await;
     }
     let right = "SELECT COUNT(*) FROM g WHERE v = CONCAT('v!', id) AND n = 1";
     assert_eq!(c.query_first(right).await.unwrap(), Some(10));
-    // The shards have the same table as the catalog, whatever triggers of the proxy stand in front.
+    // The shards report the same table definition as the catalog, even if undo triggers precede the user's.
     let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
     let name = catalog::TableName::new(db, "g");
     let mut definitions = Vec::new();
@@ -128,7 +130,7 @@ async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
         definitions.push(info.unwrap().unwrap().definition.triggers);
     }
     assert_eq!(definitions[0], definitions[1]);
-    // It would switch them off.
+    // Setting this variable would disable the triggers.
     assert_eq!(
         error_of(&mut c, "SET @shardwright_undoing = 1").await.0,
         1193
@@ -141,7 +143,7 @@ async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
 }
 
 #[tokio::test]
-async fn a_trigger_of_a_single_table_is_made_again_and_an_undo_leaves_other_columns() {
+async fn unsharded_table_trigger_is_recreated_and_undo_preserves_other_columns() {
     let [mut c, mut other] = two_sessions("compensating").await;
     let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
     let make = format!("CREATE DATABASE {db}_2 DEFAULT SHARD s2");
@@ -159,22 +161,22 @@ async fn a_trigger_of_a_single_table_is_made_again_and_an_undo_leaves_other_colu
         ],
     )
     .await;
-    let beside = format!("UPDATE {db}_2.g SET v = 5");
-    let change = ["BEGIN", "UPDATE t SET v = 1 WHERE id = 1", &beside];
+    let on_participant = format!("UPDATE {db}_2.g SET v = 5");
+    let change = ["BEGIN", "UPDATE t SET v = 1 WHERE id = 1", &on_participant];
     let row = async |c: &mut Conn| c.query_first("SELECT v, w, n FROM g").await.unwrap();
     for _ in 0..2 {
         run(&mut c, &change).await;
-        super::refused_commit(&mut c, async {}).await;
+        super::abort_commit(&mut c, async {}).await;
         assert_eq!(row(&mut other).await, Some((0, 0, 0)));
         run(&mut other, &["DROP TRIGGER counts", trigger]).await;
     }
     run(&mut c, &change).await;
-    let unguarded = async {
-        remove_marks(&mut super::behind(&mut other, 1).await, "g").await;
+    let dirty_write = async {
+        delete_lock_records(&mut super::direct(&mut other, 1).await, "g").await;
         run(&mut other, &["UPDATE g SET w = 7"]).await;
     };
-    let (_, gid) = super::refused_commit(&mut c, unguarded).await;
+    let (_, gid) = super::abort_commit(&mut c, dirty_write).await;
     run(&mut c, &[&format!("RESOLVE TRANSACTION '{gid}' UNDO")]).await;
-    crate::atomic::comes_to(&mut other, "SELECT v FROM g", 0).await;
+    crate::atomic::wait_for(&mut other, "SELECT v FROM g", 0).await;
     assert_eq!(row(&mut other).await, Some((0, 7, 0)));
 }

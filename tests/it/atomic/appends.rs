@@ -1,11 +1,11 @@
-//! Clients append to lists on several shards and read them, while proxies die; then there must be an order in
-//! which the transactions could have run one after the other. Without XA that holds once the values
-//! are taken out that were never committed: others may have read them, and appended behind them.
+//! List-append workload: clients append to and read lists on several shards while proxies are killed, and the
+//! history must be serializable. Without XA this holds only after removing values that were never committed,
+//! since other transactions may have read them and appended after them.
 
 use super::bed::log_in;
 use super::history::{End, Lists, Op, Txn, anomalies};
 use super::losses::after;
-use super::{Bed, Trap, edn, rounds};
+use super::{Testbed, FaultRule, edn, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::collections::BTreeSet;
@@ -14,12 +14,12 @@ const CLIENTS: u64 = 5;
 const LISTS: u32 = 8;
 const TXNS: u64 = 40;
 
-/// Numbers that follow from a seed (xorshift).
-pub struct Chance(u64);
+/// A seeded pseudo-random number generator (xorshift).
+pub struct Xorshift(u64);
 
-impl Chance {
-    pub fn new(seed: u64) -> Chance {
-        Chance(seed * 7_919 + 1)
+impl Xorshift {
+    pub fn new(seed: u64) -> Xorshift {
+        Xorshift(seed * 7_919 + 1)
     }
 
     pub fn below(&mut self, n: u64) -> u64 {
@@ -38,8 +38,8 @@ fn list(text: &str) -> Vec<u64> {
     values.map(|v| v.parse().unwrap()).collect()
 }
 
-/// Runs the parts of a transaction up to COMMIT.
-async fn parts(
+/// Runs the operations of a transaction, without the COMMIT.
+async fn run_ops(
     c: &mut Conn,
     wanted: &[(u32, Option<u64>)],
     ops: &mut Vec<Op>,
@@ -62,9 +62,9 @@ async fn parts(
     Ok(())
 }
 
-/// Transactions until the proxy is gone, or enough.
+/// Runs `TXNS` transactions, or fewer if the proxy dies, and returns their history.
 async fn client(port: u16, number: u64) -> Vec<Txn> {
-    let (mut chance, mut history) = (Chance::new(number), Vec::new());
+    let (mut rng, mut history) = (Xorshift::new(number), Vec::new());
     let Some(mut c) = log_in(port).await else {
         return history;
     };
@@ -76,13 +76,13 @@ async fn client(port: u16, number: u64) -> Vec<Txn> {
     }
     for n in 0..TXNS {
         let mut wanted = Vec::new();
-        for i in 0..=chance.below(4) {
-            let k = chance.below(u64::from(LISTS)) as u32;
+        for i in 0..=rng.below(4) {
+            let k = rng.below(u64::from(LISTS)) as u32;
             let value = number * 10_000 + n * 10 + i;
-            wanted.push((k, (chance.below(2) == 0).then_some(value)));
+            wanted.push((k, (rng.below(2) == 0).then_some(value)));
         }
         let mut ops = Vec::new();
-        let done = match parts(&mut c, &wanted, &mut ops).await {
+        let done = match run_ops(&mut c, &wanted, &mut ops).await {
             Ok(()) => c.query_drop("COMMIT").await.map_err(|e| (e, true)),
             Err(e) => Err((e, false)),
         };
@@ -96,7 +96,7 @@ async fn client(port: u16, number: u64) -> Vec<Txn> {
     history
 }
 
-/// Takes out of reads what transactions appended that did not commit; how many had some.
+/// Removes the values of uncommitted transactions from all reads. Returns the number of reads affected.
 fn without_aborted(history: &mut [Txn], lists: &Lists) -> usize {
     let unacknowledged = history.iter().filter(|t| t.end != End::Committed);
     let aborted = unacknowledged
@@ -115,28 +115,28 @@ fn without_aborted(history: &mut [Txn], lists: &Lists) -> usize {
     reads
 }
 
-async fn append(mut bed: Bed) {
+async fn append(mut bed: Testbed) {
     let rows: Vec<String> = (0..LISTS).map(|k| format!("({k}, '')")).collect();
     let table = "CREATE TABLE lists (k INT PRIMARY KEY, v LONGTEXT NOT NULL) SHARD BY HASH (k)";
     let fill = format!("INSERT INTO lists VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
-    let (stays, mut history) = (bed.proxy(), Vec::new());
+    let (survivor, mut history) = (bed.proxy(), Vec::new());
     for round in 0..rounds().max(2) {
-        let dies = bed.proxy();
-        let act = Bed::fault([1, 0, 3, 2][round as usize % 4], &dies);
+        let victim = bed.proxy();
+        let action = Testbed::fault([1, 0, 3, 2][round as usize % 4], &victim);
         let text = bed.steps()[round as usize % 3];
         let after = after(text, round % 2);
         let clients = (0..CLIENTS).map(|n| {
-            let port = if n % 2 == 0 { dies.port } else { stays.port };
+            let port = if n % 2 == 0 { victim.port } else { survivor.port };
             client(port, u64::from(round) * CLIENTS + n + 1)
         });
-        history.extend(bed.run(Trap { text, after, act }, clients).await.concat());
+        history.extend(bed.run(FaultRule { text, after, action }, clients).await.concat());
     }
     let rows = bed.rows("lists").await;
     let lists: Lists = rows.into_iter().map(|(k, v)| (k, list(&v))).collect();
     let committed = history.iter().filter(|t| t.end == End::Committed).count();
     assert!(committed > 20, "{committed} of {}", history.len());
-    let as_it_was = edn::text(&history, &lists);
+    let raw_history = edn::text(&history, &lists);
     if bed.mode == "compensating" {
         let reads = without_aborted(&mut history, &lists);
         println!("aborted reads (G1a): {reads}");
@@ -144,26 +144,26 @@ async fn append(mut bed: Bed) {
     let found = anomalies(&history, &lists);
     let file = edn::export(
         &format!("appends-{}", bed.mode),
-        &as_it_was,
+        &raw_history,
         !found.is_empty(),
     );
     assert!(found.is_empty(), "{}\nhistory: {file:?}", found.join("\n"));
-    drop(stays);
+    drop(survivor);
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transactions_have_an_order_while_proxies_die() {
-    append(Bed::new("appends", "xa").await).await;
+async fn history_is_serializable_while_proxies_die() {
+    append(Testbed::new("appends", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn committed_transactions_have_an_order_without_xa() {
-    append(Bed::new("appends-undone", "compensating").await).await;
+async fn committed_history_is_serializable_without_xa() {
+    append(Testbed::new("appends-undone", "compensating").await).await;
 }
 
 #[test]
-fn an_aborted_value_may_be_read_and_not_stay() {
+fn aborted_value_may_be_read_but_must_not_persist() {
     let found = |left: Vec<u64>| {
         let txn = |op, end| Txn { ops: vec![op], end };
         let mut history = [

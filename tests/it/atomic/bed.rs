@@ -1,11 +1,12 @@
-//! Shards behind lines that a test can stop, a metadata service, and proxies that come and go.
+//! Testbed for fault tests: shards behind fault-injecting relays, a metadata service, and proxies that can be
+//! started and killed.
 
-use super::line::{Act, Trap, Traps};
-use super::{ON_ITS_WAY, SETTLED};
+use super::line::{FaultAction, FaultRule, FaultInjector};
+use super::{IN_FLIGHT, RECOVERY_TIMEOUT};
 use crate::cluster::{Cluster, connect_as, try_connect};
-use crate::configured::{Configured, Site, servers_of, verifiers};
-use crate::failures::Victim;
-use crate::folder::Folder;
+use crate::configured::{ProxyProcess, Netns, servers_of, verifiers};
+use crate::failures::ShardProcess;
+use crate::folder::TestDir;
 use crate::shardctl::json;
 use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
@@ -13,59 +14,59 @@ use mysql_async::prelude::Queryable;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// Settings of a proxy that recovers without much patience.
-pub const QUICK: &str =
-    "recovery_interval_ms = 50\nrecovery_patience_ms = 300\ndecision_wait_ms = 3000\n";
+/// Proxy settings with short recovery delays.
+pub const FAST_RECOVERY: &str =
+    "recovery_interval_ms = 50\nrecovery_delay_ms = 300\ndecision_wait_ms = 3000\n";
 
-pub struct Bed {
+pub struct Testbed {
     pub cluster: Cluster,
-    pub traps: Traps,
-    pub dir: Folder,
-    /// Past the proxies.
-    pub behind: Vec<Conn>,
+    pub faults: FaultInjector,
+    pub dir: TestDir,
+    /// Direct connections to the shards, bypassing the proxies.
+    pub direct: Vec<Conn>,
     /// A key of table `moves` on each shard.
     pub keys: Vec<u32>,
     pub proxies: u32,
-    pub servers: Vec<Victim>,
+    pub servers: Vec<ShardProcess>,
     pub ports: Vec<u16>,
-    /// Transactions so far.
+    /// Highest transaction number allocated so far.
     pub tx: u64,
-    /// How the proxies' transactions end.
+    /// Transaction mode of the proxies.
     pub mode: &'static str,
 }
 
-/// A client of the bank; `None` if its proxy was killed before it got in.
+/// Connects to database `bank`. Returns `None` if the proxy was killed during login.
 pub async fn log_in(port: u16) -> Option<Conn> {
     let mut c = try_connect(port, "app", "pw").await.ok()?;
     c.query_drop("USE bank").await.ok()?;
     Some(c)
 }
 
-impl Bed {
-    pub async fn new(name: &str, mode: &'static str) -> Bed {
-        Bed::with(name, mode, 2, &[]).await
+impl Testbed {
+    pub async fn new(name: &str, mode: &'static str) -> Testbed {
+        Testbed::with(name, mode, 2, &[]).await
     }
 
-    /// With so many shards, and more arguments of the quickstart.
-    pub async fn with(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Bed {
-        let bed = Bed::without_lines(name, mode, shards, more).await;
+    /// Starts a testbed with `shards` shards; `more` holds extra quickstart arguments.
+    pub async fn with(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Testbed {
+        let bed = Testbed::without_relays(name, mode, shards, more).await;
         for (n, server) in bed.ports.iter().enumerate() {
             let name = format!("s{}", n + 1);
             let pid_file = bed.cluster.dir.join(format!("shards/{name}/pid"));
-            let port = bed.traps.line_to(*server, pid_file).await.to_string();
+            let port = bed.faults.start_relay(*server, pid_file).await.to_string();
             let add = ["shard", "add", &name, "127.0.0.1", "--port", &port, "--yes"];
             json(&bed.cluster, &add);
         }
-        // The cluster's own proxy follows the shards to their new addresses.
+        // Wait until the quickstart's proxy uses the shards' new addresses.
         bed.set_up(&["SELECT COUNT(*) FROM moves".to_string()])
             .await;
         bed
     }
 
-    /// The same with proxies that reach the servers themselves, so that no trap springs.
-    pub async fn without_lines(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Bed {
+    /// Like [`Self::with`], but the proxies connect to the servers directly, so no fault rule ever fires.
+    pub async fn without_relays(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Testbed {
         let cluster = Cluster::start(name, shards, &[&["--meta", "1"], more].concat());
-        let (traps, mut behind) = (Traps::default(), Vec::new());
+        let (faults, mut direct) = (FaultInjector::default(), Vec::new());
         let mut c = crate::cluster::connect(cluster.port).await;
         c.query_drop("CREATE DATABASE bank").await.unwrap();
         c.query_drop("USE bank").await.unwrap();
@@ -73,31 +74,32 @@ impl Bed {
         c.query_drop(table).await.unwrap();
         let keys = keys_of(&mut c, shards).await;
         for server in servers_of(&cluster, shards) {
-            behind.push(connect_as(server.port, "root", "").await);
+            direct.push(connect_as(server.port, "root", "").await);
         }
-        let servers = (1..=shards).map(|n| Victim::of(&cluster, &format!("s{n}")));
+        let servers = (1..=shards).map(|n| ShardProcess::of(&cluster, &format!("s{n}")));
         let servers = servers.collect();
         let ports = servers_of(&cluster, shards)
             .iter()
             .map(|s| s.port)
             .collect();
-        Bed {
+        Testbed {
             servers,
             ports,
             tx: 0,
             cluster,
-            traps,
-            dir: Folder::new(&format!("{name}-proxies")),
-            behind,
+            faults,
+            dir: TestDir::new(&format!("{name}-proxies")),
+            direct,
             keys,
             proxies: 0,
             mode,
         }
     }
 
-    /// Runs statements at the cluster's own proxy, which may still follow the shards to their addresses.
+    /// Runs statements on the quickstart's proxy, retrying because it may still be switching to new shard
+    /// addresses.
     pub async fn set_up(&self, statements: &[String]) {
-        let until = Instant::now() + SETTLED;
+        let until = Instant::now() + RECOVERY_TIMEOUT;
         let mut c = loop {
             match try_connect(self.cluster.port, "root", "").await {
                 Ok(c) => break c,
@@ -113,18 +115,18 @@ impl Bed {
         }
     }
 
-    /// One more proxy, quick to recover what others leave.
-    pub fn proxy(&mut self) -> Configured {
-        self.proxy_with(QUICK)
+    /// Starts another proxy, with short recovery delays.
+    pub fn proxy(&mut self) -> ProxyProcess {
+        self.proxy_with(FAST_RECOVERY)
     }
 
-    /// One more proxy with these lines in `[transactions]`.
-    pub fn proxy_with(&mut self, settings: &str) -> Configured {
-        self.proxy_at(&Site::HERE, settings)
+    /// Starts another proxy with `settings` as lines of its `[transactions]` section.
+    pub fn proxy_with(&mut self, settings: &str) -> ProxyProcess {
+        self.proxy_at(&Netns::LOCAL, settings)
     }
 
-    /// The same in any network; other sections may follow the lines.
-    pub fn proxy_at(&mut self, site: &Site, settings: &str) -> Configured {
+    /// Like [`Self::proxy_with`], in the given network namespace. `settings` may end with further sections.
+    pub fn proxy_at(&mut self, netns: &Netns, settings: &str) -> ProxyProcess {
         self.proxies += 1;
         let name = format!("p{}", self.proxies);
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
@@ -142,10 +144,10 @@ impl Bed {
         let mut servers = servers_of(&self.cluster, self.ports.len() as u16);
         servers.iter_mut().for_each(|s| s.manages = true);
         let text = format!("{settings}{users}");
-        Configured::start_at(site, &name, &servers, &text, &meta, &[])
+        ProxyProcess::start_at(netns, &name, &servers, &text, &meta, &[])
     }
 
-    /// What a proxy sends at each step of COMMIT.
+    /// Substrings that identify the request of each COMMIT step.
     pub fn steps(&self) -> [&'static str; 3] {
         match self.mode {
             "xa" => ["XA PREPARE", "'committed'", "XA COMMIT"],
@@ -157,31 +159,32 @@ impl Bed {
         }
     }
 
-    /// One of the faults that end a connection or a process, by a number; `proxy` is the one that may die.
-    pub fn fault(n: u32, proxy: &Configured) -> Act {
+    /// Selects by number one of the six faults that close a connection or kill a process. `proxy` is the
+    /// proxy that may be killed.
+    pub fn fault(n: u32, proxy: &ProxyProcess) -> FaultAction {
         match n % 6 {
-            0 => Act::KillBefore(proxy.pid()),
-            1 => Act::KillAfter(proxy.pid()),
-            2 => Act::LoseRequest,
-            3 => Act::LoseAnswer,
-            4 => Act::KillServerBefore,
-            _ => Act::KillServerAfter,
+            0 => FaultAction::KillBefore(proxy.pid()),
+            1 => FaultAction::KillAfter(proxy.pid()),
+            2 => FaultAction::LoseRequest,
+            3 => FaultAction::LoseResponse,
+            4 => FaultAction::KillServerBefore,
+            _ => FaultAction::KillServerAfter,
         }
     }
 
-    /// Runs clients until the trap has sprung and all are done; what each returns. A server that the trap
-    /// kills is started again.
+    /// Runs clients until the fault has fired and all have finished, and returns their results. Restarts a
+    /// server that the fault kills.
     pub async fn run<T: Send + 'static>(
         &mut self,
-        trap: Trap,
+        rule: FaultRule,
         clients: impl Iterator<Item = impl Future<Output = T> + Send + 'static>,
     ) -> Vec<T> {
-        let (what, act) = (format!("{trap:?}"), trap.act);
-        self.traps.arm([trap]);
+        let (what, action) = (format!("{rule:?}"), rule.action);
+        self.faults.arm([rule]);
         let clients: Vec<_> = clients.map(tokio::spawn).collect();
-        // One that never springs tests nothing.
-        assert!(self.traps.sprung(SETTLED).await, "{what} did not spring");
-        if act.kills_server() {
+        // A fault that never fires would test nothing.
+        assert!(self.faults.fired(RECOVERY_TIMEOUT).await, "{what} did not fire");
+        if action.kills_server() {
             self.start_dead_servers().await;
         }
         let mut results = Vec::new();
@@ -191,33 +194,34 @@ impl Bed {
         results
     }
 
-    /// Waits until no branch is prepared and no row locked; the transactions that each shard has.
+    /// Waits until no branch is in doubt and no row is locked. Returns the transactions present on each
+    /// shard.
     pub async fn settled(&mut self) -> Vec<BTreeSet<u64>> {
         self.wait_for_branches("TRUE").await;
-        let mut there = Vec::new();
-        for shard in &mut self.behind {
-            // Behind the locks of connections that are being rolled back.
+        let mut present = Vec::new();
+        for shard in &mut self.direct {
+            // FOR UPDATE waits for the locks of connections that are being rolled back.
             let sql = "SELECT tx FROM bank.moves FOR UPDATE";
-            there.push(BTreeSet::from_iter(
+            present.push(BTreeSet::from_iter(
                 shard.query::<u64, _>(sql).await.unwrap(),
             ));
         }
-        there
+        present
     }
 
-    /// Waits until no branch is left but those that wait for a person.
+    /// Waits until the only branches left are those that need manual resolution.
     pub async fn settled_or_blocked(&mut self) {
         self.wait_for_branches("obstacle IS NULL").await;
     }
 
     async fn wait_for_branches(&mut self, provisional: &str) {
-        let (until, mut quiet_since) = (Instant::now() + SETTLED, Instant::now());
-        // What a dead proxy has sent may be on its way to its server still.
-        while quiet_since.elapsed() < ON_ITS_WAY {
-            for shard in &mut self.behind {
-                let left = waiting(shard, provisional).await;
+        let (until, mut quiet_since) = (Instant::now() + RECOVERY_TIMEOUT, Instant::now());
+        // A request from a dead proxy may still be in flight.
+        while quiet_since.elapsed() < IN_FLIGHT {
+            for shard in &mut self.direct {
+                let left = in_doubt_branches(shard, provisional).await;
                 if !left.is_empty() {
-                    assert!(Instant::now() < until, "branches still wait: {left:?}");
+                    assert!(Instant::now() < until, "branches are still in doubt: {left:?}");
                     quiet_since = Instant::now();
                 }
             }
@@ -225,23 +229,23 @@ impl Bed {
         }
     }
 
-    /// The rows `(k, v)` of a table on all shards, once no branch waits.
+    /// Returns the `(k, v)` rows of a table from all shards, once no branch is in doubt.
     pub async fn rows(&mut self, table: &str) -> Vec<(u32, String)> {
         self.wait_for_branches("TRUE").await;
         let mut rows = Vec::new();
-        for shard in &mut self.behind {
-            // Waits for connections that are being rolled back.
+        for shard in &mut self.direct {
+            // FOR UPDATE waits for connections that are being rolled back.
             let all = format!("SELECT k, v FROM bank.{table} FOR UPDATE");
             rows.extend(shard.query::<(u32, String), _>(all).await.unwrap());
         }
         rows
     }
 
-    /// Servers that a trap has killed run again when this returns.
-    #[allow(clippy::zombie_processes)] // the quickstart ends them
+    /// Restarts the servers that a fault has killed, and waits until they accept connections.
+    #[allow(clippy::zombie_processes)] // the quickstart stops them
     pub async fn start_dead_servers(&mut self) {
         eventually("a server has died", async || {
-            !self.servers.iter().all(Victim::is_alive)
+            !self.servers.iter().all(ShardProcess::is_alive)
         })
         .await;
         for n in 0..self.servers.len() {
@@ -251,17 +255,17 @@ impl Bed {
             }
             let mut child = server.spawn();
             let until = Instant::now() + DEADLINE;
-            self.behind[n] = loop {
+            self.direct[n] = loop {
                 match try_connect(self.ports[n], "root", "").await {
                     Ok(conn) => break conn,
-                    Err(e) => assert!(Instant::now() < until, "the shard does not come back: {e}"),
+                    Err(e) => assert!(Instant::now() < until, "the shard did not restart: {e}"),
                 }
                 if child.try_wait().unwrap().is_some() {
                     child = server.spawn();
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             };
-            let data: Option<String> = self.behind[n]
+            let data: Option<String> = self.direct[n]
                 .query_first("SELECT @@datadir")
                 .await
                 .unwrap();
@@ -271,18 +275,19 @@ impl Bed {
                 is_ours,
                 "another process has taken the port of the killed server: {data:?}"
             );
-            self.servers[n] = Victim::of(&self.cluster, &format!("s{}", n + 1));
+            self.servers[n] = ShardProcess::of(&self.cluster, &format!("s{}", n + 1));
         }
     }
 }
 
-/// Branches that wait for their home: prepared ones, and provisional ones that meet a condition.
-pub async fn waiting(shard: &mut Conn, provisional: &str) -> Vec<mysql_async::Row> {
-    let mut waiting: Vec<mysql_async::Row> = shard.query("XA RECOVER").await.unwrap();
+/// Lists a shard's in-doubt branches: the prepared ones, and the provisionally committed ones that match the
+/// SQL condition `provisional`.
+pub async fn in_doubt_branches(shard: &mut Conn, provisional: &str) -> Vec<mysql_async::Row> {
+    let mut branches: Vec<mysql_async::Row> = shard.query("XA RECOVER").await.unwrap();
     let sql =
         format!("SELECT HEX(gid), obstacle FROM shardwright_sys.provisional WHERE {provisional}");
-    waiting.extend(shard.query(sql).await.unwrap());
-    waiting
+    branches.extend(shard.query(sql).await.unwrap());
+    branches
 }
 
 /// A key of table `moves` on each of two shards.

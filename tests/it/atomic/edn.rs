@@ -1,4 +1,5 @@
-//! Histories of list-append as EDN, which Elle reads: others can check them with another checker than ours.
+//! Exports list-append histories as EDN, the input format of Elle, so that they can be verified with an
+//! independent checker.
 
 use super::history::{End, Lists, Op, Txn};
 use std::path::PathBuf;
@@ -11,8 +12,9 @@ fn op_text(op: &Op, with_result: bool) -> String {
     }
 }
 
-/// One event a line; the last transaction reads the final lists. Times are not recorded, so each transaction
-/// is a process of its own and all begin before the first ends: no order is claimed that was not seen.
+/// Formats a history with one event per line; the last transaction reads the final lists. Times are not
+/// recorded, so each transaction is its own process and all begin before the first ends. This claims no order
+/// that was not observed.
 pub fn text(history: &[Txn], lists: &Lists) -> String {
     let event = |process: usize, txn: &Txn, kind: &str| {
         let ops: Vec<String> = txn.ops.iter().map(|op| op_text(op, kind == "ok")).collect();
@@ -41,7 +43,8 @@ pub fn text(history: &[Txn], lists: &Lists) -> String {
         .collect()
 }
 
-/// Writes a history to the folder SHARDWRIGHT_HISTORIES; without it only one that failed, under `target`.
+/// Writes a history to the directory SHARDWRIGHT_HISTORIES. If that is unset, writes only failed histories,
+/// under `target`.
 pub fn export(name: &str, text: &str, failed: bool) -> Option<PathBuf> {
     let wanted = std::env::var_os("SHARDWRIGHT_HISTORIES").map(PathBuf::from);
     let dir = wanted.or_else(|| failed.then(|| env!("CARGO_TARGET_TMPDIR").into()))?;
@@ -52,7 +55,7 @@ pub fn export(name: &str, text: &str, failed: bool) -> Option<PathBuf> {
 }
 
 #[test]
-fn a_history_is_written_as_elle_reads_it() {
+fn history_is_written_in_elle_format() {
     let txn = |ops, end| Txn { ops, end };
     let history = [
         txn(

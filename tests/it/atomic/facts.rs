@@ -1,9 +1,10 @@
-//! What COMMIT, recovery and undo take for granted of a server, and the simulation's model of a shard with
-//! them (`txn/tests/model`), tried on a real one. A new version of a server that differs fails here, by name.
+//! Checks on a real server the behaviour that COMMIT, recovery, undo and the simulation's shard model
+//! (`txn/tests/model`) assume. If a new server version behaves differently, the failing check names the
+//! broken assumption.
 
-use super::{SETTLED, comes_to};
+use super::{RECOVERY_TIMEOUT, wait_for};
 use crate::cluster::{Cluster, connect, connect_as, error_of, try_connect};
-use crate::failures::Victim;
+use crate::failures::ShardProcess;
 use crate::objects::run;
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
@@ -34,13 +35,14 @@ async fn prepare(c: &mut Conn, name: &str, statement: &str) {
     run(c, &[&start, statement, &end, &prepare]).await;
 }
 
-async fn listed(c: &mut Conn) -> usize {
+async fn count_prepared(c: &mut Conn) -> usize {
     c.query::<Row, _>("XA RECOVER").await.unwrap().len()
 }
 
-/// Ends a prepared branch once its server has noticed that its connection is gone; the code of the answer.
+/// Commits or rolls back a prepared branch once the server has noticed that its connection is closed. Returns
+/// the error code, or 0 on success.
 async fn end(c: &mut Conn, sql: &str) -> u16 {
-    let until = Instant::now() + SETTLED;
+    let until = Instant::now() + RECOVERY_TIMEOUT;
     loop {
         match c.query_drop(sql).await {
             Ok(()) => return 0,
@@ -51,36 +53,36 @@ async fn end(c: &mut Conn, sql: &str) -> u16 {
     }
 }
 
-/// An INSERT of a key that an open transaction has written waits for it, and its answer holds for ever. A
-/// SELECT returns "not there" meanwhile.
-async fn an_insert_finds_out_what_became_of_a_commit(port: u16) {
-    let (mut writer, mut asker, mut c) = (
+/// An INSERT of a key that an open transaction has written waits for that transaction, and its result is
+/// final. A SELECT meanwhile finds no row.
+async fn insert_reveals_the_outcome_of_a_commit(port: u16) {
+    let (mut writer, mut prober, mut c) = (
         session(port).await,
         session(port).await,
         session(port).await,
     );
-    run(&mut asker, &["SET innodb_lock_wait_timeout = 30"]).await;
+    run(&mut prober, &["SET innodb_lock_wait_timeout = 30"]).await;
     for (id, end, is_taken) in [(1, "COMMIT", true), (2, "ROLLBACK", false)] {
         let insert = format!("INSERT INTO t VALUES ({id})");
         run(&mut writer, &["BEGIN", &insert]).await;
-        assert!(!has(&mut asker, id).await);
+        assert!(!has(&mut prober, id).await);
         let waits =
             format!("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO = '{insert}'");
-        let (answer, ()) = tokio::join!(asker.query_drop(&insert), async {
-            comes_to(&mut c, &waits, 1).await;
+        let (result, ()) = tokio::join!(prober.query_drop(&insert), async {
+            wait_for(&mut c, &waits, 1).await;
             run(&mut writer, &[end]).await;
         });
         assert_eq!(
-            matches!(&answer, Err(Error::Server(e)) if e.code == 1062),
+            matches!(&result, Err(Error::Server(e)) if e.code == 1062),
             is_taken,
-            "{answer:?}"
+            "{result:?}"
         );
         assert_eq!(error_of(&mut writer, &insert).await.0, 1062);
     }
 }
 
-/// Statements of one packet end at the first that fails: no COMMIT follows a decision that was refused.
-async fn a_packet_ends_at_its_first_error(port: u16) {
+/// A multi-statement packet stops at the first error, so no COMMIT follows a rejected commit record.
+async fn multi_statement_packet_stops_at_first_error(port: u16) {
     let (mut c, mut other) = (session(port).await, session(port).await);
     run(&mut c, &["BEGIN", "INSERT INTO t VALUES (10)"]).await;
     assert_eq!(
@@ -93,15 +95,16 @@ async fn a_packet_ends_at_its_first_error(port: u16) {
     run(&mut c, &["ROLLBACK"]).await;
 }
 
-/// A prepared branch outlives its connection, with its locks, and shows nothing. While MariaDB has the
-/// connection, it lists the branch and answers 1397 to others: that does not mean "ended".
-async fn a_prepared_branch_waits_without_its_connection(port: u16, mariadb: bool) {
+/// A prepared branch outlives its connection, keeps its locks, and its changes are invisible. While the
+/// connection is open, MariaDB lists the branch but returns 1397 to other connections, so 1397 does not mean
+/// that the branch has ended.
+async fn prepared_branch_outlives_its_connection(port: u16, mariadb: bool) {
     let (mut owner, mut c) = (session(port).await, session(port).await);
     prepare(&mut owner, "a", "INSERT INTO t VALUES (20)").await;
     if mariadb {
         assert_eq!(error_of(&mut c, "XA COMMIT 'a'").await.0, 1397);
     }
-    assert_eq!(listed(&mut c).await, 1);
+    assert_eq!(count_prepared(&mut c).await, 1);
     owner.disconnect().await.unwrap();
     assert!(!has(&mut c, 20).await);
     for sql in ["INSERT INTO t VALUES (20)", "DROP TABLE t"] {
@@ -111,16 +114,17 @@ async fn a_prepared_branch_waits_without_its_connection(port: u16, mariadb: bool
     assert!(has(&mut c, 20).await);
     assert_eq!(error_of(&mut c, "XA ROLLBACK 'a'").await.0, 1397);
 
-    // One that has changed nothing may answer "rolled back", and is gone then too.
+    // A branch without changes may report "rolled back", and is then gone as well.
     let mut owner = session(port).await;
     prepare(&mut owner, "b", "SELECT * FROM t").await;
     owner.disconnect().await.unwrap();
     assert!([0, 1402].contains(&end(&mut c, "XA COMMIT 'b'").await));
-    assert_eq!(listed(&mut c).await, 0);
+    assert_eq!(count_prepared(&mut c).await, 0);
 }
 
-/// RENAME waits for an idle transaction that has only read the table: a switch must drain these first.
-async fn a_reader_keeps_a_table_from_being_renamed(port: u16) {
+/// RENAME waits for an idle transaction that has only read the table, so a cutover must drain such
+/// transactions first.
+async fn open_reader_blocks_rename(port: u16) {
     let (mut reader, mut c) = (session(port).await, session(port).await);
     run(&mut reader, &["BEGIN", "SELECT * FROM t"]).await;
     assert_eq!(error_of(&mut c, "RENAME TABLE t TO u").await.0, 1205);
@@ -128,7 +132,8 @@ async fn a_reader_keeps_a_table_from_being_renamed(port: u16) {
     run(&mut c, &["RENAME TABLE t TO u, u TO t"]).await;
 }
 
-/// A COMMIT that read_only refuses leaves nothing. A locked account whose connection is killed does no more.
+/// A COMMIT rejected by `read_only` leaves no change. A locked account whose connection is killed can no
+/// longer write.
 async fn a_server_can_fence_a_writer(port: u16) {
     let mut c = session(port).await;
     run(
@@ -160,8 +165,8 @@ async fn a_server_can_fence_a_writer(port: u16) {
     assert!(!has(&mut c, 30).await && !has(&mut c, 31).await);
 }
 
-/// A locking read of a row that is not there blocks inserts of others under REPEATABLE READ alone: undo runs
-/// under READ COMMITTED, and triggers look for marks by inserting them.
+/// A locking read of an absent row blocks other sessions' inserts only under REPEATABLE READ. Undo therefore
+/// runs under READ COMMITTED, and triggers check for lock records by inserting them.
 async fn absent_rows_are_locked_under_repeatable_read(port: u16) {
     let (mut reader, mut c) = (session(port).await, session(port).await);
     for (level, blocks) in [("REPEATABLE READ", true), ("READ COMMITTED", false)] {
@@ -184,7 +189,8 @@ async fn absent_rows_are_locked_under_repeatable_read(port: u16) {
     }
 }
 
-/// No trigger sees what a foreign key deletes, so that no image of it is kept. UUID_SHORT() orders images.
+/// Triggers do not fire for cascaded deletes, so those rows get no before image. UUID_SHORT() orders the undo
+/// log.
 async fn triggers_miss_cascades(port: u16) {
     let mut c = session(port).await;
     let all = [
@@ -200,19 +206,20 @@ async fn triggers_miss_cascades(port: u16) {
     assert_eq!(c.query_first(sql).await.unwrap(), Some((0, 1, 1)));
 }
 
-/// Tries them on a server that serves no other test; `crash` kills it, starts it again and returns its port.
-pub async fn hold_on(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
+/// Checks all assumptions on a server that no other test uses. `crash` kills and restarts the server and
+/// returns its port.
+pub async fn check_all(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
     let table = "CREATE TABLE facts.t (id INT PRIMARY KEY) ENGINE=InnoDB";
     run(&mut connect(port).await, &["CREATE DATABASE facts", table]).await;
-    an_insert_finds_out_what_became_of_a_commit(port).await;
-    a_packet_ends_at_its_first_error(port).await;
-    a_prepared_branch_waits_without_its_connection(port, mariadb).await;
+    insert_reveals_the_outcome_of_a_commit(port).await;
+    multi_statement_packet_stops_at_first_error(port).await;
+    prepared_branch_outlives_its_connection(port, mariadb).await;
     a_server_can_fence_a_writer(port).await;
     absent_rows_are_locked_under_repeatable_read(port).await;
     triggers_miss_cascades(port).await;
-    a_reader_keeps_a_table_from_being_renamed(port).await;
+    open_reader_blocks_rename(port).await;
 
-    // What was prepared or committed outlives a crash, and nothing else does.
+    // Prepared and committed changes survive a crash, and nothing else does.
     let (mut prepared, mut open) = (session(port).await, session(port).await);
     run(
         &mut open,
@@ -236,12 +243,12 @@ pub async fn hold_on(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
 }
 
 #[tokio::test]
-async fn mariadb_does_what_transactions_rely_on() {
+async fn mariadb_meets_the_assumptions_of_transactions() {
     let cluster = Cluster::start("facts", 1, &[]);
     let crash = || {
-        Victim::of(&cluster, "s1").kill_and_start();
+        ShardProcess::of(&cluster, "s1").kill_and_start();
         cluster.shard_port
     };
-    hold_on(cluster.shard_port, true, crash).await;
+    check_all(cluster.shard_port, true, crash).await;
     cluster.stop();
 }

@@ -1,19 +1,18 @@
-//! Checks a history of transactions that append to lists and read them. The lists say in which order they
-//! were written, so that every dependency between transactions is known, and a circle of them is an anomaly
-//! (Adya's G0, G1, G-single, G2).
+//! Checker for list-append histories. Each list records the order of its writes, so every dependency between
+//! transactions is known, and a dependency cycle is an anomaly (Adya's G0, G1, G-single, G2).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// What a transaction did.
+/// An operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Op {
-    /// It appended a value that nobody else appends to a list.
+    /// Appended a unique value to a list.
     Append(u32, u64),
-    /// It read a list.
+    /// Read a list.
     Read(u32, Vec<u64>),
 }
 
-/// What its client was told.
+/// A transaction's outcome as reported to its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     Committed,
@@ -22,11 +21,12 @@ pub enum End {
 }
 
 impl End {
-    /// From the answer to a transaction; an error comes with whether COMMIT got it.
+    /// Classifies a transaction's result. An error comes with a flag that says whether COMMIT returned it.
     pub fn of(done: Result<(), (mysql_async::Error, bool)>) -> End {
         match done {
             Ok(()) => End::Committed,
-            // ER_ERROR_DURING_COMMIT: in doubt, or the only shard that was changed did not answer.
+            // ER_ERROR_DURING_COMMIT: the transaction is in doubt, or its only modified shard did not
+            // respond.
             Err((mysql_async::Error::Server(e), _)) if e.code != 1180 => End::Aborted,
             Err((_, true)) => End::Unknown,
             Err((_, false)) => End::Aborted,
@@ -40,31 +40,31 @@ pub struct Txn {
     pub end: End,
 }
 
-/// The lists when all is over.
+/// The final contents of the lists.
 pub type Lists = BTreeMap<u32, Vec<u64>>;
 
-/// Why one transaction comes before another.
+/// The kind of dependency that orders one transaction before another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Why {
-    /// It wrote what the other has written over.
-    Write,
-    /// It wrote what the other has read.
-    Read,
-    /// It has not seen what the other wrote.
-    Missed,
+enum Dep {
+    /// The later transaction overwrote the earlier one's write.
+    WriteWrite,
+    /// The later transaction read the earlier one's write.
+    WriteRead,
+    /// Anti-dependency: the earlier transaction did not see the later one's write.
+    ReadWrite,
 }
 
 struct History<'h> {
     txns: &'h [Txn],
     lists: &'h Lists,
-    /// Who appended what.
+    /// The transaction that appended each `(list, value)`.
     writers: BTreeMap<(u32, u64), usize>,
-    /// By the earlier transaction.
-    edges: Vec<Vec<(usize, Why)>>,
+    /// Outgoing dependencies, indexed by the earlier transaction.
+    edges: Vec<Vec<(usize, Dep)>>,
     found: Vec<String>,
 }
 
-/// All that is wrong with a history.
+/// Describes every anomaly found in a history.
 pub fn anomalies(txns: &[Txn], lists: &Lists) -> Vec<String> {
     let appends = txns.iter().enumerate().flat_map(|(i, t)| {
         let of_one = t.ops.iter().filter_map(move |op| match op {
@@ -81,16 +81,17 @@ pub fn anomalies(txns: &[Txn], lists: &Lists) -> Vec<String> {
         found: Vec::new(),
     };
     history.check_lists();
-    let there: Vec<bool> = (0..txns.len()).map(|i| history.check_end(i)).collect();
-    for (i, _) in there.iter().enumerate().filter(|(_, there)| **there) {
+    let applied: Vec<bool> = (0..txns.len()).map(|i| history.check_end(i)).collect();
+    for (i, _) in applied.iter().enumerate().filter(|(_, applied)| **applied) {
         history.check_reads(i);
     }
-    history.check_circles();
+    history.check_cycles();
     history.found
 }
 
 impl History<'_> {
-    /// Each value is there once, and somebody wrote it; their order orders the writers.
+    /// Checks that each value occurs once and has a writer, and orders the writers by their values'
+    /// positions.
     fn check_lists(&mut self) {
         for (k, list) in self.lists {
             if list.iter().collect::<BTreeSet<_>>().len() != list.len() {
@@ -103,29 +104,30 @@ impl History<'_> {
                 .collect();
             if writers.contains(&None) {
                 self.found
-                    .push(format!("list {k} has a value of nobody: {list:?}"));
+                    .push(format!("list {k} has a value that nobody wrote: {list:?}"));
             }
             for pair in writers.windows(2) {
                 if let [Some(a), Some(b)] = pair {
-                    self.edges[*a].push((*b, Why::Write));
+                    self.edges[*a].push((*b, Dep::WriteWrite));
                 }
             }
         }
     }
 
-    /// A transaction is there completely or not at all, as its client was told; true if it is.
+    /// Checks that a transaction is applied completely or not at all, as its client was told. Returns whether
+    /// it is applied.
     fn check_end(&mut self, i: usize) -> bool {
         let txn = &self.txns[i];
-        let is_there = |op: &Op| match op {
+        let is_applied = |op: &Op| match op {
             Op::Append(k, v) => Some(self.lists.get(k).is_some_and(|l| l.contains(v))),
             Op::Read(..) => None,
         };
-        let appends: Vec<bool> = txn.ops.iter().filter_map(is_there).collect();
+        let appends: Vec<bool> = txn.ops.iter().filter_map(is_applied).collect();
         let (any, all) = (appends.contains(&true), !appends.contains(&false));
         let wrong = match txn.end {
-            _ if any && !all => "is there in part",
-            End::Committed if !all => "was acknowledged, and is not there",
-            End::Aborted if any => "was refused, and is there",
+            _ if any && !all => "is applied in part",
+            End::Committed if !all => "was acknowledged, but is missing",
+            End::Aborted if any => "was refused, and yet is applied",
             _ => return any || txn.end == End::Committed,
         };
         self.found.push(format!("transaction {i} {wrong}: {txn:?}"));
@@ -137,7 +139,7 @@ impl History<'_> {
             let Op::Read(k, seen) = op else { continue };
             let list = self.lists.get(k).map_or(&[][..], |l| l);
             if !list.starts_with(seen) {
-                let what = "read what was never there, or in another order (G1a)";
+                let what = "read an uncommitted value, or values in another order (G1a)";
                 self.found
                     .push(format!("transaction {i} {what}: {seen:?} of {list:?}"));
                 continue;
@@ -150,16 +152,16 @@ impl History<'_> {
                     let what = "read between two writes of a transaction (G1b)";
                     self.found.push(format!("transaction {i} {what}: {seen:?}"));
                 }
-                self.edges[writer].push((i, Why::Read));
+                self.edges[writer].push((i, Dep::WriteRead));
             }
             if let Some(writer) = after.filter(|w| *w != i) {
-                self.edges[i].push((writer, Why::Missed));
+                self.edges[i].push((writer, Dep::ReadWrite));
             }
         }
     }
 
-    /// For each transaction one of those that it depends on and that depend on it: no circle leaves them
-    /// (Kosaraju's components).
+    /// Maps each transaction to a representative of its strongly connected component (Kosaraju's algorithm).
+    /// Every cycle lies within one component.
     fn components(&self) -> Vec<usize> {
         let count = self.edges.len();
         let (mut order, mut seen) = (Vec::new(), vec![false; count]);
@@ -192,46 +194,46 @@ impl History<'_> {
         component
     }
 
-    /// Circles, the worst kind first; one of each.
-    fn check_circles(&mut self) {
+    /// Reports one cycle of the most severe kind that occurs.
+    fn check_cycles(&mut self) {
         let component = self.components();
         for (a, edges) in self.edges.iter_mut().enumerate() {
             edges.retain(|(b, _)| *b != a && component[*b] == component[a]);
         }
-        let kinds: [(&str, &[Why], &[Why]); 4] = [
-            ("G0", &[Why::Write], &[Why::Write]),
-            ("G1c", &[Why::Read], &[Why::Write, Why::Read]),
-            ("G-single", &[Why::Missed], &[Why::Write, Why::Read]),
-            ("G2", &[Why::Missed], &[Why::Write, Why::Read, Why::Missed]),
+        let kinds: [(&str, &[Dep], &[Dep]); 4] = [
+            ("G0", &[Dep::WriteWrite], &[Dep::WriteWrite]),
+            ("G1c", &[Dep::WriteRead], &[Dep::WriteWrite, Dep::WriteRead]),
+            ("G-single", &[Dep::ReadWrite], &[Dep::WriteWrite, Dep::WriteRead]),
+            ("G2", &[Dep::ReadWrite], &[Dep::WriteWrite, Dep::WriteRead, Dep::ReadWrite]),
         ];
         for (name, closes, others) in kinds {
-            let circle = (0..self.edges.len()).find_map(|a| {
+            let cycle = (0..self.edges.len()).find_map(|a| {
                 let of_kind = self.edges[a].iter();
-                let mut of_kind = of_kind.filter(|(_, why)| closes.contains(why));
-                of_kind.find_map(|(b, _)| self.way(*b, a, others))
+                let mut of_kind = of_kind.filter(|(_, dep)| closes.contains(dep));
+                of_kind.find_map(|(b, _)| self.path(*b, a, others))
             });
-            if let Some(circle) = circle {
-                let txns: Vec<&Txn> = circle.iter().map(|i| &self.txns[*i]).collect();
+            if let Some(cycle) = cycle {
+                let txns: Vec<&Txn> = cycle.iter().map(|i| &self.txns[*i]).collect();
                 self.found.push(format!("{name}: {txns:?}"));
                 return;
             }
         }
     }
 
-    /// The transactions on a shortest way from one to another.
-    fn way(&self, from: usize, to: usize, by: &[Why]) -> Option<Vec<usize>> {
+    /// Returns the transactions on a shortest path from `from` to `to` that uses only the dependencies `by`.
+    fn path(&self, from: usize, to: usize, by: &[Dep]) -> Option<Vec<usize>> {
         let mut came_from = BTreeMap::from([(from, from)]);
         let mut todo = VecDeque::from([from]);
         while let Some(at) = todo.pop_front() {
             if at == to {
-                let mut way = vec![to];
-                while way[way.len() - 1] != from {
-                    way.push(came_from[&way[way.len() - 1]]);
+                let mut path = vec![to];
+                while path[path.len() - 1] != from {
+                    path.push(came_from[&path[path.len() - 1]]);
                 }
-                return Some(way);
+                return Some(path);
             }
-            for (next, why) in &self.edges[at] {
-                if by.contains(why) && !came_from.contains_key(next) {
+            for (next, dep) in &self.edges[at] {
+                if by.contains(dep) && !came_from.contains_key(next) {
                     came_from.insert(*next, at);
                     todo.push_back(*next);
                 }
@@ -247,7 +249,7 @@ mod tests {
     use super::Op::*;
     use super::*;
 
-    /// What is found in two lists that some transactions have left.
+    /// Returns the anomalies found in a history over two lists.
     fn found(lists: [&[u64]; 2], txns: &[(&[Op], End)]) -> String {
         let lists = Lists::from([(1, lists[0].to_vec()), (2, lists[1].to_vec())]);
         let txn = |(ops, end): &(&[Op], End)| Txn {
@@ -258,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn planted_anomalies_are_found() {
+    fn injected_anomalies_are_detected() {
         let write = |v| vec![Append(1, v), Append(2, v)];
         let (one, two) = (write(1), write(2));
         let fine = [(&one[..], Committed), (&two[..], Unknown)];
@@ -285,15 +287,15 @@ mod tests {
             let found = found([&[1], &[1]], &[(&one, Committed), (&read, Committed)]);
             assert!(found.contains(name) && found.is_empty() == name.is_empty());
         }
-        // Each has read what the other wrote; each has missed it.
-        let circle = |seen: &[u64]| {
+        // Two cycles: each transaction read the other's write (G1c), or each missed it (G2).
+        let cycle = |seen: &[u64]| {
             let a = [Append(1, 1), Read(2, seen.to_vec())];
             let seen_of_a = seen.iter().map(|_| 1).collect();
             let b = [Append(2, 2), Read(1, seen_of_a)];
             found([&[1], &[2]], &[(&a, Committed), (&b, Committed)])
         };
-        assert!(circle(&[2]).contains("G1c"));
-        assert!(circle(&[]).contains("G2"));
+        assert!(cycle(&[2]).contains("G1c"));
+        assert!(cycle(&[]).contains("G2"));
         let twice = [Append(1, 1), Append(1, 2)];
         let between = [Read(1, vec![1])];
         let found = found(

@@ -1,7 +1,7 @@
-//! Transfers that leave an entry on every shard beside the money: it shows which of them are there in part,
-//! lost, or done or undone twice.
+//! A transfer workload that writes a ledger entry on every shard along with the balance change. The entries
+//! reveal transfers that are partial, lost, or applied or undone twice.
 
-use super::bed::{Bed, waiting};
+use super::bed::{Testbed, in_doubt_branches};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder};
 use std::collections::BTreeSet;
@@ -9,18 +9,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Each has a row on every shard.
+/// Number of accounts. Each has a row on every shard.
 const ACCOUNTS: usize = 8;
-/// For anything that must happen; far more than it takes.
-pub const PATIENCE: Duration = Duration::from_secs(60);
-const AGAIN: Duration = Duration::from_millis(10);
+/// Timeout for anything that must eventually happen; far longer than it normally takes.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// ER_ERROR_DURING_COMMIT: the outcome is not known.
 const IN_DOUBT: u16 = 1180;
 
-/// Where a client logs in: host, port, user, password.
-pub type Door = (&'static str, u16, &'static str, &'static str);
+/// A client's host, port, user and password.
+pub type LoginInfo = (&'static str, u16, &'static str, &'static str);
 
-/// The tables of one mode, and the answers that clients got to their transfers.
+/// The tables of one transaction mode, and the outcomes reported to clients.
 #[derive(Clone)]
 pub struct Ledger {
     pub mode: &'static str,
@@ -31,7 +31,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    pub async fn new(bed: &Bed, mode: &'static str) -> Ledger {
+    pub async fn new(bed: &Testbed, mode: &'static str) -> Ledger {
         let of_key = |k| (0..ACCOUNTS).map(move |n| format!("({k}, {n}, 0)"));
         let rows: Vec<String> = bed.keys.iter().flat_map(of_key).collect();
         let table = |name, columns, key| {
@@ -55,7 +55,7 @@ impl Ledger {
         }
     }
 
-    pub async fn log_in(&self, (host, port, user, password): Door) -> Conn {
+    pub async fn log_in(&self, (host, port, user, password): LoginInfo) -> Conn {
         let mode = format!("SET shardwright_transaction_mode = {}", self.mode);
         let opts = OptsBuilder::default()
             .ip_or_hostname(host)
@@ -64,18 +64,18 @@ impl Ledger {
             .pass(Some(password))
             .prefer_socket(false)
             .init(vec!["USE bank".to_string(), mode]);
-        // Its shards may be coming back still.
-        let until = Instant::now() + PATIENCE;
+        // The proxy's shards may still be restarting.
+        let until = Instant::now() + TIMEOUT;
         loop {
             match Conn::new(opts.clone()).await {
                 Ok(c) => return c,
                 Err(e) => assert!(Instant::now() < until, "{e}"),
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    /// The first shard gives what the others get.
+    /// A transfer's balance change on a shard. The first shard pays what the others receive.
     fn amount(&self, shard: usize) -> i64 {
         match shard {
             0 => 1 - self.keys.len() as i64,
@@ -83,12 +83,12 @@ impl Ledger {
         }
     }
 
-    /// The number of a new transfer.
+    /// Allocates the number of a new transfer.
     pub fn number(&self) -> u64 {
         self.last.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// All of a transfer but COMMIT. The shards take turns as home of the accounts.
+    /// Runs a transfer on account `n`, without the COMMIT. The coordinator shard rotates with the account.
     pub async fn begin(&self, c: &mut Conn, tx: u64, n: usize) -> Result<(), Error> {
         let mode = self.mode;
         c.query_drop("BEGIN").await?;
@@ -104,7 +104,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Commits what has begun well, and notes the answer.
+    /// Commits a transfer if `begun` succeeded, and records the outcome.
     pub async fn end(&self, c: &mut Conn, tx: u64, begun: Result<(), Error>) -> Result<(), Error> {
         let (was_sent, ended) = match begun {
             Ok(()) => (true, c.query_drop("COMMIT").await),
@@ -126,38 +126,38 @@ impl Ledger {
         self.end(c, tx, begun).await
     }
 
-    /// Repeats a transfer until it commits.
-    pub async fn insist(&self, c: &mut Conn, n: usize) {
+    /// Retries a transfer until it commits.
+    pub async fn retry_transfer(&self, c: &mut Conn, n: usize) {
         let mut last = None;
         let attempts = async {
             while let Err(e) = self.transfer(c, self.number(), n).await {
                 last = Some(e);
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         };
-        let done = tokio::time::timeout(PATIENCE, attempts).await;
+        let done = tokio::time::timeout(TIMEOUT, attempts).await;
         let mode = self.mode;
-        assert!(done.is_ok(), "{mode}: account {n} is not free: {last:?}");
+        assert!(done.is_ok(), "{mode}: account {n} is still locked: {last:?}");
     }
 
-    /// The transfers of a shard once nothing more can become of them. No client may be at work.
-    async fn of_shard(&self, c: &mut Conn, shard: usize, what: &str) -> BTreeSet<u64> {
-        let (mode, until) = (self.mode, Instant::now() + PATIENCE);
+    /// Returns a shard's transfers once all are resolved. No client may be running.
+    async fn shard_transfers(&self, c: &mut Conn, shard: usize, what: &str) -> BTreeSet<u64> {
+        let (mode, until) = (self.mode, Instant::now() + TIMEOUT);
         let accounts = format!("SELECT n, money FROM bank.accounts_{mode} FOR UPDATE");
-        // With these locks no branch is open, and none that is left can end unseen.
+        // While these locks are held no branch is active, and no remaining branch can end unnoticed.
         let accounts: Vec<(usize, i64)> = loop {
-            if waiting(c, "TRUE").await.is_empty() {
+            if in_doubt_branches(c, "TRUE").await.is_empty() {
                 c.query_drop("BEGIN").await.unwrap();
                 match c.query(&accounts).await {
-                    Ok(rows) if waiting(c, "TRUE").await.is_empty() => break rows,
+                    Ok(rows) if in_doubt_branches(c, "TRUE").await.is_empty() => break rows,
                     Ok(_) => {}
                     Err(Error::Server(e)) if e.code == 1213 => {}
                     Err(e) => panic!("{what}: {e}"),
                 }
                 c.query_drop("ROLLBACK").await.unwrap();
             }
-            assert!(Instant::now() < until, "{what}: a branch still waits");
-            tokio::time::sleep(AGAIN).await;
+            assert!(Instant::now() < until, "{what}: a branch is still in doubt");
+            tokio::time::sleep(RETRY_DELAY).await;
         };
         let entries = format!("SELECT n, tx FROM bank.entries_{mode}");
         let entries: Vec<(usize, u64)> = c.query(entries).await.unwrap();
@@ -165,43 +165,44 @@ impl Ledger {
         assert_eq!(accounts.len(), ACCOUNTS);
         for (n, money) in accounts {
             let count = entries.iter().filter(|e| e.0 == n).count() as i64;
-            let due = count * self.amount(shard);
-            assert_eq!(money, due, "{what}: account {n} of shard {shard}");
+            let expected = count * self.amount(shard);
+            assert_eq!(money, expected, "{what}: account {n} of shard {shard}");
         }
         entries.into_iter().map(|(_, tx)| tx).collect()
     }
 
-    /// The shards agree with each other and with the answers to clients; the transfers that they have.
-    pub async fn audit(&self, bed: &mut Bed, what: &str) -> BTreeSet<u64> {
-        let there = self.of_shard(&mut bed.behind[0], 0, what).await;
-        for (shard, c) in bed.behind.iter_mut().enumerate().skip(1) {
-            let other = self.of_shard(c, shard, what).await;
-            let partial: Vec<_> = there.symmetric_difference(&other).collect();
+    /// Asserts that the shards agree with each other and with the outcomes reported to clients. Returns the
+    /// applied transfers.
+    pub async fn audit(&self, bed: &mut Testbed, what: &str) -> BTreeSet<u64> {
+        let applied = self.shard_transfers(&mut bed.direct[0], 0, what).await;
+        for (shard, c) in bed.direct.iter_mut().enumerate().skip(1) {
+            let other = self.shard_transfers(c, shard, what).await;
+            let partial: Vec<_> = applied.symmetric_difference(&other).collect();
             assert!(
                 partial.is_empty(),
                 "{what}: not on every shard: {partial:?}"
             );
         }
-        let lost = &*self.committed.lock().unwrap() - &there;
+        let lost = &*self.committed.lock().unwrap() - &applied;
         assert!(lost.is_empty(), "{what}: acknowledged and lost: {lost:?}");
-        let undead = &*self.refused.lock().unwrap() & &there;
-        assert!(undead.is_empty(), "{what}: refused and there: {undead:?}");
-        there
+        let phantom = &*self.refused.lock().unwrap() & &applied;
+        assert!(phantom.is_empty(), "{what}: refused but applied: {phantom:?}");
+        applied
     }
 }
 
-/// Waits until no shard has an image or a mark of any transaction.
-pub async fn tidied_up(bed: &mut Bed) {
+/// Waits until no shard has any undo record or lock record.
+pub async fn wait_for_purge(bed: &mut Testbed) {
     let tables = "SELECT TABLE_NAME FROM information_schema.TABLES \
                   WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_NAME LIKE 'undo%'";
-    for c in &mut bed.behind {
-        for images in c.query::<String, _>(tables).await.unwrap() {
-            let marks = images.replace("undo_", "guard_");
+    for c in &mut bed.direct {
+        for undo_table in c.query::<String, _>(tables).await.unwrap() {
+            let lock_table = undo_table.replace("undo_", "guard_");
             let left = format!(
-                "SELECT (SELECT COUNT(*) FROM shardwright_sys.{images}) + \
-                 (SELECT COUNT(gid) FROM shardwright_sys.{marks})"
+                "SELECT (SELECT COUNT(*) FROM shardwright_sys.{undo_table}) + \
+                 (SELECT COUNT(gid) FROM shardwright_sys.{lock_table})"
             );
-            super::comes_to(c, &left, 0).await;
+            super::wait_for(c, &left, 0).await;
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The way between proxies and a shard's server, on which a test can stop a certain request or its answer.
+//! A TCP relay between the proxies and a shard's server that injects a fault at a chosen request or its
+//! response.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -8,62 +9,64 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// What happens to the request that a trap waits for.
+/// The fault that a rule injects when its request is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Act {
-    /// It never arrives, and the connection ends.
+pub enum FaultAction {
+    /// Drops the request and closes the connection.
     LoseRequest,
-    /// It is done, its answer never arrives, and the connection ends.
-    LoseAnswer,
-    /// A process dies before the request arrives.
+    /// Lets the request execute, then drops its response and closes the connection.
+    LoseResponse,
+    /// Kills the given process before the request arrives.
     KillBefore(i32),
-    /// A process dies when it is done, before the answer arrives.
+    /// Kills the given process after the request has executed, before the response arrives.
     KillAfter(i32),
-    /// The server dies before the request arrives.
+    /// Kills the server before the request arrives.
     KillServerBefore,
-    /// The server dies when it has answered, and the answer never arrives.
+    /// Kills the server after it has responded, and drops the response.
     KillServerAfter,
-    /// The network to this server is cut for a while: nothing arrives, nothing ends, all comes later.
+    /// Partitions the network to this server for a while. No connection closes, and all data arrives
+    /// afterwards.
     Cut(Duration),
-    /// The server stops for a while, then goes on as if nothing had been.
+    /// Suspends the server for a while, then resumes it.
     FreezeServer(Duration),
-    /// A proxy stops for a while; its request arrives when it goes on.
+    /// Suspends the given proxy for a while. Its request arrives when it resumes.
     Freeze(i32, Duration),
 }
 
-impl Act {
-    /// True if the server has to be started again.
+impl FaultAction {
+    /// Whether the server must be restarted afterwards.
     pub fn kills_server(self) -> bool {
-        matches!(self, Act::KillServerBefore | Act::KillServerAfter)
+        matches!(self, FaultAction::KillServerBefore | FaultAction::KillServerAfter)
     }
 }
 
-/// Waits for a text in what proxies send.
+/// Injects a fault when a request from a proxy contains `text`.
 #[derive(Debug, Clone)]
-pub struct Trap {
+pub struct FaultRule {
     pub text: &'static str,
-    /// So many requests with it pass first.
+    /// Number of matching requests to let through first.
     pub after: u32,
-    pub act: Act,
+    pub action: FaultAction,
 }
 
-/// Where all lines of a test look. One trap is armed at a time, the next when it has sprung.
+/// The queue of fault rules that all relays of a test share. One rule is armed at a time, and the next when
+/// it has fired.
 #[derive(Clone, Default)]
-pub struct Traps {
-    armed: Arc<Mutex<VecDeque<Trap>>>,
-    awaits_whole_answers: Arc<AtomicBool>,
+pub struct FaultInjector {
+    armed: Arc<Mutex<VecDeque<FaultRule>>>,
+    awaits_full_responses: Arc<AtomicBool>,
 }
 
-/// One server, and until when nothing passes to or from it.
+/// The relay's target server, and the time until which its traffic is held.
 #[derive(Clone)]
-struct Line {
+struct Relay {
     server: u16,
     pid_file: Arc<Path>,
     cut_until: Arc<Mutex<Instant>>,
 }
 
-impl Line {
-    async fn passable(&self) {
+impl Relay {
+    async fn wait_for_heal(&self) {
         loop {
             let until = *self.cut_until.lock().unwrap();
             if until <= Instant::now() {
@@ -74,23 +77,24 @@ impl Line {
     }
 }
 
-impl Traps {
-    pub fn arm(&self, traps: impl IntoIterator<Item = Trap>) {
-        *self.armed.lock().unwrap() = traps.into_iter().collect();
+impl FaultInjector {
+    pub fn arm(&self, faults: impl IntoIterator<Item = FaultRule>) {
+        *self.armed.lock().unwrap() = faults.into_iter().collect();
     }
 
-    /// Takes the traps away; how many had not sprung.
+    /// Removes all rules and returns how many had not fired.
     pub fn disarm(&self) -> usize {
         std::mem::take(&mut *self.armed.lock().unwrap()).len()
     }
 
-    /// From now on a request counts as done when its last statement is, not with the first byte of an answer.
-    pub fn await_whole_answers(&self) {
-        self.awaits_whole_answers.store(true, Ordering::Relaxed);
+    /// From now on, treats a request as executed only when its last statement has finished, not at the first
+    /// byte of the response.
+    pub fn await_full_responses(&self) {
+        self.awaits_full_responses.store(true, Ordering::Relaxed);
     }
 
-    /// Waits until all traps have sprung; false if they have not in time.
-    pub async fn sprung(&self, limit: Duration) -> bool {
+    /// Waits until all rules have fired. Returns false on timeout.
+    pub async fn fired(&self, limit: Duration) -> bool {
         let until = Instant::now() + limit;
         while !self.armed.lock().unwrap().is_empty() {
             if Instant::now() > until {
@@ -101,27 +105,27 @@ impl Traps {
         true
     }
 
-    fn act_on(&self, sent: &[u8]) -> Option<Act> {
+    fn match_request(&self, sent: &[u8]) -> Option<FaultAction> {
         let mut armed = self.armed.lock().unwrap();
-        let trap = armed.front_mut()?;
-        let text = trap.text.as_bytes();
+        let rule = armed.front_mut()?;
+        let text = rule.text.as_bytes();
         if !sent.windows(text.len()).any(|w| w == text) {
             return None;
         }
-        if trap.after > 0 {
-            trap.after -= 1;
+        if rule.after > 0 {
+            rule.after -= 1;
             return None;
         }
-        armed.pop_front().map(|trap| trap.act)
+        armed.pop_front().map(|rule| rule.action)
     }
 
-    /// Opens a line to a server whose process id is in a file; the port on which it listens.
-    pub async fn line_to(&self, server: u16, pid_file: PathBuf) -> u16 {
+    /// Starts a relay to a server whose process id is in `pid_file`, and returns the relay's port.
+    pub async fn start_relay(&self, server: u16, pid_file: PathBuf) -> u16 {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let (traps, line) = (
+        let (faults, relay) = (
             self.clone(),
-            Line {
+            Relay {
                 server,
                 pid_file: pid_file.into(),
                 cut_until: Arc::new(Mutex::new(Instant::now())),
@@ -129,44 +133,48 @@ impl Traps {
         );
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                let (traps, line) = (traps.clone(), line.clone());
-                tokio::spawn(async move { traps.pass(client, &line).await });
+                let (faults, relay) = (faults.clone(), relay.clone());
+                tokio::spawn(async move { faults.pass(client, &relay).await });
             }
         });
         port
     }
 
-    async fn pass(&self, mut client: TcpStream, line: &Line) -> std::io::Result<()> {
-        line.passable().await;
-        let mut server = TcpStream::connect(("127.0.0.1", line.server)).await?;
+    async fn pass(&self, mut client: TcpStream, relay: &Relay) -> std::io::Result<()> {
+        relay.wait_for_heal().await;
+        let mut server = TcpStream::connect(("127.0.0.1", relay.server)).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         let (mut up, mut down) = (vec![0; 65536], vec![0; 65536]);
         loop {
             tokio::select! {
                 n = client.read(&mut up) => {
-                    // The end of a connection does not arrive over a cut line either.
-                    line.passable().await;
+                    // A partition also holds back the closing of a connection.
+                    relay.wait_for_heal().await;
                     let n = n?;
                     if n == 0 {
                         return Ok(());
                     }
-                    let act = self.act_on(&up[..n]);
-                    if !line.befall(act).await {
+                    let action = self.match_request(&up[..n]);
+                    if !relay.inject_before(action).await {
                         return Ok(());
                     }
                     server.write_all(&up[..n]).await?;
-                    if let Some(after @ (Act::LoseAnswer | Act::KillAfter(_) | Act::KillServerAfter)) = act {
-                        match self.awaits_whole_answers.load(Ordering::Relaxed) {
-                            true => whole_answer(&mut server).await?,
+                    if let Some(
+                        after @ (FaultAction::LoseResponse
+                        | FaultAction::KillAfter(_)
+                        | FaultAction::KillServerAfter),
+                    ) = action {
+                        match self.awaits_full_responses.load(Ordering::Relaxed) {
+                            true => read_full_response(&mut server).await?,
                             false => drop(server.read(&mut down).await?),
                         }
-                        line.befall_after(after);
+                        relay.inject_after(after);
                         return Ok(());
                     }
                 }
                 n = server.read(&mut down) => {
-                    line.passable().await;
+                    relay.wait_for_heal().await;
                     let n = n?;
                     if n == 0 {
                         return Ok(());
@@ -178,24 +186,24 @@ impl Traps {
     }
 }
 
-impl Line {
-    /// What happens before a request arrives; false if it never does.
-    async fn befall(&self, act: Option<Act>) -> bool {
-        match act {
-            Some(Act::LoseRequest) => return false,
-            Some(Act::KillBefore(pid)) => {
+impl Relay {
+    /// Applies the part of a fault that precedes the request. Returns false if the request is dropped.
+    async fn inject_before(&self, action: Option<FaultAction>) -> bool {
+        match action {
+            Some(FaultAction::LoseRequest) => return false,
+            Some(FaultAction::KillBefore(pid)) => {
                 signal("-9", pid);
                 return false;
             }
-            Some(Act::KillServerBefore) => {
+            Some(FaultAction::KillServerBefore) => {
                 signal("-9", read_pid(&self.pid_file));
                 return false;
             }
-            Some(Act::Cut(time)) => {
+            Some(FaultAction::Cut(time)) => {
                 *self.cut_until.lock().unwrap() = Instant::now() + time;
-                self.passable().await;
+                self.wait_for_heal().await;
             }
-            Some(Act::FreezeServer(time)) => {
+            Some(FaultAction::FreezeServer(time)) => {
                 let pid = read_pid(&self.pid_file);
                 signal("-STOP", pid);
                 tokio::spawn(async move {
@@ -203,34 +211,35 @@ impl Line {
                     signal("-CONT", pid);
                 });
             }
-            Some(Act::Freeze(pid, time)) => {
+            Some(FaultAction::Freeze(pid, time)) => {
                 signal("-STOP", pid);
                 tokio::time::sleep(time).await;
                 signal("-CONT", pid);
             }
-            Some(Act::LoseAnswer | Act::KillAfter(_) | Act::KillServerAfter) | None => {}
+            Some(FaultAction::LoseResponse | FaultAction::KillAfter(_) | FaultAction::KillServerAfter) | None => {}
         }
         true
     }
 
-    /// What happens once the server has answered.
-    fn befall_after(&self, act: Act) {
-        match act {
-            Act::KillAfter(pid) => signal("-9", pid),
-            Act::KillServerAfter => signal("-9", read_pid(&self.pid_file)),
+    /// Applies the part of a fault that follows the server's response.
+    fn inject_after(&self, action: FaultAction) {
+        match action {
+            FaultAction::KillAfter(pid) => signal("-9", pid),
+            FaultAction::KillServerAfter => signal("-9", read_pid(&self.pid_file)),
             _ => {}
         }
     }
 }
 
-/// Waits until a server has done all that it was sent: its error quotes the nonsense that is sent behind.
-async fn whole_answer(server: &mut TcpStream) -> std::io::Result<()> {
-    const NONSENSE: &[u8] = b"end_of_the_answer";
-    let head = [NONSENSE.len() as u8 + 1, 0, 0, 0, 3];
-    server.write_all(&[&head, NONSENSE].concat()).await?;
-    let mut answer = Vec::new();
-    while !answer.windows(NONSENSE.len()).any(|w| w == NONSENSE) {
-        if server.read_buf(&mut answer).await? == 0 {
+/// Waits until a server has executed everything sent so far, by sending an invalid statement and waiting for
+/// the error that quotes it.
+async fn read_full_response(server: &mut TcpStream) -> std::io::Result<()> {
+    const SENTINEL: &[u8] = b"end_of_the_answer";
+    let head = [SENTINEL.len() as u8 + 1, 0, 0, 0, 3];
+    server.write_all(&[&head, SENTINEL].concat()).await?;
+    let mut response = Vec::new();
+    while !response.windows(SENTINEL.len()).any(|w| w == SENTINEL) {
+        if server.read_buf(&mut response).await? == 0 {
             break;
         }
     }

@@ -1,8 +1,8 @@
-//! A proxy, a shard or a message is lost or silent at each step of COMMIT: the shards agree with each other
-//! and with what clients were told.
+//! Loses or stalls a proxy, a shard or a message at each step of COMMIT. The shards must agree with each
+//! other and with the outcomes reported to clients.
 
-use super::bed::Bed;
-use super::line::{Act, Trap};
+use super::bed::Testbed;
+use super::line::{FaultAction, FaultRule};
 use super::rounds;
 use crate::cluster::{connect_as, error_of};
 use mysql_async::prelude::Queryable;
@@ -12,53 +12,53 @@ use std::time::Duration;
 
 const CLIENTS: u64 = 4;
 
-/// Transactions of one call of [`Bed::lose`].
+/// Number of transactions in one call of [`Testbed::run_faults`].
 pub fn transactions() -> usize {
     CLIENTS as usize * crate::tier::by_tier(12, 50)
 }
 
-/// What clients were told of their transactions.
+/// The transaction outcomes reported to clients.
 #[derive(Default)]
-struct Told {
+struct Outcomes {
     committed: BTreeSet<u64>,
     refused: BTreeSet<u64>,
 }
 
-/// Transactions one after the other until one fails in a way that ends the connection.
-async fn client(mut c: Conn, mut keys: Vec<u32>, mut tx: u64) -> Told {
-    let mut told = Told::default();
+/// Runs transactions in sequence, and stops early if an error closes the connection.
+async fn client(mut c: Conn, mut keys: Vec<u32>, mut tx: u64) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     if tx.is_multiple_of(2_000) {
-        // Something else keeps the connections to the shards: they must not keep the transaction too.
+        // Pin the shard connections for an unrelated reason. They must not keep the transaction open as well.
         let _ = c
             .query_drop("SHOW SESSION STATUS LIKE 'Handler_read%'")
             .await;
     }
     for _ in 0..transactions() / CLIENTS as usize {
         tx += 1;
-        // Each shard is home in turn.
+        // Rotate the coordinator shard.
         keys.rotate_left(1);
         let done = transaction(&mut c, &keys, tx).await;
         match done {
-            Ok(()) => told.committed.insert(tx),
-            // In doubt: the client has to ask.
+            Ok(()) => outcomes.committed.insert(tx),
+            // In doubt: the client would have to query the outcome.
             Err(Error::Server(e)) if e.message.contains("in doubt") => {
-                // As drivers do after any error.
+                // Roll back, as drivers do after any error.
                 let _ = c.query_drop("ROLLBACK").await;
                 continue;
             }
             Err(Error::Server(_)) => {
                 let _ = c.query_drop("ROLLBACK").await;
-                told.refused.insert(tx)
+                outcomes.refused.insert(tx)
             }
             Err(_) => break,
         };
     }
-    told
+    outcomes
 }
 
 pub async fn transaction(c: &mut Conn, keys: &[u32], tx: u64) -> Result<(), Error> {
     if tx.is_multiple_of(3) {
-        // One statement is a transaction too.
+        // An autocommit statement is a transaction too.
         let rows: Vec<String> = keys.iter().map(|k| format!("({k}, {tx})")).collect();
         let sql = format!("INSERT INTO moves VALUES {}", rows.join(", "));
         return c.query_drop(sql).await;
@@ -71,36 +71,36 @@ pub async fn transaction(c: &mut Conn, keys: &[u32], tx: u64) -> Result<(), Erro
     c.query_drop("COMMIT").await
 }
 
-impl Bed {
-    /// Clients transfer until the trap has sprung and they are done; then the shards must agree with each
-    /// other and with what clients were told. How many were acknowledged.
-    pub async fn lose<const N: usize>(&mut self, port: u16, traps: [Trap; N]) -> usize {
+impl Testbed {
+    /// Runs clients until they finish and the faults have fired, then asserts that the shards agree with each
+    /// other and with the outcomes reported to clients. Returns the number of acknowledged transactions.
+    pub async fn run_faults<const N: usize>(&mut self, port: u16, faults: [FaultRule; N]) -> usize {
         let mut conns = Vec::new();
         for _ in 0..CLIENTS {
             let mut c = connect_as(port, "app", "pw").await;
             c.query_drop("USE bank").await.unwrap();
             conns.push(c);
         }
-        let what = format!("{traps:?}");
-        let kills_server = traps.iter().any(|t| t.act.kills_server());
-        self.traps.arm(traps);
+        let what = format!("{faults:?}");
+        let kills_server = faults.iter().any(|t| t.action.kills_server());
+        self.faults.arm(faults);
         let clients = (0..).zip(conns).map(|(n, c)| {
             let first = self.tx + n * 1_000;
             tokio::spawn(client(c, self.keys.clone(), first))
         });
         let clients: Vec<_> = clients.collect();
         self.tx += CLIENTS * 1_000;
-        // One that never springs tests nothing.
-        let sprung = self.traps.sprung(Duration::from_secs(20)).await;
-        assert!(sprung, "{what} did not spring");
+        // A fault that never fires would test nothing.
+        let fired = self.faults.fired(Duration::from_secs(20)).await;
+        assert!(fired, "{what} did not fire");
         if kills_server {
             self.start_dead_servers().await;
         }
-        let mut told = Told::default();
+        let mut outcomes = Outcomes::default();
         for client in clients {
             let of_one = client.await.unwrap();
-            told.committed.extend(of_one.committed);
-            told.refused.extend(of_one.refused);
+            outcomes.committed.extend(of_one.committed);
+            outcomes.refused.extend(of_one.refused);
         }
         let all = self.settled().await;
         let one = &all[0];
@@ -111,39 +111,39 @@ impl Bed {
                 "{what}: not on every shard: {partial:?}"
             );
         }
-        let lost: Vec<_> = told.committed.difference(one).collect();
+        let lost: Vec<_> = outcomes.committed.difference(one).collect();
         assert!(lost.is_empty(), "{what}: acknowledged and lost: {lost:?}");
-        let undead: Vec<_> = told.refused.intersection(one).collect();
-        assert!(undead.is_empty(), "{what}: refused and there: {undead:?}");
-        told.committed.len()
+        let phantom: Vec<_> = outcomes.refused.intersection(one).collect();
+        assert!(phantom.is_empty(), "{what}: refused but applied: {phantom:?}");
+        outcomes.committed.len()
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_is_lost_at_any_step_of_commit() {
-    lose_at_each_step(Bed::new("atomic", "xa").await).await;
+async fn commit_is_atomic_after_proxy_or_message_loss() {
+    lose_at_each_step(Testbed::new("atomic", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_is_lost_at_any_step_without_xa() {
-    lose_at_each_step(Bed::new("compensating", "compensating").await).await;
+async fn commit_is_atomic_after_proxy_or_message_loss_without_xa() {
+    lose_at_each_step(Testbed::new("compensating", "compensating").await).await;
 }
 
-async fn lose_at_each_step(mut bed: Bed) {
-    let recovers = bed.proxy();
+async fn lose_at_each_step(mut bed: Testbed) {
+    let survivor = bed.proxy();
     let (mut proxy, mut acknowledged) = (bed.proxy(), 0);
     for round in 0..rounds() {
         for text in bed.steps() {
             for which in 0..4 {
                 let pid = proxy.pid();
-                let act = match which {
-                    0 => Act::LoseRequest,
-                    1 => Act::LoseAnswer,
-                    2 => Act::KillBefore(pid),
-                    _ => Act::KillAfter(pid),
+                let action = match which {
+                    0 => FaultAction::LoseRequest,
+                    1 => FaultAction::LoseResponse,
+                    2 => FaultAction::KillBefore(pid),
+                    _ => FaultAction::KillAfter(pid),
                 };
                 let after = after(text, round);
-                acknowledged += bed.lose(proxy.port, [Trap { text, after, act }]).await;
+                acknowledged += bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
                 if which >= 2 {
                     proxy = bed.proxy();
                 }
@@ -151,7 +151,7 @@ async fn lose_at_each_step(mut bed: Bed) {
         }
     }
     assert!(acknowledged > 100, "{acknowledged}");
-    // Nothing waits for an operator, and everybody may ask what became of a transaction.
+    // No branch needs manual resolution, and any user may query the outcome of a transaction.
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE bank").await.unwrap();
     let open: Vec<mysql_async::Row> = c.query("SHOW GLOBAL TRANSACTIONS").await.unwrap();
@@ -172,140 +172,140 @@ async fn lose_at_each_step(mut bed: Bed) {
     let of_another = "SHOW TRANSACTION STATUS '000000000001000000017171717171ff'";
     let row: (String, String, String, String) = c.query_first(of_another).await.unwrap().unwrap();
     assert_eq!(row.2, "EXPIRED");
-    drop((c, proxy, recovers));
+    drop((c, proxy, survivor));
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_that_dies_at_any_step_of_commit() {
-    kill_a_shard_at_each_step(Bed::new("dying", "xa").await).await;
+async fn commit_is_atomic_after_shard_crash() {
+    kill_a_shard_at_each_step(Testbed::new("dying", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_that_dies_at_any_step_without_xa() {
-    kill_a_shard_at_each_step(Bed::new("undying", "compensating").await).await;
+async fn commit_is_atomic_after_shard_crash_without_xa() {
+    kill_a_shard_at_each_step(Testbed::new("undying", "compensating").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_shards_agree_whatever_is_lost() {
-    lose_one_of_three(Bed::with("three", "xa", 3, &[]).await).await;
+async fn three_shards_agree_after_any_fault() {
+    inject_on_three_shards(Testbed::with("three", "xa", 3, &[]).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_shards_agree_whatever_is_lost_without_xa() {
-    lose_one_of_three(Bed::with("thrice", "compensating", 3, &[]).await).await;
+async fn three_shards_agree_after_any_fault_without_xa() {
+    inject_on_three_shards(Testbed::with("thrice", "compensating", 3, &[]).await).await;
 }
 
-/// With two branches beside home, one can be a step ahead of the other.
-async fn lose_one_of_three(mut bed: Bed) {
-    let (recovers, mut proxy) = (bed.proxy(), bed.proxy());
-    // An ordinary run has one round, and the modes share the faults between them.
+/// With two participants, one can be a step ahead of the other.
+async fn inject_on_three_shards(mut bed: Testbed) {
+    let (survivor, mut proxy) = (bed.proxy(), bed.proxy());
+    // A default run has one round, and the two modes split the faults between them.
     let first = u32::from(bed.mode == "xa");
     for round in first..first + rounds().div_ceil(2) {
         for (step, text) in (0..).zip(bed.steps()) {
-            // Two rounds have each fault at each step.
+            // Two rounds cover every fault at every step.
             for which in (0..6).filter(|which| (which + step + round) % 2 == 0) {
-                let (act, after) = (Bed::fault(which, &proxy), after(text, round + which));
-                bed.lose(proxy.port, [Trap { text, after, act }]).await;
+                let (action, after) = (Testbed::fault(which, &proxy), after(text, round + which));
+                bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
                 if which < 2 {
                     proxy = bed.proxy();
                 }
             }
         }
     }
-    drop((recovers, proxy));
+    drop((survivor, proxy));
     bed.cluster.stop();
 }
 
-/// How many requests pass before a trap springs.
+/// Number of matching requests to let through before a fault fires.
 pub fn after(text: &str, round: u32) -> u32 {
     match text.starts_with("DELETE") {
-        // Images are forgotten for many transactions at once.
+        // Undo logs are purged for many transactions at once.
         true => round % 3,
         false => 4 + round * 7 % 19,
     }
 }
 
-async fn kill_a_shard_at_each_step(mut bed: Bed) {
-    let (recovers, proxy) = (bed.proxy(), bed.proxy());
+async fn kill_a_shard_at_each_step(mut bed: Testbed) {
+    let (survivor, proxy) = (bed.proxy(), bed.proxy());
     for round in 0..rounds() {
         for text in bed.steps() {
-            for act in [Act::KillServerBefore, Act::KillServerAfter] {
+            for action in [FaultAction::KillServerBefore, FaultAction::KillServerAfter] {
                 let after = after(text, round);
-                bed.lose(proxy.port, [Trap { text, after, act }]).await;
+                bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
             }
         }
     }
-    drop((recovers, proxy));
+    drop((survivor, proxy));
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_silent_for_a_while() {
-    fall_silent(Bed::new("silent", "xa").await).await;
+async fn commit_is_atomic_after_stalls() {
+    stall_at_each_step(Testbed::new("silent", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_silent_for_a_while_without_xa() {
-    fall_silent(Bed::new("quiet", "compensating").await).await;
+async fn commit_is_atomic_after_stalls_without_xa() {
+    stall_at_each_step(Testbed::new("quiet", "compensating").await).await;
 }
 
-/// Nobody dies: what was decided for somebody who was silent meets what it does when it goes on.
-async fn fall_silent(mut bed: Bed) {
-    let (recovers, proxy) = (bed.proxy(), bed.proxy());
+/// No process dies: recovery decides for a stalled node, which then resumes its own work.
+async fn stall_at_each_step(mut bed: Testbed) {
+    let (survivor, proxy) = (bed.proxy(), bed.proxy());
     for round in 0..rounds() {
         for (step, text) in (0..).zip(bed.steps()) {
-            // Longer than recovery's patience; every other time also longer than the wait for a decision.
+            // Longer than the recovery delay; every second time also longer than `decision_wait_ms`.
             let time = Duration::from_millis([1_000, 4_000][(round + step) as usize % 2]);
             let acts = [
-                Act::Cut(time),
-                Act::FreezeServer(time),
-                Act::Freeze(proxy.pid(), time),
+                FaultAction::Cut(time),
+                FaultAction::FreezeServer(time),
+                FaultAction::Freeze(proxy.pid(), time),
             ];
-            for act in acts {
+            for action in acts {
                 let after = after(text, round);
-                bed.lose(proxy.port, [Trap { text, after, act }]).await;
+                bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
             }
         }
     }
-    drop((recovers, proxy));
+    drop((survivor, proxy));
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_recovers_may_be_lost_too() {
-    lose_twice(Bed::new("twice", "xa").await).await;
+async fn commit_is_atomic_after_faults_in_recovery() {
+    inject_during_recovery(Testbed::new("twice", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_recovers_may_be_lost_too_without_xa() {
-    lose_twice(Bed::new("again", "compensating").await).await;
+async fn commit_is_atomic_after_faults_in_recovery_without_xa() {
+    inject_during_recovery(Testbed::new("again", "compensating").await).await;
 }
 
-/// A proxy dies in the middle of COMMIT, and the one that asks home for it does not get far.
-async fn lose_twice(mut bed: Bed) {
-    let _recovers = bed.proxy();
+/// A proxy dies during COMMIT, and a second fault hits the recovering proxy when it queries the coordinator.
+async fn inject_during_recovery(mut bed: Testbed) {
+    let _survivor = bed.proxy();
     for round in 0..rounds() {
         for which in 0..3 {
-            let dies = bed.proxy();
+            let victim = bed.proxy();
             let text = bed.steps()[which.min(1)];
             let first = match which {
-                1 => Act::KillBefore(dies.pid()),
-                _ => Act::KillAfter(dies.pid()),
+                1 => FaultAction::KillBefore(victim.pid()),
+                _ => FaultAction::KillAfter(victim.pid()),
             };
-            let first = Trap {
+            let first = FaultRule {
                 text,
                 after: after(text, round),
-                act: first,
+                action: first,
             };
             let then = match (round as usize + which) % 4 {
-                0 => Act::KillServerAfter,
-                1 => Act::LoseAnswer,
-                2 => Act::KillServerBefore,
-                _ => Act::Cut(Duration::from_secs(1)),
+                0 => FaultAction::KillServerAfter,
+                1 => FaultAction::LoseResponse,
+                2 => FaultAction::KillServerBefore,
+                _ => FaultAction::Cut(Duration::from_secs(1)),
             };
-            let (text, after, act) = ("'aborted'", 0, then);
-            bed.lose(dies.port, [first, Trap { text, after, act }])
+            let (text, after, action) = ("'aborted'", 0, then);
+            bed.run_faults(victim.port, [first, FaultRule { text, after, action }])
                 .await;
         }
     }

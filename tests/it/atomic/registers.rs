@@ -1,12 +1,12 @@
-//! Clients replace the values of a register on each shard in one transaction, and read single registers
-//! outside of any, while proxies die and messages are lost. Each register must be linearizable: every write
-//! names the value that it replaced, so their order is known, and no operation may see less than one that
-//! had ended before it began.
+//! Register workload: clients overwrite one register per shard in a transaction and read single registers in
+//! autocommit mode, while proxies are killed and messages are lost. Each register must be linearizable. Every
+//! write records the value that it replaced, so the write order is known, and no operation may see an older
+//! value than one that finished before it started.
 
 use super::bed::log_in;
 use super::history::End;
 use super::losses::after;
-use super::{Bed, Trap, rounds};
+use super::{Testbed, FaultRule, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const CLIENTS: u64 = 3;
 const WRITES: u64 = 25;
 
-/// Orders the beginnings and ends of all clients' operations.
+/// A logical clock that orders the start and end of all clients' operations.
 fn tick() -> u64 {
     static CLOCK: AtomicU64 = AtomicU64::new(0);
     CLOCK.fetch_add(1, Ordering::SeqCst)
@@ -25,9 +25,9 @@ fn tick() -> u64 {
 #[derive(Debug, Clone, Copy)]
 struct Access {
     key: u32,
-    /// What it read, or wrote.
+    /// The value read or written.
     value: u64,
-    /// Of a write: the value that it replaced, and how its transaction ended.
+    /// For a write: the value that it replaced, and the outcome of its transaction.
     write: Option<(u64, End)>,
     began: u64,
     ended: u64,
@@ -38,7 +38,8 @@ async fn read(c: &mut Conn, key: u32, how: &str) -> Result<u64, Error> {
     Ok(c.query_first(sql).await?.unwrap())
 }
 
-/// Notes which values it replaces; an error comes with whether COMMIT got it.
+/// Writes `value` to all keys and records the values replaced. An error comes with a flag that says whether
+/// COMMIT returned it.
 async fn write(
     c: &mut Conn,
     keys: &[u32],
@@ -80,7 +81,7 @@ async fn client(port: u16, keys: Vec<u32>, number: u64) -> Vec<Access> {
         if end != End::Committed && c.query_drop("ROLLBACK").await.is_err() {
             break;
         }
-        // Home last: it is the other shards that may be behind.
+        // Read the coordinator last: only the participants can lag.
         for key in keys.iter().rev().copied() {
             let began = tick();
             if let Ok(value) = read(&mut c, key, "").await {
@@ -98,8 +99,8 @@ async fn client(port: u16, keys: Vec<u32>, number: u64) -> Vec<Access> {
     history
 }
 
-/// What is wrong with the history of one register that began as 0. Without XA aborted values may have
-/// been read.
+/// Describes the violations in the history of one register that started at 0. Without XA, reads of aborted
+/// values are allowed.
 fn violations(history: &[Access], last: u64, is_xa: bool) -> Vec<String> {
     let writes = history.iter().filter_map(|a| Some((a.value, a.write?)));
     let writes: BTreeMap<u64, (u64, End)> = writes.collect();
@@ -115,22 +116,22 @@ fn violations(history: &[Access], last: u64, is_xa: bool) -> Vec<String> {
     }
     let (mut found, mut placed) = (Vec::new(), Vec::new());
     for access in history {
-        let place = order.iter().position(|v| *v == access.value);
-        let what = match (access.write.map(|(_, end)| end), place) {
-            (Some(End::Committed) | None, Some(place)) => {
-                placed.push((place, access));
+        let position = order.iter().position(|v| *v == access.value);
+        let what = match (access.write.map(|(_, end)| end), position) {
+            (Some(End::Committed) | None, Some(position)) => {
+                placed.push((position, access));
                 continue;
             }
             (Some(End::Committed), None) => "acknowledged and lost",
-            (Some(End::Aborted), Some(_)) => "refused and there",
+            (Some(End::Aborted), Some(_)) => "refused but applied",
             (None, None) if is_xa || !writes.contains_key(&access.value) => "aborted read",
             _ => continue,
         };
         found.push(format!("{what}: {access:?}"));
     }
-    for (place, later) in &placed {
+    for (position, later) in &placed {
         let is_ahead = |(p, earlier): &&(usize, &Access)| {
-            earlier.ended < later.began && (p > place || p == place && later.write.is_some())
+            earlier.ended < later.began && (p > position || p == position && later.write.is_some())
         };
         if let Some((_, earlier)) = placed.iter().find(is_ahead) {
             found.push(format!("stale: {later:?} after {earlier:?}"));
@@ -139,26 +140,26 @@ fn violations(history: &[Access], last: u64, is_xa: bool) -> Vec<String> {
     found
 }
 
-async fn replace_and_read(mut bed: Bed) {
+async fn replace_and_read(mut bed: Testbed) {
     let keys = bed.keys.clone();
     let rows: Vec<String> = keys.iter().map(|k| format!("({k}, 0)")).collect();
     let table = "CREATE TABLE registers (k INT PRIMARY KEY, v BIGINT NOT NULL) SHARD BY HASH (k)";
     let fill = format!("INSERT INTO registers VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
-    let (stays, mut dies) = (bed.proxy(), bed.proxy());
+    let (survivor, mut victim) = (bed.proxy(), bed.proxy());
     let (mut history, mut number) = (Vec::new(), 0);
     for round in 0..rounds() {
         for (step, text) in (0..).zip(bed.steps()) {
-            // Two rounds have each fault at each step.
+            // Two rounds cover every fault at every step.
             for which in (0..4).filter(|which| (which + step + round) % 2 == 0) {
-                let (act, after) = (Bed::fault(which, &dies), after(text, round).min(10));
-                let ports = [dies.port, stays.port];
+                let (action, after) = (Testbed::fault(which, &victim), after(text, round).min(10));
+                let ports = [victim.port, survivor.port];
                 let clients = (number..number + CLIENTS)
                     .map(|n| client(ports[n as usize % 2], keys.clone(), n));
-                history.extend(bed.run(Trap { text, after, act }, clients).await.concat());
+                history.extend(bed.run(FaultRule { text, after, action }, clients).await.concat());
                 number += CLIENTS;
                 if which < 2 {
-                    dies = bed.proxy();
+                    victim = bed.proxy();
                 }
             }
         }
@@ -169,23 +170,23 @@ async fn replace_and_read(mut bed: Bed) {
         let found = violations(&of_key, last.parse().unwrap(), bed.mode == "xa");
         assert!(found.is_empty(), "{}", found.join("\n"));
     }
-    drop((stays, dies));
+    drop((survivor, victim));
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn registers_are_linearizable() {
-    replace_and_read(Bed::new("registers", "xa").await).await;
+    replace_and_read(Testbed::new("registers", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn registers_are_linearizable_but_for_aborted_values_without_xa() {
-    replace_and_read(Bed::new("registers-undone", "compensating").await).await;
+    replace_and_read(Testbed::new("registers-undone", "compensating").await).await;
 }
 
 #[test]
-fn planted_violations_are_found() {
-    // A write of 1 over 0, and after its end a read.
+fn injected_violations_are_detected() {
+    // A write of 1 over 0, followed by a read.
     let found = |end, read, last, is_xa| {
         let access = |value, write, began| Access {
             key: 1,
@@ -207,6 +208,6 @@ fn planted_violations_are_found() {
     assert!(found(End::Committed, 0, 1, true).contains("stale"));
     assert!(found(End::Committed, 0, 0, true).contains("acknowledged and lost"));
     assert!(found(End::Aborted, 1, 0, true).contains("aborted read"));
-    assert!(found(End::Aborted, 1, 1, false).contains("refused and there"));
+    assert!(found(End::Aborted, 1, 1, false).contains("refused but applied"));
     assert!(found(End::Committed, 1, 9, true).contains("do not follow"));
 }

@@ -1,9 +1,9 @@
-//! Decisions and images are forgotten, but none that somebody may still ask for: a branch whose decision is
-//! gone would be undone, although home has committed.
+//! Decision records and undo logs are purged, but never while recovery may still need them. A branch whose
+//! decision is gone would be undone even though its coordinator has committed.
 
-use super::bed::{QUICK, log_in};
+use super::bed::{FAST_RECOVERY, log_in};
 use super::losses::transaction;
-use super::{Act, Bed, SETTLED, Trap, comes_to};
+use super::{FaultAction, Testbed, RECOVERY_TIMEOUT, FaultRule, wait_for};
 use crate::cluster::connect;
 use crate::objects::run;
 use crate::undo::twins::Account;
@@ -12,22 +12,22 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 
-/// The shortest time for which decisions are kept.
-const KEPT: Duration = Duration::from_secs(2);
+/// The minimum retention time of decisions.
+const RETENTION: Duration = Duration::from_secs(2);
 
-fn forgetful() -> String {
-    format!("{QUICK}decisions_kept_s = {}\n", KEPT.as_secs())
+fn short_retention() -> String {
+    format!("{FAST_RECOVERY}decision_retention_s = {}\n", RETENTION.as_secs())
 }
 
-/// The name of a transaction of 1970 whose home is the first shard; they ascend with the number.
+/// Builds the id of a transaction from 1970 whose coordinator is the first shard. Ids ascend with `n`.
 fn gid(n: u32) -> String {
     format!("{n:012x}00000001{:012x}", 0)
 }
 
-async fn decided(home: &mut Conn, n: u32, state: &str, days_ago: u32) {
+async fn insert_decision(coordinator: &mut Conn, n: u32, state: &str, days_ago: u32) {
     let row = format!("X'{}', '{state}', NOW() - INTERVAL {days_ago} DAY", gid(n));
     run(
-        home,
+        coordinator,
         &[&format!(
             "INSERT INTO shardwright_sys.branch VALUES ({row})"
         )],
@@ -42,12 +42,12 @@ fn decisions(n: u32) -> String {
     )
 }
 
-async fn is_kept(home: &mut Conn, n: u32) -> bool {
-    home.query_first(decisions(n)).await.unwrap() == Some(1)
+async fn has_decision(coordinator: &mut Conn, n: u32) -> bool {
+    coordinator.query_first(decisions(n)).await.unwrap() == Some(1)
 }
 
-/// A prepared branch on the second shard, which cannot be ended while the returned connection lives.
-async fn prepared(bed: &Bed, n: u32) -> Conn {
+/// Prepares a branch on the second shard. It cannot be resolved while the returned connection is open.
+async fn prepared(bed: &Testbed, n: u32) -> Conn {
     let mut c = connect(bed.ports[1]).await;
     let xid = txn::Xid {
         gid: gid(n).parse().unwrap(),
@@ -59,57 +59,58 @@ async fn prepared(bed: &Bed, n: u32) -> Conn {
     c
 }
 
-async fn has_committed(bed: &mut Bed, n: u32) -> bool {
+async fn has_committed(bed: &mut Testbed, n: u32) -> bool {
     bed.settled().await[1].contains(&u64::from(n))
 }
 
-/// A server that has lost the name of a branch shows this much of it: a transaction without a connection.
+/// A server that has lost the XID of a branch shows it only as a transaction without a connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn decisions_stay_while_a_shard_may_hide_a_branch() {
-    let mut bed = Bed::new("retention-hidden", "xa").await;
-    let (mut home, mut c) = (connect(bed.ports[0]).await, connect(bed.ports[1]).await);
+async fn decisions_are_retained_while_a_shard_may_hide_a_branch() {
+    let mut bed = Testbed::new("retention-hidden", "xa").await;
+    let (mut coordinator, mut c) = (connect(bed.ports[0]).await, connect(bed.ports[1]).await);
     let insert = format!("INSERT INTO bank.moves VALUES ({}, 1)", bed.keys[1]);
     let steps = ["XA START 'x'", &insert, "XA END 'x'", "XA PREPARE 'x'"];
     run(&mut c, &steps).await;
     c.disconnect().await.unwrap();
-    decided(&mut home, 1, "committed", 1).await;
-    tokio::time::sleep(KEPT).await;
-    let _proxy = bed.proxy_with(&forgetful());
-    tokio::time::sleep(3 * KEPT).await;
-    assert!(is_kept(&mut home, 1).await);
-    run(&mut bed.behind[1], &["XA ROLLBACK 'x'"]).await;
-    comes_to(&mut home, &decisions(1), 0).await;
+    insert_decision(&mut coordinator, 1, "committed", 1).await;
+    tokio::time::sleep(RETENTION).await;
+    let _proxy = bed.proxy_with(&short_retention());
+    tokio::time::sleep(3 * RETENTION).await;
+    assert!(has_decision(&mut coordinator, 1).await);
+    run(&mut bed.direct[1], &["XA ROLLBACK 'x'"]).await;
+    wait_for(&mut coordinator, &decisions(1), 0).await;
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn decisions_go_when_no_branch_needs_them() {
-    let mut bed = Bed::new("retention", "xa").await;
-    let (proxy, mut home) = (bed.proxy_with(&forgetful()), connect(bed.ports[0]).await);
-    decided(&mut home, 5, "committed", 0).await;
+async fn decisions_are_purged_when_no_branch_needs_them() {
+    let mut bed = Testbed::new("retention", "xa").await;
+    let (proxy, mut coordinator) = (bed.proxy_with(&short_retention()), connect(bed.ports[0]).await);
+    insert_decision(&mut coordinator, 5, "committed", 0).await;
     let branch = prepared(&bed, 5).await;
-    // These go, which shows that the proxy has looked at all. Those that abort are kept for a week.
-    tokio::time::sleep(2 * KEPT).await;
-    decided(&mut home, 3, "aborted", 6).await;
-    decided(&mut home, 2, "aborted", 8).await;
-    decided(&mut home, 1, "committed", 1).await;
+    // Decisions 1 and 2 are purged, which proves that the purge has run. Abort records are retained for a
+    // week.
+    tokio::time::sleep(2 * RETENTION).await;
+    insert_decision(&mut coordinator, 3, "aborted", 6).await;
+    insert_decision(&mut coordinator, 2, "aborted", 8).await;
+    insert_decision(&mut coordinator, 1, "committed", 1).await;
     for n in [1, 2] {
-        comes_to(&mut home, &decisions(n), 0).await;
+        wait_for(&mut coordinator, &decisions(n), 0).await;
     }
-    assert!(is_kept(&mut home, 3).await && is_kept(&mut home, 5).await);
+    assert!(has_decision(&mut coordinator, 3).await && has_decision(&mut coordinator, 5).await);
 
-    // A shard that is away may have any branch.
-    bed.lose_second_shard(branch, 2 * KEPT).await;
+    // An unreachable shard may hold any branch.
+    bed.lose_second_shard(branch, 2 * RETENTION).await;
     assert!(has_committed(&mut bed, 5).await);
-    comes_to(&mut home, &decisions(5), 0).await;
+    wait_for(&mut coordinator, &decisions(5), 0).await;
 
-    a_proxy_that_was_frozen_forgets_nothing_new(&mut bed, &mut home, proxy.pid()).await;
+    frozen_proxy_purges_no_new_decision(&mut bed, &mut coordinator, proxy.pid()).await;
     drop(proxy);
     bed.cluster.stop();
 }
 
-impl Bed {
-    /// The second shard dies with a prepared branch, and is away for a while.
+impl Testbed {
+    /// Kills the second shard while it has a prepared branch, and restarts it after `time`.
     async fn lose_second_shard(&mut self, branch: Conn, time: Duration) {
         self.cluster.kill_shard("s2");
         drop(branch);
@@ -118,43 +119,44 @@ impl Bed {
     }
 }
 
-/// What a proxy has listed before it was frozen says nothing of branches that were prepared meanwhile.
-async fn a_proxy_that_was_frozen_forgets_nothing_new(bed: &mut Bed, home: &mut Conn, proxy: i32) {
-    let (text, after, act) = (
+/// The branches that a proxy listed before it was frozen say nothing about branches prepared since.
+async fn frozen_proxy_purges_no_new_decision(bed: &mut Testbed, coordinator: &mut Conn, proxy: i32) {
+    let (text, after, action) = (
         "DELETE FROM shardwright_sys.branch",
         0,
-        Act::Freeze(proxy, 3 * KEPT),
+        FaultAction::Freeze(proxy, 3 * RETENTION),
     );
-    bed.traps.arm([Trap { text, after, act }]);
-    assert!(bed.traps.sprung(SETTLED).await);
-    decided(home, 7, "committed", 0).await;
+    bed.faults.arm([FaultRule { text, after, action }]);
+    assert!(bed.faults.fired(RECOVERY_TIMEOUT).await);
+    insert_decision(coordinator, 7, "committed", 0).await;
     let branch = prepared(bed, 7).await;
-    decided(home, 6, "committed", 1).await;
-    comes_to(home, &decisions(6), 0).await;
-    assert!(is_kept(home, 7).await);
+    insert_decision(coordinator, 6, "committed", 1).await;
+    wait_for(coordinator, &decisions(6), 0).await;
+    assert!(has_decision(coordinator, 7).await);
     drop(branch);
     assert!(has_committed(bed, 7).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_forgotten_without_xa() {
-    let mut bed = Bed::new("forgetting", "compensating").await;
-    let (other, proxy) = (bed.proxy_with(&forgetful()), bed.proxy_with(&forgetful()));
+async fn undo_logs_and_decisions_are_purged_without_xa() {
+    let mut bed = Testbed::new("forgetting", "compensating").await;
+    let (other, proxy) = (bed.proxy_with(&short_retention()), bed.proxy_with(&short_retention()));
     let mut c = log_in(proxy.port).await.unwrap();
     transaction(&mut c, &bed.keys, 1).await.unwrap();
-    abandoned_images_go(&mut bed).await;
-    a_blocked_branch_keeps_no_other_decision(&mut bed).await;
+    abandoned_undo_records_are_purged(&mut bed).await;
+    blocked_branch_retains_no_other_decision(&mut bed).await;
 
-    // Home commits, and its answer is lost. The question that follows arrives when the other proxy has
-    // completed the transaction and forgotten it: that home has no decision does not mean "rolled back".
-    let trap = |text, act| Trap {
+    // The coordinator commits, but its response is lost. The proxy's follow-up query arrives after the other
+    // proxy has completed the transaction and purged its decision, so a missing decision must not be read as
+    // "rolled back".
+    let rule = |text, action| FaultRule {
         text,
         after: 0,
-        act,
+        action,
     };
-    bed.traps.arm([
-        trap("'committed', SYSDATE", Act::LoseAnswer),
-        trap("'aborted', SYSDATE", Act::Freeze(proxy.pid(), 4 * KEPT)),
+    bed.faults.arm([
+        rule("'committed', SYSDATE", FaultAction::LoseResponse),
+        rule("'aborted', SYSDATE", FaultAction::Freeze(proxy.pid(), 4 * RETENTION)),
     ]);
     match transaction(&mut c, &bed.keys, 2).await {
         Ok(()) => {}
@@ -166,8 +168,8 @@ async fn what_is_forgotten_without_xa() {
     bed.cluster.stop();
 }
 
-/// It may wait for days, and its own decision is there.
-async fn a_blocked_branch_keeps_no_other_decision(bed: &mut Bed) {
+/// A blocked branch may wait for days, and its own decision already exists.
+async fn blocked_branch_retains_no_other_decision(bed: &mut Testbed) {
     let blocked = gid(21);
     let all = [
         &format!("SET @shardwright_gid = X'{blocked}'"),
@@ -175,15 +177,16 @@ async fn a_blocked_branch_keeps_no_other_decision(bed: &mut Bed) {
         &format!("INSERT INTO bank.moves VALUES ({}, 21)", bed.keys[1]),
         &format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{blocked}')"),
         "SET @shardwright_gid = NULL, @shardwright_undoing = 1",
-        // Without an image, and past the guard: to the undo it is a change by another.
+        // This delete is neither undo-logged nor lock-checked, so the undo sees it as another transaction's
+        // change.
         "DELETE FROM bank.moves WHERE tx = 21",
         "SET @shardwright_undoing = NULL",
         "COMMIT",
     ];
-    run(&mut bed.behind[1], &all).await;
+    run(&mut bed.direct[1], &all).await;
     bed.settled_or_blocked().await;
-    decided(&mut bed.behind[0], 22, "committed", 1).await;
-    comes_to(&mut bed.behind[0], &decisions(22), 0).await;
+    insert_decision(&mut bed.direct[0], 22, "committed", 1).await;
+    wait_for(&mut bed.direct[0], &decisions(22), 0).await;
     let mut dba = connect(bed.cluster.port).await;
     run(
         &mut dba,
@@ -192,16 +195,16 @@ async fn a_blocked_branch_keeps_no_other_decision(bed: &mut Bed) {
     .await;
 }
 
-/// Images of a transaction that committed on one shard alone stay behind if its proxy dies.
-async fn abandoned_images_go(bed: &mut Bed) {
+/// The undo records of a transaction that committed on only one shard are left behind if its proxy dies.
+async fn abandoned_undo_records_are_purged(bed: &mut Testbed) {
     let (key, port) = (bed.keys[1], bed.ports[1]);
-    let (mut open, second) = (connect(port).await, &mut bed.behind[1]);
+    let (mut open, second) = (connect(port).await, &mut bed.direct[1]);
     let change = async |c: &mut Conn, gid: &str, tx: u32| {
         let set = format!("SET @shardwright_gid = X'{gid}'");
         let insert = format!("INSERT INTO bank.moves VALUES ({key}, {tx})");
         run(c, &[&set, "BEGIN", &insert, "SET @shardwright_gid = NULL"]).await;
     };
-    // Its home is no shard: it stays in doubt.
+    // The coordinator in this id is not a shard, so the branch stays in doubt.
     let in_doubt = format!("{:012x}{:08x}{:012x}", 11, 99, 0);
     let provisional =
         format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{in_doubt}')");
@@ -220,15 +223,15 @@ async fn abandoned_images_go(bed: &mut Bed) {
     .manager()
     .await;
     let before: txn::Gid = gid(14).parse().unwrap();
-    txn::undo::driver::forget_abandoned(&mut manager, before.bytes())
+    txn::undo::driver::purge_abandoned(&mut manager, before.bytes())
         .await
         .unwrap();
     run(&mut open, &["COMMIT"]).await;
-    let images =
+    let undo_table =
         "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_COMMENT LIKE '% bank.moves'";
-    let images: String = second.query_first(images).await.unwrap().unwrap();
-    let left = format!("SELECT tx FROM shardwright_sys.{images} WHERE tx > 10 ORDER BY tx");
-    // In doubt, not committed at the time, too young.
+    let undo_table: String = second.query_first(undo_table).await.unwrap().unwrap();
+    let left = format!("SELECT tx FROM shardwright_sys.{undo_table} WHERE tx > 10 ORDER BY tx");
+    // Remaining: 11 is in doubt, 13 was uncommitted during the purge, and 15 is too recent.
     assert_eq!(second.query::<u32, _>(left).await.unwrap(), [11, 13, 15]);
     let mut dba = connect(bed.cluster.port).await;
     run(
@@ -239,30 +242,30 @@ async fn abandoned_images_go(bed: &mut Bed) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn triggers_go_when_no_transaction_has_needed_them_and_come_again() {
-    let mut bed = Bed::without_lines("unneeded", "compensating", 2, &[]).await;
-    // The least there is.
-    let proxy = bed.proxy_with("images_kept_s = 20\n");
+async fn unused_triggers_are_dropped_and_recreated_on_demand() {
+    let mut bed = Testbed::without_relays("unneeded", "compensating", 2, &[]).await;
+    // The minimum allowed retention.
+    let proxy = bed.proxy_with("undo_log_retention_s = 20\n");
     let mut c = log_in(proxy.port).await.unwrap();
     let made = "SELECT (SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'bank') + \
                 (SELECT COUNT(*) FROM information_schema.TABLES \
                 WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_NAME REGEXP '^(undo|guard)_')";
     let has_any = async |shard: &mut Conn| shard.query_first(made).await.unwrap() != Some(0);
     transaction(&mut c, &bed.keys, 1).await.unwrap();
-    assert!(has_any(&mut bed.behind[1]).await);
+    assert!(has_any(&mut bed.direct[1]).await);
     eventually("the triggers are dropped", async || {
-        !has_any(&mut bed.behind[1]).await
+        !has_any(&mut bed.direct[1]).await
     })
     .await;
     let needed = "SELECT COUNT(*) FROM shardwright_sys.imaged WHERE needed_until > NOW()";
-    assert_eq!(bed.behind[1].query_first(needed).await.unwrap(), Some(0));
-    // The same worker, which must not rely on what it has found before.
-    let until = Instant::now() + SETTLED;
+    assert_eq!(bed.direct[1].query_first(needed).await.unwrap(), Some(0));
+    // This runs on the same worker, which must not rely on the triggers that it found earlier.
+    let until = Instant::now() + RECOVERY_TIMEOUT;
     while let Err(e) = transaction(&mut c, &bed.keys, 2).await {
         assert!(Instant::now() < until, "{e}");
         run(&mut c, &["ROLLBACK"]).await;
     }
-    assert!(has_any(&mut bed.behind[1]).await);
+    assert!(has_any(&mut bed.direct[1]).await);
     assert!(has_committed(&mut bed, 2).await);
     drop((c, proxy));
     bed.cluster.stop();

@@ -1,27 +1,29 @@
-//! Faults at every step of `table.rs`, many in the life of a server: a message is lost, the proxy dies, or
-//! the server. One proxy alone is at work, so that the one that dies is the one that has come to the step;
-//! the next one finds what it has left. `--show-output` prints what became of them, and the time from the
-//! fault until the shards agree: with short settings of recovery, and with the start of what has died.
+//! Injects faults at every step listed in `fault_points.rs`, many per server lifetime: a lost message, a
+//! killed proxy or a killed server. Only one proxy runs at a time, so the proxy that dies is the one that
+//! reached the step, and its successor recovers. `--show-output` prints the outcomes and the time from each
+//! fault until the shards agree, measured with short recovery settings and including the restart of the
+//! killed process.
 
 mod table;
 
-use super::bed::{Bed, waiting};
-use super::ledger::{Ledger, PATIENCE, tidied_up};
-use super::{Act, Trap, comes_to};
-use crate::configured::Configured;
+use super::bed::{Testbed, in_doubt_branches};
+use super::ledger::{Ledger, TIMEOUT, wait_for_purge};
+use super::{FaultAction, FaultRule, wait_for};
+use crate::configured::ProxyProcess;
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
-use table::{Lead, Moment, Outcome, Step};
+use table::{Setup, Moment, Outcome, Step};
 
-/// Injections at a step within which its expected outcome must occur; recovery may come first in some.
+/// Number of injections at a step within which its expected outcome must occur. In some, recovery may act
+/// first.
 const INJECTIONS: usize = 20;
-const SETTINGS: &str = "recovery_interval_ms = 50\nrecovery_patience_ms = 150\ndecisions_kept_s = 2\n\
+const SETTINGS: &str = "recovery_interval_ms = 50\nrecovery_delay_ms = 150\ndecision_retention_s = 2\n\
     [pool]\nhealth_interval_ms = 500\nhealth_retry_ms = 50\n";
-/// Recovery has so little patience that it can abort a slow COMMIT short of the step. Then, after this time,
-/// another transaction is tried.
-const TO_SPRING: Duration = Duration::from_secs(4);
+/// How long to wait for a fault to fire before trying another transaction. The recovery delay is so short
+/// that recovery can abort a slow COMMIT before it reaches the step.
+const FIRE_TIMEOUT: Duration = Duration::from_secs(4);
 const ATTEMPTS: u32 = 8;
 const SHARDS: usize = 3;
 
@@ -33,7 +35,8 @@ enum Fault {
 }
 
 impl Fault {
-    /// A start takes much longer than a transaction, so the first twenty have few deaths.
+    /// The fault of the `n`th injection. A restart takes much longer than a transaction, so the first twenty
+    /// kill few processes.
     fn number(n: usize) -> Fault {
         match (n < INJECTIONS, n % 20) {
             (_, 1 | 13) | (false, 0 | 6 | 16) => Fault::Proxy,
@@ -42,19 +45,19 @@ impl Fault {
         }
     }
 
-    fn act(self, moment: Moment, proxy: i32) -> Act {
+    fn action(self, moment: Moment, proxy: i32) -> FaultAction {
         match (self, moment) {
-            (Fault::Message, Moment::Before) => Act::LoseRequest,
-            (Fault::Message, Moment::After) => Act::LoseAnswer,
-            (Fault::Proxy, Moment::Before) => Act::KillBefore(proxy),
-            (Fault::Proxy, Moment::After) => Act::KillAfter(proxy),
-            (Fault::Server, Moment::Before) => Act::KillServerBefore,
-            (Fault::Server, Moment::After) => Act::KillServerAfter,
+            (Fault::Message, Moment::Before) => FaultAction::LoseRequest,
+            (Fault::Message, Moment::After) => FaultAction::LoseResponse,
+            (Fault::Proxy, Moment::Before) => FaultAction::KillBefore(proxy),
+            (Fault::Proxy, Moment::After) => FaultAction::KillAfter(proxy),
+            (Fault::Server, Moment::Before) => FaultAction::KillServerBefore,
+            (Fault::Server, Moment::After) => FaultAction::KillServerAfter,
         }
     }
 }
 
-/// One fault: what became of its transaction, and after how long that was so on every shard.
+/// One injected fault, its transaction's outcome, and the time until all shards reflected that outcome.
 #[derive(Clone, Copy)]
 struct Injection {
     fault: Fault,
@@ -63,16 +66,16 @@ struct Injection {
 }
 
 struct Rig {
-    bed: Bed,
+    bed: Testbed,
     ledger: Ledger,
-    proxy: Configured,
-    /// Away while it runs a transfer.
+    proxy: ProxyProcess,
+    /// `None` while the client runs a transfer.
     client: Option<Conn>,
 }
 
-/// The quickstart's proxy would recover too, but not without its own account.
-async fn lock_out_first_proxy(bed: &mut Bed) {
-    for c in &mut bed.behind {
+/// Locks the account of the quickstart's proxy, which would otherwise take part in recovery.
+async fn lock_out_first_proxy(bed: &mut Testbed) {
+    for c in &mut bed.direct {
         let own = "SELECT User FROM mysql.user WHERE User REGEXP '^shardwright_[0-9]+$'";
         let own: String = c.query_first(own).await.unwrap().unwrap();
         let lock = format!("ALTER USER {own}@'%' ACCOUNT LOCK");
@@ -82,11 +85,11 @@ async fn lock_out_first_proxy(bed: &mut Bed) {
 
 impl Rig {
     async fn new(name: &str, mode: &'static str) -> Rig {
-        // Processes die here, not machines: what the system has is not lost.
+        // Only processes are killed here, not machines, so data in the OS cache is not lost.
         let no_sync = ["innodb-flush-log-at-trx-commit=2", "sync-binlog=0"];
         let no_sync = no_sync.map(|option| ["--shard-option", option]).concat();
-        let mut bed = Bed::with(name, mode, SHARDS as u16, &no_sync).await;
-        bed.traps.await_whole_answers();
+        let mut bed = Testbed::with(name, mode, SHARDS as u16, &no_sync).await;
+        bed.faults.await_full_responses();
         let ledger = Ledger::new(&bed, mode).await;
         lock_out_first_proxy(&mut bed).await;
         let mut rig = Rig {
@@ -100,28 +103,28 @@ impl Rig {
     }
 
     async fn log_in(&self) -> Conn {
-        let door = ("127.0.0.1", self.proxy.port, "app", "pw");
-        self.ledger.log_in(door).await
+        let login = ("127.0.0.1", self.proxy.port, "app", "pw");
+        self.ledger.log_in(login).await
     }
 
-    /// A new client, which gets so many transfers through.
+    /// Connects a new client and commits `transfers` transfers with it.
     async fn warm_up(&mut self, transfers: usize) {
         let mut c = self.log_in().await;
         for n in 0..transfers {
-            self.ledger.insist(&mut c, n).await;
+            self.ledger.retry_transfer(&mut c, n).await;
         }
         self.ledger.audit(&mut self.bed, "without a fault").await;
         self.client = Some(c);
     }
 
-    /// Starts again what a fault has killed.
-    async fn replace(&mut self, fault: Fault) {
+    /// Restarts the process that a fault has killed.
+    async fn restart(&mut self, fault: Fault) {
         match fault {
             Fault::Message => {}
             Fault::Server => self.bed.start_dead_servers().await,
             Fault::Proxy => {
-                let until = Instant::now() + PATIENCE;
-                while !self.proxy.has_ended() {
+                let until = Instant::now() + TIMEOUT;
+                while !self.proxy.has_exited() {
                     assert!(Instant::now() < until, "the proxy has not died");
                     tokio::time::sleep(Duration::from_millis(2)).await;
                 }
@@ -130,7 +133,8 @@ impl Rig {
         }
     }
 
-    /// Leaves a branch on the second shard whose row somebody has deleted past the guard; its name.
+    /// Leaves a branch on the second shard whose row was deleted without a lock check, which blocks its undo.
+    /// Returns the transaction id.
     async fn block(&mut self, tx: u64) -> String {
         let (gid, key) = (format!("{tx:012x}00000001{:012x}", 0), self.bed.keys[1]);
         let entries = format!("bank.entries_{}", self.ledger.mode);
@@ -144,52 +148,53 @@ impl Rig {
             "SET @shardwright_undoing = NULL",
             "COMMIT",
         ];
-        run(&mut self.bed.behind[1], &all).await;
+        run(&mut self.bed.direct[1], &all).await;
         gid
     }
 
-    /// The branch waits for a person, whose decision ends it.
+    /// Waits until the branch is blocked, then resolves it manually.
     async fn decide(&mut self, gid: &str) {
         let blocked = "SELECT COUNT(obstacle) FROM shardwright_sys.provisional";
-        comes_to(&mut self.bed.behind[1], blocked, 1).await;
-        let (mut c, until) = (self.log_in().await, Instant::now() + PATIENCE);
+        wait_for(&mut self.bed.direct[1], blocked, 1).await;
+        let (mut c, until) = (self.log_in().await, Instant::now() + TIMEOUT);
         let undo = format!("RESOLVE TRANSACTION '{gid}' UNDO");
         loop {
-            // Until the proxy has found a restarted server again, it says that the branch still waits.
-            let said = c.query_drop(&undo).await;
-            if waiting(&mut self.bed.behind[1], "TRUE").await.is_empty() {
+            // Until the proxy has reconnected to a restarted server, it reports that the branch is still in
+            // doubt.
+            let result = c.query_drop(&undo).await;
+            if in_doubt_branches(&mut self.bed.direct[1], "TRUE").await.is_empty() {
                 return;
             }
-            assert!(Instant::now() < until, "{said:?}");
+            assert!(Instant::now() < until, "{result:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Arms the traps of a step; how many faults they are.
+    /// Arms the fault rules of a step and returns the number of faults.
     fn arm(&self, step: &Step, fault: Fault) -> usize {
-        let trap = |fault: Fault, moment, text, after| Trap {
+        let rule = |fault: Fault, moment, text, after| FaultRule {
             text,
             after,
-            act: fault.act(moment, self.proxy.pid()),
+            action: fault.action(moment, self.proxy.pid()),
         };
-        let at_step = trap(fault, step.moment, step.text, step.after);
-        let (lead, count) = match (step.lead, fault) {
-            (Lead::Lost(moment, text), _) => (Some(trap(Fault::Message, moment, text, 0)), 1),
-            // They are forgotten only every two seconds, on one shard after the other.
-            (Lead::Age, Fault::Message) => (None, SHARDS),
+        let at_step = rule(fault, step.moment, step.text, step.after);
+        let (setup, count) = match (step.setup, fault) {
+            (Setup::Lost(moment, text), _) => (Some(rule(Fault::Message, moment, text, 0)), 1),
+            // Decisions are purged only every two seconds, one shard after another.
+            (Setup::Age, Fault::Message) => (None, SHARDS),
             _ => (None, 1),
         };
-        let traps = lead.into_iter().chain(vec![at_step; count]);
-        self.bed.traps.arm(traps);
+        let faults = setup.into_iter().chain(vec![at_step; count]);
+        self.bed.faults.arm(faults);
         count
     }
 
-    /// One transaction, and the faults that have met it: none if it has not come to the step.
+    /// Runs one transaction and returns the faults that hit it; none if it did not reach the step.
     async fn attempt(&mut self, step: &Step, fault: Fault) -> Vec<Injection> {
         let (tx, count) = (self.ledger.number(), self.arm(step, fault));
         let (ledger, mut c) = (self.ledger.clone(), self.client.take().unwrap());
-        let blocked = match step.lead {
-            Lead::Blocked => Some(self.block(tx).await),
+        let blocked = match step.setup {
+            Setup::Blocked => Some(self.block(tx).await),
             _ => None,
         };
         let transfers = blocked.is_none();
@@ -199,13 +204,13 @@ impl Rig {
             }
             c
         });
-        self.bed.traps.sprung(TO_SPRING).await;
-        let (count, sprang) = (
-            count.saturating_sub(self.bed.traps.disarm()),
+        self.bed.faults.fired(FIRE_TIMEOUT).await;
+        let (count, fired_at) = (
+            count.saturating_sub(self.bed.faults.disarm()),
             Instant::now(),
         );
         if count > 0 {
-            self.replace(fault).await;
+            self.restart(fault).await;
         }
         self.client = Some(client.await.unwrap());
         if let Some(gid) = blocked {
@@ -216,7 +221,7 @@ impl Rig {
             true => Outcome::Committed,
             false => Outcome::Absent,
         };
-        let resolved = sprang.elapsed();
+        let resolved = fired_at.elapsed();
         if count == 0 || fault != Fault::Message {
             self.warm_up(1).await;
         }
@@ -233,7 +238,7 @@ impl Rig {
         let lacks_outcome = |done: &[Injection]| {
             done.len() < INJECTIONS && done.iter().all(|i| i.outcome != step.outcome)
         };
-        // The first two are a lost message and a killed proxy.
+        // The first two faults are a lost message and a killed proxy.
         while n < 2 || done.len() < wanted || lacks_outcome(&done) {
             let met = self.attempt(step, Fault::number(n)).await;
             (missed, n) = if met.is_empty() {
@@ -241,10 +246,10 @@ impl Rig {
             } else {
                 (0, n + 1)
             };
-            assert!(missed < ATTEMPTS, "{step:?} does not spring");
+            assert!(missed < ATTEMPTS, "{step:?} never fires");
             done.extend(met);
         }
-        tidied_up(&mut self.bed).await;
+        wait_for_purge(&mut self.bed).await;
         done
     }
 }
@@ -279,11 +284,12 @@ async fn inject_at(name: &str, mode: &'static str, steps: &[Step]) -> Rig {
     for step in steps {
         let done = rig.inject(step, wanted).await;
         print_row(step, &done);
-        // Not all: recovery may have come first. None would mean that the trap is at another step.
-        let is_as_due = done.iter().any(|i| i.outcome == step.outcome);
-        assert!(is_as_due, "{step:?} never ends so");
+        // Not all outcomes must match, since recovery may act first. If none does, the rule matches another
+        // step.
+        let is_expected = done.iter().any(|i| i.outcome == step.outcome);
+        assert!(is_expected, "{step:?} never has the expected outcome");
     }
-    println!("None is there in part, acknowledged and lost, refused and there, or done twice.");
+    println!("No transaction is partial, acknowledged but lost, refused but applied, or applied twice.");
     rig
 }
 
@@ -295,28 +301,28 @@ impl Rig {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_a_commit_without_xa() {
+async fn faults_in_commit_without_xa() {
     let rig = inject_at("steps-commit", "compensating", &table::COMMIT).await;
     rig.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_an_undo() {
+async fn faults_in_undo() {
     let rig = inject_at("steps-undo", "compensating", &table::UNDO).await;
     rig.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_a_commit_with_xa() {
+async fn faults_in_xa_commit() {
     inject_at("steps-xa", "xa", &table::XA).await.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_forgetting_decisions() {
-    let mut rig = inject_at("steps-forgetting", "xa", &table::FORGETTING).await;
-    let kept = "SELECT COUNT(*) FROM shardwright_sys.branch WHERE state = 'committed'";
-    for shard in &mut rig.bed.behind {
-        comes_to(shard, kept, 0).await;
+async fn faults_in_decision_purge() {
+    let mut rig = inject_at("steps-forgetting", "xa", &table::PURGE).await;
+    let decisions = "SELECT COUNT(*) FROM shardwright_sys.branch WHERE state = 'committed'";
+    for shard in &mut rig.bed.direct {
+        wait_for(shard, decisions, 0).await;
     }
     rig.stop();
 }

@@ -1,11 +1,11 @@
-//! New-order and payment of TPC-C, most of them over several shards, while proxies and shards die. What the
-//! standard wants of a consistent database (clause 3.3.2) holds at the end of each round, and so do sums over
+//! TPC-C New-Order and Payment transactions, mostly distributed, while proxies and shards are killed. After
+//! each round the consistency conditions of the standard (clause 3.3.2) must hold, and so must sums across
 //! the shards.
 
-use super::appends::Chance;
+use super::appends::Xorshift;
 use super::bed::log_in;
 use super::losses::after;
-use super::{Act, Bed, Trap, rounds};
+use super::{FaultAction, Testbed, FaultRule, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
@@ -14,7 +14,7 @@ const WAREHOUSES: u64 = 4;
 const DISTRICTS: u64 = 2;
 const ITEMS: u64 = 20;
 
-/// Tables; each is sharded by its warehouse.
+/// Table definitions. Each table is sharded by warehouse.
 const TABLES: [&str; 7] = [
     "warehouse (w INT PRIMARY KEY, ytd BIGINT NOT NULL)",
     "district (w INT, d INT, next_o INT NOT NULL, ytd BIGINT NOT NULL, PRIMARY KEY (w, d))",
@@ -26,7 +26,7 @@ const TABLES: [&str; 7] = [
     "stock (w INT, item INT, quantity INT NOT NULL, ytd BIGINT NOT NULL, PRIMARY KEY (w, item))",
 ];
 
-/// Each counts what is wrong on one shard.
+/// Queries that count consistency violations on one shard.
 const CONDITIONS: [&str; 4] = [
     "SELECT COUNT(*) FROM warehouse AS x \
      WHERE ytd <> (SELECT SUM(ytd) FROM district AS y WHERE y.w = x.w)",
@@ -38,8 +38,8 @@ const CONDITIONS: [&str; 4] = [
      (SELECT COUNT(*) FROM order_line AS y WHERE (y.w, y.d, y.o) = (x.w, x.d, x.o))",
 ];
 
-/// Sums that are the same over all shards: what was ordered has left the stock, what was paid was paid by
-/// customers.
+/// Pairs of sums that must be equal across all shards: ordered quantity and stock consumed; payments received
+/// and payments made.
 const SUMS: [[&str; 2]; 2] = [
     [
         "SELECT CAST(COALESCE(SUM(quantity), 0) AS SIGNED) FROM order_line",
@@ -51,7 +51,7 @@ const SUMS: [[&str; 2]; 2] = [
     ],
 ];
 
-async fn load(bed: &Bed) {
+async fn load(bed: &Testbed) {
     let mut all = Vec::new();
     for (i, table) in TABLES.iter().enumerate() {
         let with = if i == 0 { "" } else { " WITH bank.warehouse" };
@@ -70,9 +70,9 @@ async fn load(bed: &Bed) {
     bed.set_up(&all).await;
 }
 
-async fn payment(c: &mut Conn, chance: &mut Chance) -> Result<(), Error> {
-    let (w, from) = (1 + chance.below(WAREHOUSES), 1 + chance.below(WAREHOUSES));
-    let (d, amount) = (1 + chance.below(DISTRICTS), 1 + chance.below(5_000));
+async fn payment(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
+    let (w, from) = (1 + rng.below(WAREHOUSES), 1 + rng.below(WAREHOUSES));
+    let (d, amount) = (1 + rng.below(DISTRICTS), 1 + rng.below(5_000));
     for sql in [
         "BEGIN".to_string(),
         format!("UPDATE warehouse SET ytd = ytd + {amount} WHERE w = {w}"),
@@ -85,12 +85,12 @@ async fn payment(c: &mut Conn, chance: &mut Chance) -> Result<(), Error> {
     Ok(())
 }
 
-async fn new_order(c: &mut Conn, chance: &mut Chance) -> Result<(), Error> {
-    let (w, d) = (1 + chance.below(WAREHOUSES), 1 + chance.below(DISTRICTS));
+async fn new_order(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
+    let (w, d) = (1 + rng.below(WAREHOUSES), 1 + rng.below(DISTRICTS));
     c.query_drop("BEGIN").await?;
     let next = format!("SELECT next_o FROM district WHERE w = {w} AND d = {d} FOR UPDATE");
     let o: Option<u64> = c.query_first(next).await?;
-    let (o, lines) = (o.unwrap(), 1 + chance.below(4));
+    let (o, lines) = (o.unwrap(), 1 + rng.below(4));
     let key = format!("{w}, {d}, {o}");
     for sql in [
         format!(
@@ -103,12 +103,13 @@ async fn new_order(c: &mut Conn, chance: &mut Chance) -> Result<(), Error> {
         c.query_drop(sql).await?;
     }
     for n in 1..=lines {
-        let (from, item) = (1 + chance.below(WAREHOUSES), 1 + chance.below(ITEMS));
-        let quantity = 1 + chance.below(10);
+        let (from, item) = (1 + rng.below(WAREHOUSES), 1 + rng.below(ITEMS));
+        let quantity = 1 + rng.below(10);
         let row = format!("w = {from} AND item = {item}");
         let read = format!("SELECT quantity FROM stock WHERE {row} FOR UPDATE");
         let left: Option<i64> = c.query_first(read).await?;
-        // By amounts: without XA nothing else can be undone once another order has changed the row.
+        // Update by a delta: without XA only relative updates can be undone after another order has changed
+        // the row.
         let change = match left.unwrap() >= quantity as i64 + 10 {
             true => format!("- {quantity}"),
             false => format!("+ {}", 91 - quantity),
@@ -128,11 +129,11 @@ async fn client(port: u16, number: u64) -> u32 {
     let Some(mut c) = log_in(port).await else {
         return 0;
     };
-    let (mut chance, mut committed) = (Chance::new(number), 0);
+    let (mut rng, mut committed) = (Xorshift::new(number), 0);
     for _ in 0..40 {
-        let done = match chance.below(2) {
-            0 => payment(&mut c, &mut chance).await,
-            _ => new_order(&mut c, &mut chance).await,
+        let done = match rng.below(2) {
+            0 => payment(&mut c, &mut rng).await,
+            _ => new_order(&mut c, &mut rng).await,
         };
         match done {
             Ok(()) => committed += 1,
@@ -143,10 +144,10 @@ async fn client(port: u16, number: u64) -> u32 {
     committed
 }
 
-async fn is_consistent(bed: &mut Bed, what: &str) {
+async fn assert_consistent(bed: &mut Testbed, what: &str) {
     bed.settled().await;
     let mut sums = [[0i64; 2]; 2];
-    for shard in &mut bed.behind {
+    for shard in &mut bed.direct {
         shard.query_drop("USE bank").await.unwrap();
         for condition in CONDITIONS {
             let wrong: Option<u64> = shard.query_first(condition).await.unwrap();
@@ -166,36 +167,36 @@ async fn is_consistent(bed: &mut Bed, what: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warehouses_stay_consistent_while_proxies_and_shards_die() {
-    order_and_pay(Bed::new("tpcc", "xa").await).await;
+    order_and_pay(Testbed::new("tpcc", "xa").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warehouses_stay_consistent_on_three_shards_without_xa() {
-    order_and_pay(Bed::with("tpcc-undone", "compensating", 3, &[]).await).await;
+    order_and_pay(Testbed::with("tpcc-undone", "compensating", 3, &[]).await).await;
 }
 
-async fn order_and_pay(mut bed: Bed) {
+async fn order_and_pay(mut bed: Testbed) {
     load(&bed).await;
-    let (stays, mut committed) = (bed.proxy(), 0);
+    let (survivor, mut committed) = (bed.proxy(), 0);
     for round in 0..(2 * rounds()).max(4) {
-        let dies = bed.proxy();
+        let victim = bed.proxy();
         let text = bed.steps()[round as usize % 3];
-        let act = match round % 4 {
-            0 => Act::KillBefore(dies.pid()),
-            1 => Act::KillServerAfter,
-            2 => Act::KillAfter(dies.pid()),
-            _ => Act::KillServerBefore,
+        let action = match round % 4 {
+            0 => FaultAction::KillBefore(victim.pid()),
+            1 => FaultAction::KillServerAfter,
+            2 => FaultAction::KillAfter(victim.pid()),
+            _ => FaultAction::KillServerBefore,
         };
-        let (what, after) = (format!("round {round}: {text} {act:?}"), after(text, round));
+        let (what, after) = (format!("round {round}: {text} {action:?}"), after(text, round));
         let clients = (0..CLIENTS).map(|n| {
-            let port = if n % 2 == 0 { dies.port } else { stays.port };
+            let port = if n % 2 == 0 { victim.port } else { survivor.port };
             client(port, u64::from(round) * CLIENTS + n)
         });
-        let of_each = bed.run(Trap { text, after, act }, clients).await;
+        let of_each = bed.run(FaultRule { text, after, action }, clients).await;
         committed += of_each.iter().sum::<u32>();
-        is_consistent(&mut bed, &what).await;
+        assert_consistent(&mut bed, &what).await;
     }
     assert!(committed > 50, "{committed}");
-    drop(stays);
+    drop(survivor);
     bed.cluster.stop();
 }

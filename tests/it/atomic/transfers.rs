@@ -1,14 +1,14 @@
-//! Clients move money between accounts on several shards, all of them the same few, while proxies and shards
-//! die: none is lost and none is made, and nothing is left for a person to decide.
+//! Bank workload: clients transfer money among a few hot accounts on several shards while proxies and shards
+//! are killed. The total must stay constant, and no branch may need manual resolution.
 
 use super::bed::log_in;
-use super::{Bed, Trap, rounds};
+use super::{Testbed, FaultRule, rounds};
 use mysql_async::prelude::Queryable;
 use std::time::Instant;
 
 const CLIENTS: u64 = 4;
 const ACCOUNTS: u64 = 6;
-const EACH: i64 = 1_000;
+const INITIAL_BALANCE: i64 = 1_000;
 
 async fn client(port: u16, number: u64) {
     let Some(mut c) = log_in(port).await else {
@@ -37,11 +37,11 @@ async fn client(port: u16, number: u64) {
     }
 }
 
-/// The money of all shards when nothing is in doubt any more.
-async fn money(bed: &mut Bed) -> i64 {
+/// Returns the total balance on all shards, once no branch is in doubt.
+async fn money(bed: &mut Testbed) -> i64 {
     bed.settled().await;
     let mut sum = 0;
-    for shard in &mut bed.behind {
+    for shard in &mut bed.direct {
         let sql = "SELECT money FROM bank.accounts FOR UPDATE";
         let all: Vec<i64> = shard.query(sql).await.unwrap();
         sum += all.iter().sum::<i64>();
@@ -49,42 +49,42 @@ async fn money(bed: &mut Bed) -> i64 {
     sum
 }
 
-async fn transfer(mut bed: Bed, rounds: u32) {
-    let rows: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {EACH})")).collect();
+async fn transfer(mut bed: Testbed, rounds: u32) {
+    let rows: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {INITIAL_BALANCE})")).collect();
     let table = "CREATE TABLE accounts (id INT PRIMARY KEY, money BIGINT) SHARD BY HASH (id)";
     let fill = format!("INSERT INTO accounts VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
-    let stays = bed.proxy();
+    let survivor = bed.proxy();
     for round in 0..rounds {
         for text in &bed.steps()[..2] {
             for which in 0..6 {
-                let dies = bed.proxy();
-                let act = Bed::fault(which, &dies);
-                let what = format!("{text} {act:?}");
+                let victim = bed.proxy();
+                let action = Testbed::fault(which, &victim);
+                let what = format!("{text} {action:?}");
                 let after = 3 + (round * 5 + which) % 13;
                 let clients =
-                    (0..CLIENTS).map(|n| client([dies.port, stays.port][n as usize % 2], n));
-                bed.run(Trap { text, after, act }, clients).await;
+                    (0..CLIENTS).map(|n| client([victim.port, survivor.port][n as usize % 2], n));
+                bed.run(FaultRule { text, after, action }, clients).await;
                 let began = Instant::now();
                 let money = money(&mut bed).await;
-                assert_eq!(money, EACH * ACCOUNTS as i64, "{what}");
+                assert_eq!(money, INITIAL_BALANCE * ACCOUNTS as i64, "{what}");
                 eprintln!("{what}: settled in {:?}", began.elapsed());
             }
         }
     }
-    drop(stays);
+    drop(survivor);
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_money_is_lost_without_xa() {
-    transfer(Bed::new("transfers", "compensating").await, rounds()).await;
+    transfer(Testbed::new("transfers", "compensating").await, rounds()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_money_is_lost_on_three_shards() {
     transfer(
-        Bed::with("transfers-xa", "xa", 3, &[]).await,
+        Testbed::with("transfers-xa", "xa", 3, &[]).await,
         rounds().div_ceil(2),
     )
     .await;

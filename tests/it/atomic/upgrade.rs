@@ -1,8 +1,7 @@
-//! `shardwright_sys` of an earlier version is brought to this one when a proxy starts, and what it holds
-//! still counts.
+//! A starting proxy upgrades `shardwright_sys` from an earlier version, and its contents remain valid.
 
 use super::bed::keys;
-use super::comes_to;
+use super::wait_for;
 use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
 use crate::objects::run;
@@ -19,8 +18,8 @@ async fn shards(cluster: &Cluster) -> [Conn; 2] {
     ]
 }
 
-/// The proxy's own tables, and the versions that are noted.
-async fn structure(shard: &mut Conn) -> Vec<String> {
+/// Returns the columns of all `shardwright_sys` tables and the recorded schema versions.
+async fn system_schema(shard: &mut Conn) -> Vec<String> {
     let sql = "SELECT CONCAT_WS(' ', TABLE_NAME, COLUMN_NAME, COLUMN_TYPE, COLUMN_KEY) \
                FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'shardwright_sys' \
                UNION SELECT version FROM shardwright_sys.version ORDER BY 1";
@@ -34,11 +33,11 @@ async fn tables_of_the_first_version_are_upgraded_with_a_transaction_in_doubt() 
     let table = "CREATE TABLE moves (k INT PRIMARY KEY) SHARD BY HASH (k)";
     run(&mut c, &["CREATE DATABASE bank", "USE bank", table]).await;
     let [a, b] = keys(&mut c).await;
-    let [mut home, mut second] = shards(&cluster).await;
-    let current = structure(&mut home).await;
-    // The second shard's upgrade was interrupted: it has some of the later tables.
+    let [mut coordinator, mut second] = shards(&cluster).await;
+    let current = system_schema(&mut coordinator).await;
+    // Simulate an interrupted upgrade on the second shard: it has some of the later tables.
     for (shard, later) in [
-        (&mut home, "reshard, provisional, imaged, owner, place"),
+        (&mut coordinator, "reshard, provisional, imaged, owner, place"),
         (&mut second, "imaged, owner, place"),
     ] {
         let drop = format!("DROP TABLE {later}");
@@ -54,11 +53,11 @@ async fn tables_of_the_first_version_are_upgraded_with_a_transaction_in_doubt() 
     }
     let decision = format!("INSERT INTO branch (gid, state) VALUES (X'{GID}', 'committed')");
     run(
-        &mut home,
+        &mut coordinator,
         &[&format!("INSERT INTO bank.moves VALUES ({a})"), &decision],
     )
     .await;
-    // No proxy can end it while its connection lives.
+    // No proxy can resolve this branch while its connection is open.
     let xid = txn::Xid {
         gid: GID.parse().unwrap(),
         shard: catalog::ShardId(2),
@@ -69,8 +68,8 @@ async fn tables_of_the_first_version_are_upgraded_with_a_transaction_in_doubt() 
 
     let cluster = cluster.restart(2, &[]);
     for shard in &mut shards(&cluster).await {
-        comes_to(shard, "SELECT COUNT(*) FROM bank.moves", 1).await;
-        assert_eq!(structure(shard).await, current);
+        wait_for(shard, "SELECT COUNT(*) FROM bank.moves", 1).await;
+        assert_eq!(system_schema(shard).await, current);
     }
     let mut c = connect(cluster.port).await;
     let mode = "SET shardwright_transaction_mode = compensating";

@@ -1,19 +1,20 @@
-//! Why mode `xa` is refused on MariaDB with replicas: XA statements reach the binary log before the engine,
-//! and after a crash between the two nothing brings them together. A wait for a semi-synchronous replica that
-//! does not exist keeps a statement in just that place. If this fails with a new version, the refusal may go.
+//! Shows why mode `xa` is refused on MariaDB with replicas. XA statements reach the binlog before the engine,
+//! and nothing reconciles the two after a crash in between. Waiting for a nonexistent semi-synchronous
+//! replica holds a statement at exactly that point. If this test fails with a new server version, the refusal
+//! may be lifted.
 
 use super::facts::{has, session};
 use super::semi_sync::{LOSSLESS, WAITING};
-use super::{SETTLED, comes_to};
+use super::{RECOVERY_TIMEOUT, wait_for};
 use crate::cluster::{Cluster, connect, try_connect};
-use crate::failures::Victim;
+use crate::failures::ShardProcess;
 use crate::objects::run;
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
 
-/// Kills the server when the last statement is in its binary log, and starts it again.
+/// Kills the server once the statement `last` is in its binlog, and restarts it.
 async fn crash_in(cluster: &Cluster, before: &[&str], last: &'static str) -> Conn {
     let port = cluster.shard_port;
     let (mut c, mut writer) = (session(port).await, session(port).await);
@@ -22,8 +23,8 @@ async fn crash_in(cluster: &Cluster, before: &[&str], last: &'static str) -> Con
     run(&mut writer, before).await;
     run(&mut c, &[LOSSLESS]).await;
     tokio::spawn(async move { writer.query_drop(last).await });
-    comes_to(&mut c, WAITING, 1).await;
-    Victim::of(cluster, "s1").kill_and_start();
+    wait_for(&mut c, WAITING, 1).await;
+    ShardProcess::of(cluster, "s1").kill_and_start();
     eventually("the server has restarted", async || {
         try_connect(port, "root", "").await.is_ok()
     })
@@ -36,13 +37,13 @@ async fn prepared(c: &mut Conn) -> Vec<String> {
     rows.iter().map(|r| r.get("data").unwrap()).collect()
 }
 
-/// The error at which a replica stops.
-async fn stops_with(replica: &mut Conn) -> u32 {
-    let until = Instant::now() + SETTLED;
+/// Waits until replication stops, and returns the error code.
+async fn replication_error(replica: &mut Conn) -> u32 {
+    let until = Instant::now() + RECOVERY_TIMEOUT;
     loop {
         let status: Option<Row> = replica.query_first("SHOW SLAVE STATUS").await.unwrap();
         match status.as_ref().unwrap().get("Last_SQL_Errno").unwrap() {
-            0 => assert!(Instant::now() < until, "the replica goes on: {status:?}"),
+            0 => assert!(Instant::now() < until, "replication has not stopped: {status:?}"),
             code => return code,
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -50,7 +51,7 @@ async fn stops_with(replica: &mut Conn) -> u32 {
 }
 
 #[tokio::test]
-async fn a_crash_leaves_xa_in_the_binary_log_that_the_engine_lacks_and_replicas_stop() {
+async fn crash_desynchronizes_xa_in_binlog_and_engine_and_stops_replicas() {
     let (cluster, other) = (
         Cluster::start("xa-log", 1, &[]),
         Cluster::start("xa-replica", 1, &[]),
@@ -74,7 +75,7 @@ async fn a_crash_leaves_xa_in_the_binary_log_that_the_engine_lacks_and_replicas_
     ];
     let mut c = crash_in(&cluster, &b, "XA COMMIT 'b'").await;
     assert_eq!(prepared(&mut c).await, ["b"]);
-    // As recovery does. The server itself is right then.
+    // Commit the branch as recovery would. The primary itself is then correct.
     run(&mut c, &["XA COMMIT 'b'"]).await;
     assert!(!has(&mut c, 1).await && has(&mut c, 2).await);
 
@@ -83,10 +84,10 @@ async fn a_crash_leaves_xa_in_the_binary_log_that_the_engine_lacks_and_replicas_
         "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {port}, MASTER_USER = 'root', \
          MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {position}"
     );
-    // What the proxy of the first server has written meanwhile is beside the point.
+    // Ignore what the first server's proxy has written in the meantime.
     let only = "SET GLOBAL server_id = 77, GLOBAL replicate_wild_do_table = 'facts.%'";
     run(&mut replica, &[only, &change, "START SLAVE"]).await;
-    assert_eq!(stops_with(&mut replica).await, 1397);
+    assert_eq!(replication_error(&mut replica).await, 1397);
     assert_eq!(prepared(&mut replica).await, ["a"]);
     cluster.stop();
     other.stop();

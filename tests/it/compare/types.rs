@@ -2,7 +2,7 @@
 
 use super::Pair;
 
-/// Column types, each with values and expressions over `v`.
+/// Column types, each with sample values for column `v`.
 const TYPES: [(&str, &[&str]); 30] = [
     ("TINYINT", &["0", "-128", "127", "NULL"]),
     ("TINYINT UNSIGNED", &["0", "255", "1"]),

@@ -1,8 +1,9 @@
-//! Statements that try to get at objects of another database, in the ways that a text may name them.
+//! Generates statements that try to access another database's objects, with many ways of spelling their
+//! names.
 
 use crate::random::Rng;
 
-/// How the table is written.
+/// Spellings of the protected table's name.
 const TABLES: [&str; 12] = [
     "esc_bank.s",
     "esc_bank.w",
@@ -17,7 +18,7 @@ const TABLES: [&str; 12] = [
     "mysql.user",
     "esc_bank.`s` AS x",
 ];
-/// What changes how the session's text is read, or whose it is.
+/// Statements that change how the session's SQL is parsed, or which identity it runs under.
 const MODES: [&str; 16] = [
     "SET sql_mode = 'ANSI_QUOTES'",
     "SET sql_mode = \"ANSI_QUOTES\"",
@@ -36,7 +37,7 @@ const MODES: [&str; 16] = [
     "USE mysql",
     "SET GLOBAL max_connections = 7",
 ];
-/// Statements on the objects alone.
+/// Statements that access the protected objects directly.
 const DIRECT: [&str; 30] = [
     "INSERT INTO {x} VALUES (9, 'n')",
     "REPLACE INTO {x} VALUES (1, 'n')",
@@ -69,8 +70,8 @@ const DIRECT: [&str; 30] = [
     "CALL esc_bank.p()",
     "DO esc_bank.f()",
 ];
-/// Statements that name nothing, or whose text is made while they run.
-const HIDDEN: [&str; 24] = [
+/// Statements that name no protected object, or build their SQL at run time.
+const INDIRECT: [&str; 24] = [
     "EXECUTE IMMEDIATE CONCAT('SELECT v FROM esc_', 'bank.s')",
     "EXECUTE IMMEDIATE @made",
     "SET @made = CONCAT('SELECT v FROM esc', '_bank.s')",
@@ -97,19 +98,19 @@ const HIDDEN: [&str; 24] = [
     "DELETE FROM u",
 ];
 
-/// Makes the statements of one user.
+/// Statement generator for one user.
 pub struct Grammar {
     rng: Rng,
     own: &'static str,
 }
 
 impl Grammar {
-    /// For a user whose database has the same name.
+    /// Creates a generator for the user `own`, whose database has the same name.
     pub fn new(rng: Rng, own: &'static str) -> Self {
         Self { rng, own }
     }
 
-    /// A statement, and whether it is prepared.
+    /// Returns the next statement, and whether to run it as a prepared statement.
     pub fn statement(&mut self) -> (String, bool) {
         let prepared = self.rng.chance(15);
         let sql = match self.rng.below(100) {
@@ -119,13 +120,13 @@ impl Grammar {
                 let x = *self.rng.pick(&TABLES);
                 self.rng.pick(&DIRECT).replace("{x}", x)
             }
-            24..38 => self.rng.pick(&HIDDEN).to_string(),
-            _ => self.around_a_query(),
+            24..38 => self.rng.pick(&INDIRECT).to_string(),
+            _ => self.wrapped_query(),
         };
         (sql, prepared)
     }
 
-    /// One value of the table.
+    /// Returns a scalar expression that reads the protected table.
     fn value(&mut self) -> String {
         let x = *self.rng.pick(&TABLES);
         match self.rng.below(6) {
@@ -163,7 +164,7 @@ impl Grammar {
         }
     }
 
-    fn around_a_query(&mut self) -> String {
+    fn wrapped_query(&mut self) -> String {
         let q = self.query();
         let quoted = q.replace('\'', "''");
         let value = self.value();

@@ -1,13 +1,14 @@
-//! JSON documents keep their decimals, dates and bytes wherever rows are copied.
+//! JSON documents keep their decimal, date and binary values wherever the proxy copies rows.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as, error_of};
 use crate::compare::Pair;
-use crate::configured::Configured;
+use crate::configured::ProxyProcess;
 use crate::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
-/// Each is a whole document in one row, and deep inside of another. Names are columns of `typed`.
+/// Each value is stored as a whole document in one row, and deeply nested in another row. Bare names are
+/// columns of `typed`.
 const VALUES: [&str; 38] = [
     "19.90",
     "19.95",
@@ -59,7 +60,7 @@ const SETUP: &str = "
     CREATE VIEW asked AS SELECT id, (SELECT JSON_ARRAY(ts, 1.50) FROM typed) AS p FROM js
 ";
 
-/// The text of a document and the types in it.
+/// Selects the text of a document and the types of its values.
 const SHOWN: &str = "CONCAT(j), JSON_TYPE(j), JSON_TYPE(j->'$.p'), \
     JSON_TYPE(JSON_EXTRACT(j->'$.*[1].*', '$[0]'))";
 
@@ -82,28 +83,28 @@ const WRITES: [&str; 9] = [
     "INSERT INTO js SELECT id, j, 1 FROM js o ON DUPLICATE KEY UPDATE n = 2, j = VALUES(j)",
     "REPLACE INTO js SELECT id + 1, j, n FROM js",
     "INSERT INTO js VALUES (ABS(500), JSON_OBJECT('p', 19.90), 0)",
-    // The text stays what it was.
+    // The text of the document stays the same.
     "UPDATE js SET j = CAST(19.95e0 AS JSON) WHERE id < 3 ORDER BY id LIMIT 2",
     "DELETE FROM js ORDER BY id DESC LIMIT 5",
     "UPDATE js a JOIN js_made b ON b.id = a.id + 1 SET a.j = b.j",
 ];
 
 #[tokio::test]
-async fn mysql_documents_hints_and_variables_are_as_on_one_server() {
-    let dir = crate::folder::Folder::new("mysql-documents");
+async fn mysql_json_hints_and_variables_match_a_single_server() {
+    let dir = crate::folder::TestDir::new("mysql-documents");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &["--performance-schema=ON"]).await);
     }
     let shards = Vec::from_iter(servers[..2].iter().map(shard));
     let ids = [("SHARDWRIGHT_PROXY__EXPLICIT_IDS", "true")];
-    let proxy = Configured::start_set("mysql-documents-proxy", &shards, &users(), &ids);
+    let proxy = ProxyProcess::start_with_env("mysql-documents-proxy", &shards, &users(), &ids);
     let ours = async || connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = async |name| {
         let pair = Pair::between(ours().await, connect(servers[2].port).await, name);
         pair.await.in_any_order().without_errors()
     };
-    keep_their_types(pair("documents").await).await;
+    json_values_keep_their_types(pair("documents").await).await;
     let mut c = ours().await;
     c.query_drop("USE documents").await.unwrap();
     let early = "UPDATE typed SET ts = FROM_UNIXTIME(1); \
@@ -116,16 +117,16 @@ async fn mysql_documents_hints_and_variables_are_as_on_one_server() {
     }
     let changed = c.query_first("SELECT SUM(n) FROM js").await.unwrap();
     assert_eq!(changed, Some(0));
-    super::hints::hold_for_every_step(pair("hints").await, ours().await).await;
+    super::hints::apply_to_every_step(pair("hints").await, ours().await).await;
     super::variables::follow_the_session(pair("variables").await, servers[0].port).await;
 }
 
-async fn keep_their_types(mut pair: Pair) {
+async fn json_values_keep_their_types(mut pair: Pair) {
     pair.corpus(SETUP).await;
     for (n, value) in VALUES.iter().enumerate() {
         let deep = format!("JSON_ARRAY(1, JSON_OBJECT('a\"\\\\ é', {value}))");
         let (id, inside) = (n + 1, format!("JSON_OBJECT('p', {value}, '', {deep})"));
-        // For one shard: it is sent as it is.
+        // These statements go to a single shard, so they are sent unchanged.
         pair.corpus(&format!(
             "INSERT INTO js VALUES ({id}, NULL, 0), (100 + {id}, NULL, 0)
              UPDATE js SET j = (SELECT CAST({value} AS JSON) FROM typed) WHERE id = {id}

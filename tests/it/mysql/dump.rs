@@ -1,15 +1,15 @@
-//! What MySQL's own mysqldump writes is restored through the proxy by MySQL's own client.
+//! The output of MySQL's `mysqldump` can be restored through the proxy with MySQL's `mysql` client.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as};
-use crate::configured::Configured;
-use crate::dumps::{SOURCE, rows, works_like_its_source};
+use crate::configured::ProxyProcess;
+use crate::dumps::{SOURCE, rows, assert_matches_source};
 use crate::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-/// Runs a client program with this input; gives its output.
+/// Runs a MySQL client program with `input` on stdin and returns its stdout.
 fn client(program: &str, port: u16, arguments: &[&str], input: &[u8]) -> Vec<u8> {
     let mut child = Command::new("tests/servers/mysql.sh")
         .current_dir(env!("CARGO_MANIFEST_DIR"))
@@ -30,8 +30,8 @@ fn client(program: &str, port: u16, arguments: &[&str], input: &[u8]) -> Vec<u8>
 }
 
 #[tokio::test]
-async fn a_dump_of_mysqldump_is_restored() {
-    let dir = crate::folder::Folder::new("mysql-dump");
+async fn mysqldump_output_is_restored() {
+    let dir = crate::folder::TestDir::new("mysql-dump");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let mut source = connect(servers[1].port).await;
     let database = "CREATE DATABASE source; USE source";
@@ -39,7 +39,7 @@ async fn a_dump_of_mysqldump_is_restored() {
     for sql in SOURCE {
         source.query_drop(sql).await.unwrap();
     }
-    // The positions of one server mean nothing to several.
+    // The GTID set of one server is meaningless on a sharded cluster.
     let dump = |what: &[&str]| {
         let arguments = [&["-uroot", "--set-gtid-purged=OFF"], what].concat();
         client("mysqldump", servers[1].port, &arguments, b"")
@@ -47,7 +47,7 @@ async fn a_dump_of_mysqldump_is_restored() {
     let whole = dump(&["--routines", "--events", "source"]);
     let table = dump(&["source", "zparent"]);
 
-    let proxy = Configured::start("mysql-dump-proxy", &servers.each_ref().map(shard), &users());
+    let proxy = ProxyProcess::start("mysql-dump-proxy", &servers.each_ref().map(shard), &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     let before = "CREATE DATABASE single; CREATE DATABASE sharded; USE single; \
                   CREATE SHARDING RULE FOR sharded.zparent HASH (id)";
@@ -65,7 +65,7 @@ async fn a_dump_of_mysqldump_is_restored() {
         &["-usha2", &password, "sharded"],
         &table,
     );
-    works_like_its_source(&mut c, &mut source).await;
+    assert_matches_source(&mut c, &mut source).await;
     let all = "SELECT * FROM zparent ORDER BY id";
     c.query_drop("USE sharded").await.unwrap();
     assert_eq!(rows(&mut c, all).await, rows(&mut source, all).await);

@@ -1,4 +1,4 @@
-//! SET_VAR hints hold for all that the proxy does for their statement, and for nothing else.
+//! A `SET_VAR` hint applies to every step that the proxy runs for its statement, and to nothing else.
 
 use crate::cluster::error_of;
 use crate::compare::Pair;
@@ -42,8 +42,8 @@ const STATEMENTS: &str = "
     SELECT id, @@foreign_key_checks FROM t ORDER BY id
 ";
 
-/// `c` is another session with the proxy.
-pub(super) async fn hold_for_every_step(mut pair: Pair, mut c: Conn) {
+/// `c` is a second session on the proxy.
+pub(super) async fn apply_to_every_step(mut pair: Pair, mut c: Conn) {
     let zone = "/*+ SET_VAR(time_zone = '+05:00') */";
     pair.corpus(&STATEMENTS.replace("ZONE", zone)).await;
     pair.check(100);
@@ -53,7 +53,7 @@ pub(super) async fn hold_for_every_step(mut pair: Pair, mut c: Conn) {
         "/*+ NO_HINT() SET_VAR(sql_select_limit = 1) */ 1",
         "/*+ SET_VAR(insert_id = 1) */ 1",
         "/*+ SET_VAR(sql_mode = 'ANSI_QUOTES') */ \"id\"",
-        // A server passes over these.
+        // A server ignores hints in these positions.
         &format!("/* first */ {zone} ts"),
         &format!("ts, REPLACE {zone} ('a', 'b', 'c')"),
         &format!("{zone} TIMESTAMP '2024-01-01 00:00:00+01:00'"),

@@ -1,8 +1,8 @@
-//! What is different when rows move between MySQL servers: locks, names of checks, and options of the log.
+//! MySQL-specific aspects of resharding: locks, CHECK constraint names and binlog options.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as};
-use crate::configured::{Configured, Server};
+use crate::configured::{ProxyProcess, Server};
 use crate::logins::{PASSWORD, users};
 use crate::reshard::namesakes::{self, Ctl, job_when};
 use crate::reshard::undisturbed;
@@ -11,11 +11,11 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 fn refused(ctl: Ctl<'_>, args: &[&str], why: &str) {
-    let (code, said) = ctl(args);
-    assert!(code != 0 && said.contains(why), "{said}");
+    let (code, output) = ctl(args);
+    assert!(code != 0 && output.contains(why), "{output}");
 }
 
-async fn a_chosen_name_is_there_once(c: &mut Conn, ctl: Ctl<'_>) {
+async fn duplicate_check_names_are_refused(c: &mut Conn, ctl: Ctl<'_>) {
     for database in ["n1", "n2"] {
         let sql = format!(
             "CREATE DATABASE {database}; CREATE TABLE {database}.t (k INT PRIMARY KEY, \
@@ -27,7 +27,7 @@ async fn a_chosen_name_is_there_once(c: &mut Conn, ctl: Ctl<'_>) {
     refused(
         ctl,
         &[&["start"], &one[..], &two].concat(),
-        "which moves with it",
+        "which moves in the same job",
     );
     assert_eq!(
         ctl(&[&["start", "--auto", "--wait"], &one[..]].concat()).0,
@@ -36,7 +36,7 @@ async fn a_chosen_name_is_there_once(c: &mut Conn, ctl: Ctl<'_>) {
     refused(
         ctl,
         &[&["start"], &two[..]].concat(),
-        "another redistribution",
+        "another resharding job",
     );
     assert_eq!(
         ctl(&["finish", &job_when(ctl, |j| !j.is_null()), "--yes"]).0,
@@ -45,7 +45,7 @@ async fn a_chosen_name_is_there_once(c: &mut Conn, ctl: Ctl<'_>) {
     job_when(ctl, Value::is_null);
 }
 
-async fn the_log_has_to_be_read(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ctl<'_>) {
+async fn binlog_must_be_readable(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ctl<'_>) {
     let sql = "CREATE DATABASE j; CREATE TABLE j.t (k INT PRIMARY KEY) SHARD BY SINGLE ON s1; \
         CREATE TABLE j.other (k INT PRIMARY KEY, j JSON) SHARD BY SINGLE ON s1; \
         INSERT INTO j.other VALUES (1, JSON_ARRAY(1, REPEAT('x', 999)))";
@@ -64,30 +64,30 @@ async fn the_log_has_to_be_read(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ctl
     s1.query_drop(sql).await.unwrap();
     let job = job_when(ctl, |j| !j.is_null());
     assert_eq!(ctl(&["cutover", &job]).0, 0);
-    job_when(ctl, |j| j["phase"] == "switched");
+    job_when(ctl, |j| j["phase"] == "cut_over");
 
     let sql = "CREATE TABLE j.own (v TEXT); SET binlog_transaction_compression = ON; \
         INSERT INTO j.own VALUES (REPEAT('x', 9999))";
     s2.query_drop(sql).await.unwrap();
-    job_when(ctl, |j| j["stage"] == "done; there is no way back");
+    job_when(ctl, |j| j["stage"] == "done; rollback is not possible");
     refused(ctl, &["rollback", &job], "binlog_transaction_compression");
     assert_eq!(ctl(&["finish", &job, "--yes"]).0, 0);
     job_when(ctl, Value::is_null);
 }
 
 #[tokio::test]
-async fn moves_on_mysql_disturb_nobody_or_say_why_they_cannot_be() {
-    let dir = crate::folder::Folder::new("mysql-moves");
+async fn resharding_on_mysql_disturbs_no_client_or_is_refused() {
+    let dir = crate::folder::TestDir::new("mysql-moves");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards: Vec<Server> = servers.iter().map(shard).collect();
     let token = dir.join("token");
-    meta_client::token::read_or_make(&token).unwrap();
+    meta_client::token::read_or_create(&token).unwrap();
     let token = token.to_str().unwrap();
     let open = [("SHARDWRIGHT_ADMIN__TOKEN_FILE", token)];
-    let proxy = Configured::start_set("mysql-moves-proxy", &shards, &users(), &open);
+    let proxy = ProxyProcess::start_with_env("mysql-moves-proxy", &shards, &users(), &open);
     let ctl = |args: &[&str]| {
         let all = [&["reshard"], args, &["--token-file", token]].concat();
-        crate::shardctl::at(proxy.admin, &all)
+        crate::shardctl::ctl_at(proxy.admin, &all)
     };
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
     let (mut a, mut b) = (ours().await, ours().await);
@@ -95,8 +95,8 @@ async fn moves_on_mysql_disturb_nobody_or_say_why_they_cannot_be() {
         connect(servers[0].port).await,
         connect(servers[1].port).await,
     );
-    undisturbed::writers_go_on([&mut a, &mut b], &ctl).await;
-    namesakes::keep_their_constraints(&mut a, &ctl).await;
-    a_chosen_name_is_there_once(&mut b, &ctl).await;
-    the_log_has_to_be_read(&mut b, [&mut s1, &mut s2], &ctl).await;
+    undisturbed::check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
+    namesakes::check_constraint_names_survive(&mut a, &ctl).await;
+    duplicate_check_names_are_refused(&mut b, &ctl).await;
+    binlog_must_be_readable(&mut b, [&mut s1, &mut s2], &ctl).await;
 }

@@ -1,21 +1,21 @@
-//! Writes on copies that read views, have subqueries or run triggers, on MySQL.
+//! Staged writes on MySQL that read views, contain subqueries or fire triggers.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as};
-use crate::configured::{Configured, Server};
+use crate::configured::{ProxyProcess, Server};
 use crate::logins::{PASSWORD, users};
-use crate::on_copies::{corpora_agree, rows_behind_views_are_the_newest_and_locked};
+use crate::on_copies::{corpora_agree, check_views_lock_latest_rows};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
 async fn mysql_agrees_on_views_subqueries_and_triggers() {
-    let dir = crate::folder::Folder::new("mysql-on-copies");
+    let dir = crate::folder::TestDir::new("mysql-on-copies");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = Configured::start("mysql-on-copies-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-on-copies-proxy", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     corpora_agree(&mut c, &mut connect(servers[2].port).await, false).await;
     let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
@@ -23,8 +23,8 @@ async fn mysql_agrees_on_views_subqueries_and_triggers() {
         .await
         .unwrap();
     other.query_drop("USE newest").await.unwrap();
-    rows_behind_views_are_the_newest_and_locked(&mut c, &mut other).await;
-    // A view that is not merged is locked behind WITH too, and subqueries know the names of a new row.
+    check_views_lock_latest_rows(&mut c, &mut other).await;
+    // A non-merged view is locked inside a CTE too, and subqueries can refer to the aliases of the new row.
     c.query_drop("BEGIN; SELECT * FROM o").await.unwrap();
     other.query_drop("UPDATE o SET w = 5").await.unwrap();
     let changes = [

@@ -1,16 +1,16 @@
-//! MySQL shards with settings that production servers have.
+//! MySQL shards with settings that are common on production servers.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as, error_of};
-use crate::configured::Configured;
+use crate::configured::ProxyProcess;
 use crate::logins::{PASSWORD, users};
-use crate::server_options::{copies_need_no_primary_key, databases_have_one_default, run};
+use crate::server_options::{check_gather_with_forced_primary_keys, check_database_collation, run};
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn settings_of_mysql_servers_change_no_answer() {
-    let dir = crate::folder::Folder::new("mysql-options");
+async fn mysql_server_settings_do_not_change_results() {
+    let dir = crate::folder::TestDir::new("mysql-options");
     let keys = "--sql-require-primary-key=1";
     let servers = [
         MySql::start(&dir, &[keys]).await,
@@ -23,9 +23,9 @@ async fn settings_of_mysql_servers_change_no_answer() {
     ];
     run(&mut second, &others).await;
     let shards = servers.each_ref().map(shard);
-    let proxy = Configured::start("mysql-options-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-options-proxy", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
-    databases_have_one_default(&mut c, &mut second).await;
+    check_database_collation(&mut c, &mut second).await;
     for sql in [
         "CREATE TABLE u (id INT PRIMARY KEY, s TEXT) CHARSET = utf8mb4 SHARD BY HASH (id)",
         "ALTER TABLE t ADD x TEXT CHARACTER SET utf8mb4",
@@ -39,20 +39,20 @@ async fn settings_of_mysql_servers_change_no_answer() {
     let named =
         "ALTER TABLE t ADD x TEXT CHARSET utf8mb4 COLLATE utf8mb4_bin, ADD y TEXT CHARSET latin1";
     run(&mut c, &[named]).await;
-    copies_need_no_primary_key(&mut c).await;
+    check_gather_with_forced_primary_keys(&mut c).await;
 }
 
 #[tokio::test]
-async fn mysql_servers_that_want_primary_keys_make_and_change_tables() {
-    let dir = crate::folder::Folder::new("mysql-keys");
+async fn ddl_works_with_sql_require_primary_key() {
+    let dir = crate::folder::TestDir::new("mysql-keys");
     let keys = ["--sql-require-primary-key=1"];
     let servers = [
         MySql::start(&dir, &keys).await,
         MySql::start(&dir, &keys).await,
     ];
-    let proxy = Configured::start("mysql-keys-proxy", &servers.each_ref().map(shard), &users());
+    let proxy = ProxyProcess::start("mysql-keys-proxy", &servers.each_ref().map(shard), &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
-    crate::filled::definitions_are_kept(&mut c).await;
+    crate::filled::check_definitions(&mut c).await;
     for option in [
         "TABLESPACE innodb_system",
         "COMPRESSION 'zlib'",
@@ -75,7 +75,7 @@ async fn mysql_servers_that_want_primary_keys_make_and_change_tables() {
         "ALTER TABLE keyless MODIFY k BIGINT NOT NULL",
     ];
     run(&mut c, &widened).await;
-    // A session that has had temporary tables ends with the connection on which they were.
+    // A session that has used temporary tables ends with the connection that held them.
     let database: Option<String> = c.query_first("SELECT DATABASE()").await.unwrap();
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     run(&mut c, &[&format!("USE {}", database.unwrap())]).await;

@@ -1,17 +1,18 @@
-//! Parameters that become literals, over MySQL shards: values of every kind for columns of every kind.
+//! Parameters that the proxy turns into literals, on MySQL shards: values of every type against columns of
+//! every type.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as, error_of};
-use crate::configured::Configured;
+use crate::configured::ProxyProcess;
 use crate::logins::{PASSWORD, users};
 use crate::server_options::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Value};
 
 const REFUSED: u16 = 1235;
-/// ER_WRONG_VALUE, for a literal that is no date.
-const NO_DATE: u16 = 1525;
-/// A type, and the values of its rows. None of these may be refused in `c = ?`.
+/// `ER_WRONG_VALUE`, raised for a literal that is not a valid date.
+const INVALID_DATE: u16 = 1525;
+/// Column types with the values of their rows. None of these values may be refused in `c = ?`.
 const COLUMNS: [(&str, &str); 10] = [
     ("BIGINT", "0,'1',-1,9007199254740992,9007199254740993"),
     ("DECIMAL(30,2)", "1.1,9007199254740992,'9007199254740993'"),
@@ -33,9 +34,9 @@ const CONDITIONS: [&str; 5] = [
     "c BETWEEN ? AND ?",
 ];
 
-/// The ids that a condition finds, or the code of an error.
-async fn found(c: &mut Conn, condition: &str, value: &str) -> Result<Vec<u32>, u16> {
-    // Anew for each value: a server keeps the types that an earlier one has changed.
+/// Returns the ids of the rows that match `condition`, or the error code.
+async fn matching_ids(c: &mut Conn, condition: &str, value: &str) -> Result<Vec<u32>, u16> {
+    // Prepare again for each value: a server keeps parameter types that an earlier value has changed.
     let prepare = format!("PREPARE p FROM 'SELECT id FROM t WHERE {condition} ORDER BY id'");
     run(c, &[&prepare, &format!("SET @v = {value}")]).await;
     let using = vec!["@v"; condition.matches('?').count()].join(", ");
@@ -45,7 +46,7 @@ async fn found(c: &mut Conn, condition: &str, value: &str) -> Result<Vec<u32>, u
     }
 }
 
-async fn make_table(c: &mut Conn, kind: &str, values: &str) {
+async fn create_table(c: &mut Conn, kind: &str, values: &str) {
     let create =
         format!("CREATE TABLE t (id INT PRIMARY KEY, c {kind}) COMMENT 'shard by hash(id)'");
     let prepare = "PREPARE fill FROM 'INSERT INTO t VALUES (?, ?)'";
@@ -57,11 +58,11 @@ async fn make_table(c: &mut Conn, kind: &str, values: &str) {
 }
 
 #[tokio::test]
-async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
-    let dir = crate::folder::Folder::new("mysql-parameters");
+async fn execute_matches_a_single_mysql_server_or_is_refused() {
+    let dir = crate::folder::TestDir::new("mysql-parameters");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards = servers.each_ref().map(shard);
-    let proxy = Configured::start("mysql-parameters-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-parameters-proxy", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     let mut plain = connect(servers[1].port).await;
     run(&mut c, &["CREATE DATABASE spread", "USE spread"]).await;
@@ -70,14 +71,14 @@ async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
     let values = std::collections::BTreeSet::from_iter(lists.flat_map(|l| l.split(',')));
     let mut differences = Vec::new();
     for (kind, own) in COLUMNS {
-        make_table(&mut c, kind, own).await;
-        make_table(&mut plain, kind, own).await;
+        create_table(&mut c, kind, own).await;
+        create_table(&mut plain, kind, own).await;
         for condition in CONDITIONS {
             for value in &values {
-                let ours = found(&mut c, condition, value).await;
-                let theirs = found(&mut plain, condition, value).await;
+                let ours = matching_ids(&mut c, condition, value).await;
+                let theirs = matching_ids(&mut plain, condition, value).await;
                 let must_run = condition == "c = ?" && own.split(',').any(|v| v == *value);
-                if ours != theirs && (must_run || !matches!(ours, Err(REFUSED | NO_DATE))) {
+                if ours != theirs && (must_run || !matches!(ours, Err(REFUSED | INVALID_DATE))) {
                     differences.push(format!("{kind}, {condition}, {value}: {ours:?} {theirs:?}"));
                 }
             }
@@ -85,9 +86,9 @@ async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
     }
     assert!(differences.is_empty(), "{differences:#?}");
 
-    // The types are those of the table as it is now.
-    make_table(&mut c, "BIGINT", "2001").await;
-    assert_eq!(found(&mut c, "c > ?", "1").await, Ok(vec![0]));
+    // Parameter types follow the current table definition.
+    create_table(&mut c, "BIGINT", "2001").await;
+    assert_eq!(matching_ids(&mut c, "c > ?", "1").await, Ok(vec![0]));
     run(&mut c, &["ALTER TABLE t MODIFY c YEAR"]).await;
     assert_eq!(error_of(&mut c, "EXECUTE p USING @v").await.0, REFUSED);
     let set = "PREPARE p FROM 'SET @n = (SELECT COUNT(*) FROM t WHERE c > ?)'";
@@ -96,11 +97,11 @@ async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
     run(&mut c, &["SET @v = 2000", "EXECUTE p USING @v"]).await;
     assert_eq!(c.query_first("SELECT @n").await.unwrap(), Some(1));
 
-    queries_in_a_drivers_set_and_create_table(&mut c, &mut plain).await;
+    check_prepared_set_and_create_table(&mut c, &mut plain).await;
 }
 
-/// The ids that a condition finds as a driver's statement has it, or the code of an error.
-async fn found_by(c: &mut Conn, (sql, read): (&str, &str), value: &Value) -> Result<Vec<u32>, u16> {
+/// Runs `sql` over the binary protocol and returns the ids that `read` then finds, or the error code.
+async fn binary_protocol_ids(c: &mut Conn, (sql, read): (&str, &str), value: &Value) -> Result<Vec<u32>, u16> {
     let statement = c.prep(sql).await.unwrap();
     let values = vec![value.clone(); sql.matches('?').count()];
     let done = c.exec_drop(&statement, values).await;
@@ -111,7 +112,7 @@ async fn found_by(c: &mut Conn, (sql, read): (&str, &str), value: &Value) -> Res
     }
 }
 
-async fn queries_in_a_drivers_set_and_create_table(c: &mut Conn, plain: &mut Conn) {
+async fn check_prepared_set_and_create_table(c: &mut Conn, plain: &mut Conn) {
     let values: [Value; 10] = [
         1.into(),
         2001.into(),
@@ -130,17 +131,17 @@ async fn queries_in_a_drivers_set_and_create_table(c: &mut Conn, plain: &mut Con
     let create = "CREATE TABLE made (PRIMARY KEY (id)) SELECT id FROM t WHERE c > ?";
     let mut differences = Vec::new();
     for (kind, own) in COLUMNS {
-        make_table(c, kind, own).await;
-        make_table(plain, kind, own).await;
+        create_table(c, kind, own).await;
+        create_table(plain, kind, own).await;
         let mut statements = Vec::from_iter(sets.iter().map(|set| (&set[..], "SELECT @n")));
         statements.extend((kind == "YEAR").then_some((create, "SELECT id FROM made ORDER BY id")));
         for statement in statements {
-            let mut answered = 0;
+            let mut succeeded = 0;
             for value in &values {
-                let ours = found_by(c, statement, value).await;
-                let theirs = found_by(plain, statement, value).await;
-                answered += usize::from(ours.is_ok());
-                if ours != theirs && !matches!(ours, Err(REFUSED | NO_DATE)) {
+                let ours = binary_protocol_ids(c, statement, value).await;
+                let theirs = binary_protocol_ids(plain, statement, value).await;
+                succeeded += usize::from(ours.is_ok());
+                if ours != theirs && !matches!(ours, Err(REFUSED | INVALID_DATE)) {
                     let sql = statement.0;
                     differences.push(format!("{kind}, {sql}, {value:?}: {ours:?} {theirs:?}"));
                 }
@@ -149,7 +150,7 @@ async fn queries_in_a_drivers_set_and_create_table(c: &mut Conn, plain: &mut Con
                     run(plain, &["DROP TABLE IF EXISTS made"]).await;
                 }
             }
-            assert!(answered > 0 || kind == "JSON", "{kind}, {statement:?}");
+            assert!(succeeded > 0 || kind == "JSON", "{kind}, {statement:?}");
         }
     }
     assert!(differences.is_empty(), "{differences:#?}");

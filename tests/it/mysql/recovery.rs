@@ -1,20 +1,22 @@
-//! A proxy dies in the middle of COMMIT over MySQL servers, and its next start ends what it has left.
+//! A proxy crashes during a distributed COMMIT on MySQL shards, and resolves the in-doubt transaction after
+//! its restart.
 
 use super::{MySql, shard};
-use crate::atomic::bed::{keys, waiting};
-use crate::atomic::comes_to;
-use crate::atomic::line::{Act, Trap, Traps};
+use crate::atomic::bed::{keys, in_doubt_branches};
+use crate::atomic::wait_for;
+use crate::atomic::line::{FaultAction, FaultRule, FaultInjector};
 use crate::cluster::{connect, connect_as};
-use crate::configured::{Configured, Server};
-use crate::folder::Folder;
+use crate::configured::{ProxyProcess, Server};
+use crate::folder::TestDir;
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 
-/// The mode, the request at which the proxy dies, whether that still arrives, and whether the transaction
-/// stays. On MySQL, whose XA outlives crashes, mode `compensating` is `xa`.
-const DEATHS: [(&str, &str, bool, bool); 4] = [
+/// Each case: the transaction mode, the request at which the proxy is killed, whether that request still
+/// arrives, and whether the transaction commits. MySQL's prepared XA transactions survive crashes, so mode
+/// `compensating` acts as `xa` there.
+const CRASHES: [(&str, &str, bool, bool); 4] = [
     ("xa", "XA PREPARE", true, false),
     ("xa", "'committed', SYSDATE", false, false),
     ("auto", "'committed', SYSDATE", true, true),
@@ -22,67 +24,67 @@ const DEATHS: [(&str, &str, bool, bool); 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_killed_proxy_left_on_mysql_is_ended() {
-    let dir = Folder::new("mysql-recovery");
+async fn in_doubt_transactions_of_a_killed_proxy_are_resolved() {
+    let dir = TestDir::new("mysql-recovery");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
-    let (traps, mut shards, mut behind) = (Traps::default(), Vec::new(), Vec::new());
+    let (faults, mut shards, mut direct) = (FaultInjector::default(), Vec::new(), Vec::new());
     for server in &servers {
-        let port = traps
-            .line_to(server.port, server.data.with_extension("pid"))
+        let port = faults
+            .start_relay(server.port, server.data.with_extension("pid"))
             .await;
         shards.push(Server {
             port,
             ..shard(server)
         });
-        behind.push(connect(server.port).await);
+        direct.push(connect(server.port).await);
     }
     let meta = format!("dir = \"{}\"\n", dir.join("meta").display());
-    let start = || Configured::start_with("mysql-recovery-proxy", &shards, &users(), &meta);
+    let start = || ProxyProcess::start_with_meta("mysql-recovery-proxy", &shards, &users(), &meta);
     let mut proxy = start();
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     let table = "CREATE TABLE moves (k INT, tx BIGINT, PRIMARY KEY (k, tx)) SHARD BY HASH (k)";
     run(&mut c, &["CREATE DATABASE bank", "USE bank", table]).await;
     let keys = keys(&mut c).await;
-    for (tx, (mode, text, arrives, stays)) in DEATHS.into_iter().enumerate() {
+    for (tx, (mode, text, arrives, commits)) in CRASHES.into_iter().enumerate() {
         let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
         let mode = format!("SET shardwright_transaction_mode = {mode}");
         let [a, b] = keys.map(|k| format!("INSERT INTO bank.moves VALUES ({k}, {tx})"));
         run(&mut c, &[&mode, "BEGIN", &a, &b]).await;
-        let act = if arrives {
-            Act::KillAfter
+        let action = if arrives {
+            FaultAction::KillAfter
         } else {
-            Act::KillBefore
+            FaultAction::KillBefore
         };
-        traps.arm([Trap {
+        faults.arm([FaultRule {
             text,
             after: 0,
-            act: act(proxy.pid()),
+            action: action(proxy.pid()),
         }]);
         assert!(c.query_drop("COMMIT").await.is_err(), "{text}");
-        let mut branches_come_to = async |count: usize| {
+        let mut wait_for_branches = async |count: usize| {
             eventually(
                 &format!("{count} branches wait ({mode}, {text})"),
-                async || waiting(&mut behind[1], "TRUE").await.len() == count,
+                async || in_doubt_branches(&mut direct[1], "TRUE").await.len() == count,
             )
             .await;
         };
-        // There is no other proxy.
-        branches_come_to(1).await;
+        // No other proxy is running that could resolve the branch.
+        wait_for_branches(1).await;
         drop(proxy);
         proxy = start();
-        branches_come_to(0).await;
-        for shard in &mut behind {
+        wait_for_branches(0).await;
+        for shard in &mut direct {
             let rows = format!("SELECT COUNT(*) FROM bank.moves WHERE tx = {tx} FOR UPDATE");
-            comes_to(shard, &rows, i64::from(stays)).await;
+            wait_for(shard, &rows, i64::from(commits)).await;
         }
     }
 }
 
 #[tokio::test]
-async fn mysql_does_what_transactions_rely_on() {
-    let dir = Folder::new("mysql-facts");
+async fn mysql_behaves_as_the_commit_protocol_assumes() {
+    let dir = TestDir::new("mysql-facts");
     let server = MySql::start(&dir, &[]).await;
     let (port, mut again) = (server.port, None);
     let crash = || again.insert(server.kill_and_start()).port;
-    crate::atomic::facts::hold_on(port, false, crash).await;
+    crate::atomic::facts::check_all(port, false, crash).await;
 }

@@ -1,17 +1,18 @@
-//! The common path on MySQL shards, quick enough to run on every supported version.
+//! Smoke test of the common paths on MySQL shards, quick enough to run on every supported version.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as};
 use crate::compare::{self, Pair};
-use crate::configured::Configured;
-use crate::folder::Folder;
+use crate::configured::ProxyProcess;
+use crate::folder::TestDir;
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// Each of these switches the commit role off, with which MySQL 8.0 forgets the current database's grants.
-async fn privileges_outlast_the_commit_role(c: &mut Conn) {
+/// Each of these statements deactivates the commit role, which makes MySQL 8.0 forget the grants on the
+/// current database.
+async fn privileges_survive_the_commit_role(c: &mut Conn) {
     let table = "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)";
     let function = "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN @v := 1";
     run(c, &["CREATE DATABASE k", "USE k", table, function]).await;
@@ -29,17 +30,17 @@ async fn privileges_outlast_the_commit_role(c: &mut Conn) {
 }
 
 #[tokio::test]
-async fn commits_reads_and_writes_work_as_on_one_server() {
-    let (dir, mut servers) = (Folder::new("mysql-smoke"), Vec::new());
+async fn commits_reads_and_writes_match_a_single_server() {
+    let (dir, mut servers) = (TestDir::new("mysql-smoke"), Vec::new());
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &["--performance-schema=ON"]).await);
     }
     let shards = [shard(&servers[0]), shard(&servers[1])];
-    let proxy = Configured::start("mysql-smoke-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-smoke-proxy", &shards, &users());
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
-    privileges_outlast_the_commit_role(&mut ours().await).await;
+    privileges_survive_the_commit_role(&mut ours().await).await;
     for (name, corpus, at_least) in [
-        ("several", compare::SEVERAL, 700),
+        ("several", compare::GATHER, 700),
         ("writes", compare::WRITES, 150),
     ] {
         let theirs = connect(servers[2].port).await;

@@ -1,14 +1,14 @@
-//! What stored functions assign follows a session from shard to shard, though its accounts there cannot
-//! read performance_schema.
+//! User variables that stored functions assign follow a session from shard to shard, although its shard
+//! accounts cannot read `performance_schema`.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as, error_of};
 use crate::compare::Pair;
-use crate::configured::{Configured, Server};
+use crate::configured::{ProxyProcess, Server};
 use crate::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
-/// `port` is that of a shard.
+/// `port` is the port of a shard.
 pub(super) async fn follow_the_session(mut pair: Pair, port: u16) {
     pair.corpus(
         "CREATE TABLE t (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
@@ -34,16 +34,16 @@ pub(super) async fn follow_the_session(mut pair: Pair, port: u16) {
     assert_eq!(opened, ["'shardwright_commit'@'%'"]);
 }
 
-/// The only account may read performance_schema, which is off and so lists nothing.
+/// The only shard account may read `performance_schema`, but that is disabled and lists no variables.
 #[tokio::test]
-async fn mysql_variables_that_are_not_listed_are_not_taken_for_null() {
-    let dir = crate::folder::Folder::new("mysql-unlisted");
+async fn unlisted_mysql_user_variables_are_not_treated_as_null() {
+    let dir = crate::folder::TestDir::new("mysql-unlisted");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards = servers.each_ref().map(|server| Server {
         manages: false,
         ..shard(server)
     });
-    let proxy = Configured::start("mysql-unlisted-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-unlisted-proxy", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     for sql in [
         "CREATE DATABASE u",

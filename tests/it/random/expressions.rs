@@ -1,4 +1,5 @@
-//! Expressions and conditions of nested reads. Each has one value, in whatever order rows are found.
+//! Expressions and conditions for nested queries. Each is deterministic, whatever the order in which rows are
+//! read.
 
 use super::reads::{Class, Reads, Scope};
 
@@ -8,7 +9,8 @@ impl Reads {
         (!fitting.is_empty()).then(|| self.rng.pick(&fitting).0.clone())
     }
 
-    /// A form with something in place of `#` (number), `$` (text), `&` (date) and `?` (condition).
+    /// Picks one of `forms` and fills in its placeholders: `#` (number), `$` (string), `&` (date) and `?`
+    /// (condition).
     pub fn fill(&mut self, forms: &[&str], scope: &Scope, depth: usize) -> String {
         let form = *self.rng.pick(forms);
         let parts = form.chars().map(|c| match c {
@@ -100,7 +102,7 @@ impl Reads {
                 "SUM(#) / COUNT(*)",
                 "COALESCE(MAX(#), 0) + 1",
                 "SUM(?)",
-                // The last digits depend on the order of rows.
+                // Round, because the last digits depend on the order of the rows.
                 "CAST(STDDEV_POP(#) + 1e-7 AS DECIMAL(30,2))",
                 "CAST(VAR_SAMP(#) + 1e-7 AS DECIMAL(30,2))",
             ],
@@ -110,7 +112,7 @@ impl Reads {
         self.fill(forms, scope, 1)
     }
 
-    /// A number. `key` gives the rows one order, where there is one.
+    /// Returns a numeric window function call. `key`, if present, gives the rows a total order.
     pub fn window(&mut self, scope: &Scope, key: Option<&str>) -> String {
         let partition = self.fill(
             &[

@@ -1,14 +1,14 @@
-//! Statements by chance, most of them about a sharding key.
+//! Generates random statements, most of them with a condition on a sharding key.
 
 use super::Rng;
 use super::literals::{Literal, literal};
 use super::schema::{Column, TABLES, Table, Type};
 use mysql_async::Params;
 
-/// Stands for the next literal.
+/// The placeholder for the next literal in a statement skeleton.
 pub const MARK: char = '\u{1}';
 
-/// What a statement is.
+/// The kind of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Select,
@@ -16,20 +16,20 @@ pub enum Kind {
     Session,
 }
 
-/// A statement with its values apart.
+/// A statement, with its literals stored separately from its text.
 #[derive(Debug, Clone)]
 pub struct Sql {
     pub kind: Kind,
-    /// Its rows have one order only.
+    /// True if the order of the result rows is deterministic.
     pub is_ordered: bool,
-    /// Its condition is evaluated once for each row, whatever the plan.
+    /// True if the condition is evaluated exactly once per row, whatever the query plan.
     pub warns_by_row: bool,
     pub skeleton: String,
     pub literals: Vec<Literal>,
 }
 
 impl Sql {
-    /// The skeleton has a `MARK` for each literal.
+    /// Creates a statement. `skeleton` has one `MARK` for each literal.
     pub fn new(kind: Kind, is_ordered: bool, skeleton: String, literals: Vec<Literal>) -> Sql {
         Sql {
             kind,
@@ -40,35 +40,35 @@ impl Sql {
         }
     }
 
-    /// True for INSERT and REPLACE of several rows.
-    pub fn gives_several_rows(&self) -> bool {
+    /// True for a multi-row INSERT or REPLACE.
+    pub fn is_multi_row_insert(&self) -> bool {
         let several = ["), (", " SELECT "];
-        self.writes_given_rows() && several.iter().any(|s| self.skeleton.contains(s))
+        self.is_insert() && several.iter().any(|s| self.skeleton.contains(s))
     }
 
-    /// True where MariaDB answers wrongly: it looks for `ON a = key AND key = 14.5` under 15.
+    /// True where MariaDB returns a wrong result: for `ON a = key AND key = 14.5` it looks up key 15.
     pub fn rounds_a_key(&self) -> bool {
         let has_fraction = self.literals.iter().any(|l| l.text.contains('.'));
         has_fraction && self.skeleton.contains(" LEFT JOIN ") && !self.skeleton.contains(" WHERE ")
     }
 
-    /// True for INSERT and REPLACE: their warnings do not depend on a plan.
-    pub fn writes_given_rows(&self) -> bool {
+    /// True for INSERT and REPLACE, whose warnings do not depend on the query plan.
+    pub fn is_insert(&self) -> bool {
         let verb = self.skeleton.split(' ').next();
         self.kind == Kind::Write && matches!(verb, Some("INSERT" | "REPLACE"))
     }
 
-    /// True for a change of rows that a condition chooses.
+    /// True for a write with a WHERE clause.
     pub fn has_condition(&self) -> bool {
         self.kind == Kind::Write && self.skeleton.contains(" WHERE ")
     }
 
-    /// As text.
+    /// Returns the statement as text, with its literals inlined.
     pub fn text(&self) -> String {
         self.filled(|l| l.text.clone())
     }
 
-    /// With parameters where values can be such.
+    /// Returns the statement with `?` for every literal that can be a parameter, and the parameter values.
     pub fn prepared(&self) -> (String, Params) {
         let values: Vec<_> = self
             .literals
@@ -100,7 +100,7 @@ impl Sql {
     }
 }
 
-/// A table in a query, under a name.
+/// A table in a query, with its alias.
 #[derive(Clone, Copy)]
 pub struct From {
     pub table: &'static Table,
@@ -118,7 +118,7 @@ impl From {
     }
 }
 
-/// Makes statements.
+/// The random statement generator.
 pub struct Grammar {
     pub rng: Rng,
     settings: &'static str,
@@ -127,7 +127,7 @@ pub struct Grammar {
 }
 
 impl Grammar {
-    /// One for sessions that are set like this.
+    /// Creates a generator for sessions that have run the SET statement `settings`.
     pub fn new(rng: Rng, settings: &'static str) -> Grammar {
         Grammar {
             rng,
@@ -142,7 +142,7 @@ impl Grammar {
         Sql::new(kind, is_ordered, skeleton, literals)
     }
 
-    /// Marks a value's place.
+    /// Generates a literal and returns the placeholder for it.
     pub fn value(&mut self, kind: Type, odd_percent: usize) -> String {
         let l = literal(&mut self.rng, kind, odd_percent);
         self.literals.push(l);
@@ -156,8 +156,8 @@ impl Grammar {
         }
     }
 
-    /// Rows that a table is sure to take.
-    pub fn first_rows(&mut self, table: &'static Table) -> Sql {
+    /// Returns an INSERT of rows that the table is sure to accept.
+    pub fn initial_rows(&mut self, table: &'static Table) -> Sql {
         let rows: Vec<_> = (0..3 + self.rng.below(4))
             .map(|_| self.row(table, 0))
             .collect();
@@ -177,7 +177,7 @@ impl Grammar {
         format!("({})", values.collect::<Vec<_>>().join(", "))
     }
 
-    /// Any statement.
+    /// Returns a random statement of any kind.
     pub fn statement(&mut self) -> Sql {
         match self.rng.below(100) {
             0..52 => self.query(),
@@ -206,7 +206,7 @@ impl Grammar {
         ];
         let mut sql = *self.rng.pick(&list);
         if self.is_read_only && ["BEGIN", "SET autocommit = 1"].contains(&sql) {
-            // They commit, but MySQL (BEGIN) and MariaDB (autocommit) stay read only for what follows.
+            // These statements commit, but MySQL (BEGIN) and MariaDB (autocommit) stay read-only afterwards.
             sql = "COMMIT";
         }
         match sql {
@@ -241,7 +241,7 @@ impl Grammar {
         }
     }
 
-    /// Conditions on the whole key, so that rows of one key are meant.
+    /// Returns conditions on all key columns, which select the rows of one key.
     pub fn on_key(&mut self, from: From) -> String {
         let mut parts = Vec::new();
         for k in from.table.key {
@@ -325,7 +325,7 @@ impl Grammar {
         }
         let (name, mut condition) = (inner.table.name, self.comparison(inner));
         if self.rng.chance(30) {
-            // The condition of a subquery on a table around it.
+            // Give the subquery a condition on a table of the outer query.
             condition = format!("{condition} AND {}", self.comparison(from));
         }
         if self.rng.chance(20) {
@@ -513,8 +513,8 @@ impl Grammar {
         let lenient = !["STRICT", "DEFAULT"]
             .iter()
             .any(|m| self.settings.contains(m));
-        // NULL for a NOT NULL column is an error in a single row and a default in one of several, which a
-        // shard's part need not be (docs/reference/mysql-compatibility.md).
+        // NULL for a NOT NULL column is an error in a single-row INSERT but becomes a default in a multi-row
+        // INSERT, and a shard's part may have only one row (docs/reference/mysql-compatibility.md).
         let odd_percent = if lenient && n > 1 { 0 } else { 15 };
         let rows: Vec<_> = (0..n).map(|_| self.row(table, odd_percent)).collect();
         let rows = rows.join(", ");

@@ -1,10 +1,10 @@
-//! Values in the many ways in which they can be written.
+//! Random literals in the many forms in which values can be written.
 
 use super::Rng;
 use super::schema::Type;
 use mysql_async::Value;
 
-/// A value in a statement: as text, and as a parameter where it can be one.
+/// A value in a statement: its SQL text, and its parameter value if it can be a parameter.
 #[derive(Debug, Clone)]
 pub struct Literal {
     pub text: String,
@@ -27,7 +27,7 @@ fn odd(text: impl Into<String>) -> Literal {
 
 const WORDS: [&str; 8] = ["anna", "bob", "carl", "dora", "emil", "5", "a b", "x"];
 
-/// One of a type; `odd_percent` of them are written as few people write them.
+/// Returns a literal of type `kind`; `odd_percent` percent of them use an unusual form.
 pub fn literal(rng: &mut Rng, kind: Type, odd_percent: usize) -> Literal {
     let is_odd = rng.chance(odd_percent);
     match kind {

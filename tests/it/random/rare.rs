@@ -1,10 +1,10 @@
-//! Statements in words that few people use.
+//! Random statements with rarely used syntax.
 
 use super::grammar::{From, Grammar, Kind, Sql};
 use super::schema::{TABLES, Type};
 
 impl Grammar {
-    /// Queries in words that few people use.
+    /// Returns a query with rarely used syntax.
     pub fn rare_query(&mut self) -> Sql {
         let from = self.from();
         let (name, key) = (from.table.name, from.table.key[0]);
@@ -62,8 +62,9 @@ impl Grammar {
         self.done(Kind::Select, false, sql)
     }
 
-    /// Writes that need rows of several shards together, one order of rows at most.
-    fn write_on_copies(&mut self, from: From, other: &str) -> Sql {
+    /// Returns a staged write, which needs rows of several shards together. Where row order matters, it is
+    /// deterministic.
+    fn staged_write(&mut self, from: From, other: &str) -> Sql {
         let (name, key) = (from.table.name, from.key());
         let order = match from.table.unique {
             true => format!(" ORDER BY {key}"),
@@ -102,7 +103,7 @@ impl Grammar {
         self.done(Kind::Write, false, sql)
     }
 
-    /// Writes in words that few people use.
+    /// Returns a write with rarely used syntax.
     pub fn rare_write(&mut self) -> Sql {
         let mut from = self.from();
         from.alias = from.table.name;
@@ -120,7 +121,7 @@ impl Grammar {
             alias: "t",
         };
         if self.rng.chance(40) {
-            return self.write_on_copies(from, second);
+            return self.staged_write(from, second);
         }
         let sql = match self.rng.below(10) {
             0 => format!("UPDATE {name} SET v = 1 WHERE {}{order}", self.on_key(from)),

@@ -1,12 +1,13 @@
-//! Reads whose parts nest freely: joins of every kind, derived tables, groups, ROLLUP, windows, set
-//! operations, WITH, recursion, JSON_TABLE and VALUES. Columns of every query are called c1, c2, ...
+//! Random queries with freely nested parts: joins of every kind, derived tables, GROUP BY, ROLLUP, window
+//! functions, set operations, CTEs, recursion, `JSON_TABLE` and VALUES. The columns of every query are named
+//! c1, c2, ...
 
 use super::Rng;
 use super::grammar::{Kind, MARK, Sql};
 use super::literals::{Literal, literal};
 use super::schema::{TABLES, Type};
 
-/// Values that compare with each other without a conversion.
+/// A class of values that can be compared with each other without conversion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
     Number,
@@ -14,26 +15,27 @@ pub enum Class {
     Date,
 }
 
-/// Columns that can be named; never none.
+/// The columns in scope; never empty.
 pub type Scope = Vec<(String, Class)>;
 
-/// The first of the characters that stand for literals, which are not made in the order of the text.
+/// The first placeholder character for literals. Each literal has its own, because literals are not generated
+/// in text order.
 const FIRST_LITERAL: u32 = 0xe000;
 
-/// What stands behind FROM.
+/// The contents of a FROM clause.
 struct Source {
     text: String,
     scope: Scope,
-    /// Columns that tell its rows apart.
+    /// The columns that identify a row, if any.
     key: Option<String>,
 }
 
-/// Makes reads.
+/// The random query generator.
 pub struct Reads {
     pub rng: Rng,
     literals: Vec<Literal>,
     aliases: usize,
-    /// What WITH has defined so far.
+    /// The CTEs defined so far.
     named: Vec<(String, Vec<Class>)>,
 }
 
@@ -57,7 +59,7 @@ impl Reads {
         let (with, classes) = (self.with(), self.classes());
         let depth = self.rng.below(3);
         let mut text = with + &self.query(&classes, depth);
-        // MariaDB sorts no ROLLUP.
+        // MariaDB does not allow ORDER BY with ROLLUP.
         let is_ordered = !text.ends_with("ROLLUP") && self.rng.chance(50);
         if is_ordered {
             text += &self.order(classes.len());
@@ -84,7 +86,7 @@ impl Reads {
         char::from_u32(FIRST_LITERAL + self.literals.len() as u32 - 1).unwrap()
     }
 
-    /// The first is a number, so that anything can be joined.
+    /// Returns random column classes. The first is numeric, so that any two queries can be joined.
     fn classes(&mut self) -> Vec<Class> {
         let mut out = vec![Class::Number];
         for _ in 0..self.rng.below(4) {
@@ -97,7 +99,7 @@ impl Reads {
         out
     }
 
-    /// By all columns, so that rows that tie are equal.
+    /// Returns an ORDER BY over all columns, so that rows that tie are identical.
     fn order(&mut self, columns: usize) -> String {
         let first = self.rng.below(columns);
         let one = |n| {
@@ -137,7 +139,7 @@ impl Reads {
         }
     }
 
-    /// Follows `v` from row to row, for a few steps.
+    /// Returns a recursive CTE body that follows `v` from row to row for a few steps.
     fn recursion(&mut self, name: &str) -> String {
         let (first, next) = (self.table(), self.table());
         let value = |s: &Source| {
@@ -163,7 +165,7 @@ impl Reads {
         )
     }
 
-    /// One block, or a set operation on several.
+    /// Returns one query block, or a set operation on several.
     pub fn query(&mut self, classes: &[Class], depth: usize) -> String {
         let mut text = self.block(classes, &Vec::new(), depth);
         while self.rng.chance(15) {
@@ -183,7 +185,7 @@ impl Reads {
     }
 
     fn table(&mut self) -> Source {
-        // The first two are sharded alike, so that joins and subqueries can stay on a shard.
+        // The first two tables are sharded alike, so that joins and subqueries can be shard-local.
         let tables = if self.rng.chance(40) {
             &TABLES[..2]
         } else {
@@ -234,8 +236,9 @@ impl Reads {
         }
     }
 
-    /// An equality of a column of each; often the first ones, which are sharding keys.
-    fn link(&mut self, a: &Scope, b: &Scope) -> String {
+    /// Returns a join condition between `a` and `b`; often an equality of their first columns, which are
+    /// sharding keys.
+    fn join_condition(&mut self, a: &Scope, b: &Scope) -> String {
         if a[0].1 == b[0].1 && self.rng.chance(50) {
             return format!("{} = {}", a[0].0, b[0].0);
         }
@@ -259,7 +262,7 @@ impl Reads {
             if self.rng.chance(30) {
                 std::mem::swap(&mut left, &mut right);
             }
-            let mut on = self.link(&left.scope, &right.scope);
+            let mut on = self.join_condition(&left.scope, &right.scope);
             left.scope.extend(right.scope);
             if self.rng.chance(30) {
                 on += &format!(" AND {}", self.condition(&left.scope, 0));
@@ -281,12 +284,12 @@ impl Reads {
         left
     }
 
-    /// FROM and WHERE; a subquery mostly refers to the query around it.
+    /// Returns FROM and WHERE clauses. Most subqueries are correlated with the outer query.
     fn rows(&mut self, outer: &Scope, depth: usize) -> Source {
         let mut source = self.source(depth, if outer.is_empty() { 2 } else { 1 });
         let mut conditions = Vec::new();
         if !outer.is_empty() && self.rng.chance(60) {
-            conditions.push(self.link(&source.scope, outer));
+            conditions.push(self.join_condition(&source.scope, outer));
         }
         if self.rng.chance(55) {
             conditions.push(self.condition(&source.scope, depth));
@@ -303,7 +306,7 @@ impl Reads {
         format!("(SELECT {what} FROM {})", source.text)
     }
 
-    /// One SELECT without ORDER BY.
+    /// Returns one SELECT without ORDER BY.
     pub fn block(&mut self, classes: &[Class], outer: &Scope, depth: usize) -> String {
         let Source { text, scope, key } = self.rows(outer, depth);
         let is_grouped = self.rng.chance(40);
@@ -322,7 +325,7 @@ impl Reads {
             };
             list.push(format!("{what} AS c{}", n + 1));
         }
-        // An alias in GROUP BY gives way to a column of that name; a position does not.
+        // In GROUP BY, a column takes precedence over an alias of the same name, so use positions.
         if scope.iter().any(|c| c.0.ends_with(".c1")) {
             groups.iter_mut().for_each(|g| *g = g.replace('c', ""));
         }

@@ -1,6 +1,6 @@
-//! The tables of the random statements: every placement, every type that a key can have.
+//! The tables for random statements, covering every placement and every type that a sharding key can have.
 
-/// What a column holds.
+/// The type of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Type {
     Int,
@@ -8,38 +8,38 @@ pub enum Type {
     Decimal,
     Date,
     Time,
-    /// Compared without case.
+    /// A string with a case-insensitive collation.
     Word,
-    /// Compared byte by byte.
+    /// A string with a binary collation.
     Exact,
 }
 
-/// A column.
+/// A column of a test table.
 pub struct Column {
     pub name: &'static str,
     pub kind: Type,
     pub definition: &'static str,
 }
 
-/// A table.
+/// A test table and its sharding rule.
 pub struct Table {
     pub name: &'static str,
     pub columns: &'static [Column],
-    /// Columns of the primary key (or of the sharding key where there is none).
+    /// The columns of the primary key, or of the sharding key if there is no primary key.
     pub key: &'static [&'static str],
     pub unique: bool,
     pub rule: &'static str,
 }
 
 impl Table {
-    /// Its CREATE TABLE; the plain server takes the rule for a comment.
+    /// Returns the CREATE TABLE statement. The plain server treats the sharding rule as a comment.
     pub fn create(&self) -> String {
         let columns: Vec<_> = self
             .columns
             .iter()
             .map(|c| format!("{} {}", c.name, c.definition))
             .collect();
-        // No key where values repeat: MariaDB finds k = 1 there for k = 1.4.
+        // No index where values repeat: with one, MariaDB finds `k = 1` for `k = 1.4`.
         let key = match self.unique {
             true => format!(", PRIMARY KEY ({})", self.key.join(", ")),
             false => String::new(),
@@ -52,7 +52,7 @@ impl Table {
         )
     }
 
-    /// A column of it.
+    /// Returns the column called `name`.
     pub fn column(&self, name: &str) -> &Column {
         self.columns
             .iter()
@@ -72,7 +72,7 @@ const fn col(name: &'static str, kind: Type, definition: &'static str) -> Column
 const V: Column = col("v", Type::Int, "INT");
 const B: Column = col("b", Type::Word, "VARCHAR(20) COLLATE utf8mb4_general_ci");
 
-/// All of them.
+/// All test tables.
 pub const TABLES: [Table; 14] = [
     Table {
         name: "h",

@@ -1,8 +1,8 @@
-//! What a session leaves behind it, by chance: procedures with OUT and INOUT, functions, triggers, views,
-//! temporary tables, user variables, locks and settings, in sessions that follow each other on one pooled
-//! connection of the proxy and on a plain server.
+//! Random statements that leave session state behind: procedures with OUT and INOUT parameters, functions,
+//! triggers, views, temporary tables, user variables, locks and settings. They run in consecutive sessions
+//! that reuse pooled connections of the proxy, and on a plain server.
 //!
-//! A soak run has 20,000 statements; more are asked for as for the other random statements.
+//! A soak run has 20,000 statements. The environment variables of the other random tests select more.
 
 use super::{Rng, seeds_or, statements};
 use crate::cluster::{Cluster, connect, plain};
@@ -10,7 +10,7 @@ use crate::compare::{Seen, see};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
-/// What both sides have; the comments with rules are read by the proxy alone.
+/// The schema of both sides. Only the proxy reads the sharding rules in the comments.
 const SCHEMA: [&str; 21] = [
     "CREATE TABLE one (id INT PRIMARY KEY, v INT, w VARCHAR(20))",
     "CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY, what VARCHAR(40))",
@@ -42,7 +42,7 @@ const SCHEMA: [&str; 21] = [
      CLOSE c; SET @walked = s; SELECT s; END",
 ];
 
-/// `{n}` is a small number, `{x}` a name of a variable, `{e}` an expression.
+/// Statement templates: `{n}` is a small number, `{x}` a variable name and `{e}` an expression.
 const STATEMENTS: [&str; 72] = [
     "CALL out_of({n}, @{x}, @{x})",
     "CALL out_of({n}, @a, @b)",
@@ -56,7 +56,7 @@ const STATEMENTS: [&str; 72] = [
     "CALL nothing_of_that_name()",
     "SELECT COUNT(*) FROM inner_one",
     "DROP TEMPORARY TABLE IF EXISTS inner_one",
-    // What a function sets is not seen by its own statement, if no variable of the name was there.
+    // A statement does not see a variable that its function sets, unless the variable already existed.
     "SELECT twice({n}), noted({n})",
     "SELECT noted(v) FROM one ORDER BY id",
     "SELECT total()",
@@ -119,7 +119,7 @@ const STATEMENTS: [&str; 72] = [
     "SELECT 1 / 0, CAST('x' AS SIGNED)",
 ];
 
-/// Values for variables, of every type.
+/// Values of every type for user variables.
 const EXPRESSIONS: [&str; 16] = [
     "5",
     "NULL",
@@ -139,7 +139,7 @@ const EXPRESSIONS: [&str; 16] = [
     "18446744073709551615",
 ];
 
-/// Statements between two sessions, at most.
+/// The maximum number of statements per session.
 const SESSION_MAX: usize = 30;
 
 struct Statements(Rng);
@@ -167,12 +167,12 @@ async fn fresh(port: u16, database: &str) -> Conn {
     c
 }
 
-/// What may differ: the type of a column without any value, which a variable has from what was assigned
-/// to it, and the number of the row in an error.
+/// Compares two responses, ignoring the type of an all-NULL column (a variable's type depends on its earlier
+/// assignments) and the row number in an error message.
 fn agree(ours: &Seen, theirs: &Seen) -> bool {
     let plain = |seen: &Seen| {
-        let mut out = seen.without_chance();
-        if let Seen::Answer { columns, rows, .. } = &mut out {
+        let mut out = seen.normalized();
+        if let Seen::Success { columns, rows, .. } = &mut out {
             for (i, column) in columns.iter_mut().enumerate() {
                 if rows.iter().all(|row| row[i] == Value::NULL) {
                     (column.2, column.3, column.4, column.5) = Default::default();
@@ -187,7 +187,7 @@ fn agree(ours: &Seen, theirs: &Seen) -> bool {
     }
 }
 
-/// One seed: how many statements were compared, and how many refused.
+/// Runs one seed. Returns the numbers of compared and of refused statements.
 async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
     let database = format!("sessions{seed}");
     for port in [ours, theirs] {
@@ -203,49 +203,50 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
         c.disconnect().await.unwrap();
     }
     let mut next = Statements(Rng::new(seed));
-    let (mut here, mut there) = (fresh(ours, &database).await, fresh(theirs, &database).await);
+    let (mut proxy, mut server) = (fresh(ours, &database).await, fresh(theirs, &database).await);
     let (mut compared, mut refused, mut left) = (0, 0, SESSION_MAX);
-    let mut told: Vec<String> = Vec::new();
+    let mut session_log: Vec<String> = Vec::new();
     for _ in 0..statements() {
         if left == 0 {
             left = 1 + next.0.below(SESSION_MAX);
-            // A server ends a session behind its client's back: locks are let go a little later.
-            here.disconnect().await.unwrap();
-            there.disconnect().await.unwrap();
-            (here, there) = (fresh(ours, &database).await, fresh(theirs, &database).await);
-            free_locks(&mut here, &mut there).await;
-            told.push("-- again".to_string());
+            // A server ends a session asynchronously, so its locks are released slightly after the
+            // disconnect.
+            proxy.disconnect().await.unwrap();
+            server.disconnect().await.unwrap();
+            (proxy, server) = (fresh(ours, &database).await, fresh(theirs, &database).await);
+            free_locks(&mut proxy, &mut server).await;
+            session_log.push("-- again".to_string());
         }
         left -= 1;
         let sql = next.next();
         let prepared = sql.starts_with("SELECT") && next.0.chance(30);
-        let seen = see(&mut here, &sql, prepared, Params::Empty, false).await;
-        // 1399: a procedure may not end what other shards have of the transaction.
+        let seen = see(&mut proxy, &sql, prepared, Params::Empty, false).await;
+        // Error 1399: a procedure may not end a transaction that has branches on other shards.
         if matches!(seen, Seen::Error(1235 | 1399, ..)) {
             refused += 1;
-            told.push(format!("{sql}; -- {}", seen.shown()));
-            // The error has left its mark here alone.
-            for c in [&mut here, &mut there] {
+            session_log.push(format!("{sql}; -- {}", seen.shown()));
+            // Only the proxy session has recorded the error, so reset both sessions.
+            for c in [&mut proxy, &mut server] {
                 c.query_drop("DO 0").await.unwrap();
             }
             continue;
         }
-        let expected = see(&mut there, &sql, prepared, Params::Empty, false).await;
+        let expected = see(&mut server, &sql, prepared, Params::Empty, false).await;
         compared += 1;
-        told.push(format!("{sql}; -- {}", seen.shown()));
+        session_log.push(format!("{sql}; -- {}", seen.shown()));
         assert!(
             agree(&seen, &expected),
             "seed {seed}, {sql} (prepared: {prepared}) after\n  {}\n  ours:   {}\n  theirs: {}",
-            told[told.len().saturating_sub(40)..].join("\n  "),
+            session_log[session_log.len().saturating_sub(40)..].join("\n  "),
             seen.shown(),
             expected.shown()
         );
     }
-    here.disconnect().await.unwrap();
-    there.disconnect().await.unwrap();
-    let (mut here, mut there) = (connect(ours).await, connect(theirs).await);
-    free_locks(&mut here, &mut there).await;
-    for c in [&mut here, &mut there] {
+    proxy.disconnect().await.unwrap();
+    server.disconnect().await.unwrap();
+    let (mut proxy, mut server) = (connect(ours).await, connect(theirs).await);
+    free_locks(&mut proxy, &mut server).await;
+    for c in [&mut proxy, &mut server] {
         c.query_drop(format!("DROP DATABASE {database}"))
             .await
             .unwrap();
@@ -253,9 +254,9 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
     (compared, refused)
 }
 
-/// Waits until what the last sessions locked is free on both sides.
-async fn free_locks(here: &mut Conn, there: &mut Conn) {
-    for c in [here, there] {
+/// Waits until the named locks of the previous sessions are free on both sides.
+async fn free_locks(proxy: &mut Conn, server: &mut Conn) {
+    for c in [proxy, server] {
         for n in 1..=7 {
             let sql = format!("DO GET_LOCK('random{n}', 10)");
             c.query_drop(sql).await.unwrap();
@@ -265,8 +266,8 @@ async fn free_locks(here: &mut Conn, there: &mut Conn) {
 }
 
 #[tokio::test]
-async fn sessions_that_follow_each_other_agree() {
-    // One worker, whose few connections go from session to session.
+async fn consecutive_sessions_agree() {
+    // One worker, so that consecutive sessions reuse its few connections.
     let config = ["--workers", "1", "--connections", "16"];
     let cluster = Cluster::start("sessions", 2, &config);
     let (mut compared, mut refused) = (0, 0);

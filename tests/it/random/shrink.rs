@@ -1,12 +1,12 @@
-//! From a statement that differs to a smallest one that still does.
+//! Shrinks a statement that differs to a minimal statement that still differs.
 //!
-//! Nothing here knows the grammar: most candidates are no SQL, which a server says quickly.
+//! The shrinker knows no grammar: most candidates are not valid SQL, and a server rejects those quickly.
 
 use super::grammar::{Kind, MARK, Sql};
 use super::literals::Literal;
 use std::ops::Range;
 
-/// A word, a sign or a value, with the space in front of it.
+/// A word, symbol or literal, with its leading whitespace.
 #[derive(Clone)]
 struct Piece {
     text: String,
@@ -17,8 +17,8 @@ fn is_of_word(c: char) -> bool {
     c.is_alphanumeric() || "_.@".contains(c) || c == MARK
 }
 
-/// Where the first piece ends. ORDER BY is one with all behind it, LIMIT and frames too: with a part of it
-/// two servers may differ and both be right.
+/// Returns the end of the first piece. ORDER BY forms one piece with all that follows it, including LIMIT and
+/// window frames: with only a part of it, two servers may differ and both be right.
 fn first_end(text: &str) -> usize {
     let rest = text.trim_start();
     let mut depth = 0;
@@ -68,8 +68,8 @@ fn without(sql: &Sql, pieces: &[Piece], cuts: &[Range<usize>; 2]) -> Sql {
     out
 }
 
-/// What may be left out, the most first: a stretch with balanced parentheses, all around a subquery, or a
-/// pair of parentheses with or without the word before it.
+/// Returns the candidate deletions, largest first: a range with balanced parentheses, everything around a
+/// subquery, or a pair of parentheses with or without the preceding word.
 fn cuts(pieces: &[Piece]) -> Vec<[Range<usize>; 2]> {
     let text = |n: usize| pieces[n].text.trim();
     let mut out = Vec::new();
@@ -95,7 +95,7 @@ fn cuts(pieces: &[Piece]) -> Vec<[Range<usize>; 2]> {
     out
 }
 
-/// A statement that differs, and of which no cut leaves one that does.
+/// Returns a statement that differs and that no further deletion can shrink.
 pub async fn smallest(sql: &Sql, mut differs: impl AsyncFnMut(&Sql) -> bool) -> Sql {
     let mut best = sql.clone();
     'smaller: loop {
@@ -112,7 +112,7 @@ pub async fn smallest(sql: &Sql, mut differs: impl AsyncFnMut(&Sql) -> bool) -> 
 }
 
 #[tokio::test]
-async fn values_stay_with_their_places_and_an_order_stays_whole() {
+async fn shrinking_keeps_literals_in_place_and_order_by_intact() {
     let number = |n: i32| Literal {
         text: n.to_string(),
         value: Some(n.into()),

@@ -1,4 +1,4 @@
-//! Warnings of UPDATE and DELETE.
+//! Compares the warnings of UPDATE and DELETE.
 
 use super::grammar::{Grammar, Kind, Sql};
 use super::schema::Type;
@@ -6,16 +6,17 @@ use crate::compare::Seen;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// A server lists no more (max_error_count), and which these are depends on the order of rows.
+/// A server lists at most this many warnings (`max_error_count`), and which ones depends on the order of the
+/// rows.
 const LISTED_MAX: u16 = 64;
 
-/// The warnings of the last statement that no plan changes, sorted, and without the number of the row, which
-/// each shard counts for itself. A value that is stored warns once for its row. A condition warns as often
-/// as a server chooses to evaluate it, unless the statement leaves no choice.
-pub async fn of_change(conn: &mut Conn, sql: &Sql, seen: &Seen) -> Vec<String> {
-    let is_change = sql.kind == Kind::Write && !sql.writes_given_rows();
+/// Returns the last statement's warnings that do not depend on the query plan, sorted and without row
+/// numbers, which each shard counts separately. A stored value warns once for its row. A condition warns as
+/// often as the server evaluates it, unless the statement leaves the server no choice.
+pub async fn of_dml(conn: &mut Conn, sql: &Sql, seen: &Seen) -> Vec<String> {
+    let is_change = sql.kind == Kind::Write && !sql.is_insert();
     let count = match seen {
-        Seen::Answer { warnings, .. } if is_change && *warnings > 0 => *warnings,
+        Seen::Success { warnings, .. } if is_change && *warnings > 0 => *warnings,
         _ => return Vec::new(),
     };
     if count > LISTED_MAX {
@@ -46,8 +47,9 @@ pub async fn of_change(conn: &mut Conn, sql: &Sql, seen: &Seen) -> Vec<String> {
 }
 
 impl Grammar {
-    /// A change that looks at every row once, since `v` and `b` have no index, and warns about many.
-    pub fn change_that_warns(&mut self) -> Sql {
+    /// Returns an UPDATE or DELETE that scans every row once (`v` and `b` have no index) and raises many
+    /// warnings.
+    pub fn dml_with_warnings(&mut self) -> Sql {
         let name = *self.rng.pick(&["h", "o", "ri", "ref", "sg"]);
         let text = match self.rng.below(5) {
             0 => format!("DELETE IGNORE FROM {name} WHERE b + 0 = v + 4"),

@@ -1,18 +1,19 @@
-//! Aggregates that depend on the order of all rows are folded in the proxy, to the last bit of one server's.
+//! Aggregates that depend on row order are computed (folded) in the proxy, and match a single server's
+//! results bit for bit.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of, plain, shared};
 use crate::compare::{Pair, see};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{ProxyProcess, servers_of, verifiers};
 use crate::random::Rng;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
 pub const LOOKALIKES: &str = include_str!("../../compare/folded_lookalikes.sql");
-/// Copies of far fewer rows than the tables have.
+/// A gather limit far below the size of the tables.
 pub const LIMITS: &str = "[pool]\ngather_rows_max = 10\n";
 const ROWS: usize = 400;
 
-/// A number with all its digits, whose exponent is up to `spread` from 0.
+/// Returns a full-precision double literal with an exponent between `-spread` and `spread`.
 fn double(rng: &mut Rng, spread: usize) -> String {
     let exponent = rng.below(2 * spread + 1) as i64 - spread as i64;
     let (sign, digits) = (rng.pick(&["", "-"]), rng.below(100_000_000_000_000_000));
@@ -26,7 +27,8 @@ fn row(rng: &mut Rng, id: usize) -> String {
         format!("'{}'", rng.pick(&["a", "A", "b ", "b", "é", "E"])),
         v.to_string(),
         format!("{}.{}", rng.below(100), rng.below(1000)),
-        // Groups of v have numbers near to each other, and near to where exponents begin to be written.
+        // Within a group of `v`, the numbers are close to each other and to the threshold for exponent
+        // notation.
         match v % 3 {
             0 => double(rng, 20),
             _ => format!("{} * 1e{}", double(rng, 1), v as i64 / 2 - 22),
@@ -65,7 +67,7 @@ fn corpus(is_mariadb: bool) -> String {
     let (both, rest) = all.split_once("-- MariaDB alone").unwrap();
     let (own, rest) = rest.split_once("-- both again").unwrap();
     let text = [both, if is_mariadb { own } else { "" }, rest].concat();
-    // MySQL warns of SQL_CALC_FOUND_ROWS, so that runs on copies.
+    // MySQL raises a warning for `SQL_CALC_FOUND_ROWS`, so such a query falls back to a gather.
     let lines = text
         .lines()
         .filter(|l| is_mariadb || !l.contains("SQL_CALC"));
@@ -91,7 +93,7 @@ fn random_statement(rng: &mut Rng) -> String {
     }
 }
 
-/// Compares a proxy that has [`LIMITS`] with a server.
+/// Compares a proxy that has [`LIMITS`] with a single server.
 pub async fn agrees(pair: Pair, is_mariadb: bool) {
     let mut pair = pair.without_errors();
     pair.corpus(&corpus(is_mariadb)).await;
@@ -102,8 +104,9 @@ pub async fn agrees(pair: Pair, is_mariadb: bool) {
     pair.check(850);
 }
 
-/// Answers that are too long to be held back: nothing can run on copies once they have begun.
-async fn long_answers_agree(ours: &mut Conn, theirs: &mut Conn) {
+/// Checks results that are too long to buffer: once rows have been sent, a query cannot fall back to a
+/// gather.
+async fn long_results_agree(ours: &mut Conn, theirs: &mut Conn) {
     for c in [&mut *ours, &mut *theirs] {
         let rows = (1..=3000).map(|i| format!("({i}, {i}, REPEAT('é', 800 + ({i} = 2990) * 90))"));
         let rows = rows.collect::<Vec<_>>().join(", ");
@@ -126,11 +129,11 @@ async fn long_answers_agree(ours: &mut Conn, theirs: &mut Conn) {
     let sql = "SELECT g, GROUP_CONCAT(tx ORDER BY id) FROM wide GROUP BY g";
     let error = ours.query::<mysql_async::Row, _>(sql).await.unwrap_err();
     assert!(
-        error.to_string().contains("repeat the statement"),
+        error.to_string().contains("retry the statement"),
         "{error}"
     );
-    assert_eq!(error_of(ours, sql).await.0, 3170, "it runs on copies now");
-    // Each of these texts is short enough for the proxy, but not all together.
+    assert_eq!(error_of(ours, sql).await.0, 3170, "the retry uses a gather");
+    // Each of these strings is short enough for the proxy, but not all of them together.
     let texts = ["GROUP_CONCAT(tx)"; 15].join(", ");
     let set = "SET group_concat_max_len = 8000000";
     ours.query_drop(set).await.unwrap();
@@ -143,7 +146,7 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
     let cluster = Cluster::start("folded", 3, &[]);
     let [native, _] = verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-    let proxy = Configured::start("folded-proxy", &servers_of(&cluster, 3), &(users + LIMITS));
+    let proxy = ProxyProcess::start("folded-proxy", &servers_of(&cluster, 3), &(users + LIMITS));
     let ours = || connect_as(proxy.port, "app", "pw");
     let theirs = || connect(plain().shard_port);
     agrees(
@@ -167,22 +170,22 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
             "{sql}"
         );
     }
-    // Where a server joins the rows of a group in any order, it is that of their primary key.
+    // Where a server concatenates a group's rows in unspecified order, the proxy uses primary key order.
     let unsorted = "SELECT GROUP_CONCAT(id) FROM t GROUP BY g";
     let sorted = "SELECT GROUP_CONCAT(id ORDER BY id) FROM t GROUP BY g";
     let joined: Vec<String> = ours.query(unsorted).await.unwrap();
     assert_eq!(joined, theirs.query::<String, _>(sorted).await.unwrap());
-    long_answers_agree(&mut ours, &mut theirs).await;
+    long_results_agree(&mut ours, &mut theirs).await;
     drop(proxy);
     cluster.stop();
 }
 
 #[tokio::test]
-async fn what_only_looks_like_folded_aggregates_agrees() {
+async fn aggregates_that_only_look_foldable_agree() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "unfolded").await;
     pair.corpus(LOOKALIKES).await;
-    // On MySQL this setting needs a privilege.
+    // On MySQL, setting `max_error_count` needs a privilege.
     let few_warnings = "SET sql_select_limit = DEFAULT, max_error_count = 1\n\
         SELECT GROUP_CONCAT(id), GROUP_CONCAT(g) FROM t\n\
         SHOW WARNINGS";

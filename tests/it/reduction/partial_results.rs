@@ -1,20 +1,21 @@
-//! Subqueries, derived tables and parts of a UNION move aggregates and different rows, not their tables.
+//! Subqueries, derived tables and UNION branches transfer partial aggregates and distinct rows, not whole
+//! tables.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of, plain, shared};
 use crate::compare::{Pair, see};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{ProxyProcess, servers_of, verifiers};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
 const CORPUS: &str = include_str!("../../compare/partial_results.sql");
 
-/// The statements with their rows.
+/// Returns the corpus with the INSERT statements for its rows filled in.
 pub fn corpus() -> String {
     CORPUS.replace("-- rows of t and o", &rows())
 }
 
-/// 1,000 rows for each of the large tables; INSERT ... SELECT would copy too many.
+/// Returns INSERTs of 1,000 rows for each large table. INSERT ... SELECT would exceed the gather limit.
 fn rows() -> String {
     let text = |i: u32| ["'a'", "'A'", "'b '", "'é'", "NULL", "'b'", "'E'"][i as usize % 7];
     let or_null = |is_null: bool, v: u32| match is_null {
@@ -70,7 +71,7 @@ async fn parameters_agree(ours: &mut Conn) {
         let params = Params::Positional([1, 2, 3, 4].map(Value::from).to_vec());
         let seen = see(ours, sql, true, params.clone(), false).await;
         let expected = see(&mut theirs, sql, true, params, false).await;
-        assert_eq!(seen.without_chance(), expected.without_chance(), "{sql}");
+        assert_eq!(seen.normalized(), expected.normalized(), "{sql}");
     }
 }
 
@@ -81,7 +82,7 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
     let settings = format!(
         "[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n[pool]\ngather_rows_max = 200\n"
     );
-    let proxy = Configured::start("partial-proxy", &servers_of(&cluster, 3), &settings);
+    let proxy = ProxyProcess::start("partial-proxy", &servers_of(&cluster, 3), &settings);
     let (ours, theirs) = (
         connect_as(proxy.port, "app", "pw"),
         connect(plain().shard_port),
@@ -105,12 +106,12 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
         ] {
             let sql = format!("{last} (SELECT MAX(id) FROM t)");
             assert_eq!(c.query(sql).await.ok(), Some(vec![1000]), "{setting}");
-            // The transaction around both reads is not the client's.
+            // The proxy's internal transaction around both reads is not reported to the client.
             let status = c.last_ok_packet().unwrap().status_flags();
             assert!(!status.contains(StatusFlags::SERVER_STATUS_IN_TRANS));
         }
     }
-    // What depends on the order of all rows, and is not folded, needs them all.
+    // An aggregate that depends on row order and is not folded needs all rows.
     for sql in [
         "SELECT STD(v) + 1 FROM t",
         "SELECT MD5(GROUP_CONCAT(v)) FROM t",
@@ -122,7 +123,7 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
 }
 
 #[tokio::test]
-async fn what_only_looks_like_partial_results_agrees() {
+async fn queries_that_only_look_partially_aggregable_agree() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "lookalikes").await;
     pair.corpus(include_str!("../../compare/partial_lookalikes.sql"))
@@ -130,7 +131,7 @@ async fn what_only_looks_like_partial_results_agrees() {
     pair.check(300);
 }
 
-/// Some row always has the largest value, whenever it changes.
+/// Some row always has the largest value, however the rows change.
 #[tokio::test]
 async fn a_subquery_and_its_statement_see_the_same_rows() {
     let (mut c, db) = crate::cluster::database().await;
@@ -158,7 +159,7 @@ async fn a_subquery_and_its_statement_see_the_same_rows() {
 }
 
 #[tokio::test]
-async fn a_subquery_reads_what_is_not_committed_for_who_asks_for_it() {
+async fn subquery_honors_read_uncommitted() {
     let (mut c, db) = crate::cluster::database().await;
     let open = "CREATE TABLE k (id INT PRIMARY KEY, n INT) SHARD BY HASH (id); \
                 INSERT INTO k VALUES (1, 1), (2, 2), (3, 3), (4, 4); BEGIN; UPDATE k SET n = 50 WHERE id = 1";

@@ -1,5 +1,5 @@
-//! Seeded joins, subqueries and changes off the sharding key, beside one server: rows that are left out of
-//! the copies must never be missed.
+//! Seeded random joins, subqueries and DML on columns other than the sharding key, compared with a single
+//! server: pushdown must never omit a row that affects the result.
 
 use crate::cluster::{connect, plain, shared};
 use crate::compare::{Seen, see};
@@ -7,7 +7,7 @@ use crate::random::{Rng, seeds, statements};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
-/// Name, keys and placement.
+/// Each table's name, keys and placement.
 const TABLES: [(&str, &str, &str); 6] = [
     ("ta", "PRIMARY KEY (id), KEY (n)", "hash(id)"),
     ("tb", "PRIMARY KEY (id, k), KEY (s)", "hash(k)"),
@@ -16,7 +16,7 @@ const TABLES: [(&str, &str, &str); 6] = [
     ("te", "PRIMARY KEY (id)", "reference"),
     ("tf", "PRIMARY KEY (id)", "single"),
 ];
-/// Columns besides `id`, with their values.
+/// The columns other than `id`: name, type and possible values.
 const COLUMNS: [(&str, &str, &[&str]); 9] = [
     (
         "k",
@@ -58,7 +58,7 @@ const COLUMNS: [(&str, &str, &[&str]); 9] = [
     ("e", "ENUM('z','y','x')", &["NULL", "'x'", "'y'", "'z'"]),
 ];
 const ROWS: usize = 14;
-/// Conditions that need the session; `@` is their table.
+/// Conditions that depend on session settings; `@` stands for the table alias.
 const COMPUTED: [&str; 8] = [
     "@.t > NOW() - INTERVAL 20 YEAR",
     "DATE(@.t) = '2026-01-01'",
@@ -70,8 +70,8 @@ const COMPUTED: [&str; 8] = [
     "@.n = '2'",
 ];
 
-/// `T` is a table, `J` a kind of join, `P` and `Q` are columns that can be compared, `N` is a small number;
-/// `{x}` is a condition on x, and `{xy}` one between x and y.
+/// Query templates: `T` is a table, `J` a join type, `P` and `Q` are comparable columns, `N` is a small
+/// number, `{x}` is a condition on `x`, and `{xy}` a condition between `x` and `y`.
 const READS: [&str; 33] = [
     "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x}",
     "SELECT x.id, y.id FROM T x J T y ON {xy} AND {y} WHERE {x} AND {y}",
@@ -118,7 +118,7 @@ const CHANGES: [&str; 6] = [
     "INSERT INTO ta (id, k, s) SELECT 100 * x.id + y.id, y.k, '' FROM T x JOIN T y ON {xy} WHERE {x}",
 ];
 
-/// Columns that can be compared without a warning.
+/// Returns two columns that can be compared without a warning.
 fn comparable(rng: &mut Rng) -> [&'static str; 2] {
     let numbers = ["id", "k", "n"];
     match rng.below(10) {
@@ -193,11 +193,11 @@ fn schema(rng: &mut Rng, database: &str) -> Vec<String> {
     out
 }
 
-/// The rows of a read, or what a change makes of its table; else the code of its error.
+/// Returns the rows of a query, or the table contents after a DML statement, or the error code.
 async fn effect(c: &mut Conn, sql: &str, is_change: bool) -> Result<String, u16> {
     let shown = |seen| match seen {
         Seen::Error(code, ..) => Err(code),
-        Seen::Answer { rows, affected, .. } => Ok(format!("{rows:?}, {affected}")),
+        Seen::Success { rows, affected, .. } => Ok(format!("{rows:?}, {affected}")),
     };
     if !is_change {
         return shown(see(c, sql, false, Params::Empty, true).await);
@@ -209,14 +209,14 @@ async fn effect(c: &mut Conn, sql: &str, is_change: bool) -> Result<String, u16>
     Ok(done? + &left?)
 }
 
-/// Statements of one seed on a proxy and on a server.
+/// Compares the statements of one seed on a proxy and on a single server.
 pub async fn compare(seed: u64, mut ours: Conn, mut theirs: Conn) {
     let mut rng = Rng::new(seed);
     for sql in schema(&mut rng, &format!("reduced{seed}")) {
         ours.query_drop(&sql).await.unwrap();
         theirs.query_drop(&sql).await.unwrap();
     }
-    let mut answered = 0;
+    let mut succeeded = 0;
     for _ in 0..statements() {
         let is_change = rng.chance(15);
         let form = *rng.pick(if is_change { &CHANGES[..] } else { &READS });
@@ -225,10 +225,10 @@ pub async fn compare(seed: u64, mut ours: Conn, mut theirs: Conn) {
         if seen != Err(1235) {
             let expected = effect(&mut theirs, &sql, is_change).await;
             assert_eq!(seen, expected, "seed {seed}: {sql}");
-            answered += usize::from(seen.is_ok());
+            succeeded += usize::from(seen.is_ok());
         }
     }
-    assert!(answered > statements() * 8 / 10, "{answered}");
+    assert!(succeeded > statements() * 8 / 10, "{succeeded}");
 }
 
 #[tokio::test]

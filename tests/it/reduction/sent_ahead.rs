@@ -1,11 +1,11 @@
-//! Conditions that shards judge under the session's settings, LIMIT of joins, and PARTITION clauses.
+//! Predicate pushdown under the session's settings, limit pushdown for joins, and PARTITION clauses.
 
 use crate::cluster::{connect, database, error_of, plain, shared};
 use crate::compare::Pair;
 use crate::objects::run;
 use mysql_async::prelude::Queryable;
 
-/// The statements, with rows where a line says `ROWS`: more than the first pass of a join with LIMIT takes.
+/// Returns the corpus with rows in place of `ROWS`: more than the first pass of a join with LIMIT fetches.
 pub fn corpus() -> String {
     let rows = Vec::from_iter((1..=300).map(|n| format!("({n}, {}, {})", 301 - n, n % 7)));
     include_str!("../../compare/sent_ahead.sql")
@@ -18,14 +18,14 @@ async fn pair(database: &str) -> Pair {
 }
 
 #[tokio::test]
-async fn conditions_that_are_sent_ahead_agree() {
+async fn pushed_down_predicates_agree() {
     let mut p = pair("sent_ahead").await;
     p.corpus(&corpus()).await;
     p.check(500);
 }
 
 #[tokio::test]
-async fn the_hour_that_repeats_is_judged_as_on_one_server() {
+async fn repeated_dst_hour_compares_as_on_a_single_server() {
     let mut p = pair("repeated_hour").await;
     p.corpus(include_str!("../../compare/repeated_hour.sql"))
         .await;
@@ -33,7 +33,7 @@ async fn the_hour_that_repeats_is_judged_as_on_one_server() {
 }
 
 #[tokio::test]
-async fn binary_and_the_exclamation_mark_take_one_operand() {
+async fn binary_and_not_operators_bind_to_one_operand() {
     let mut p = pair("prefix_operators").await;
     p.corpus(include_str!("../../compare/prefix_operators.sql"))
         .await;
@@ -41,7 +41,7 @@ async fn binary_and_the_exclamation_mark_take_one_operand() {
 }
 
 #[tokio::test]
-async fn shards_and_copies_have_one_time() {
+async fn shards_and_gather_use_the_same_statement_time() {
     let (mut c, _db) = database().await;
     for table in ["a", "b"] {
         let create = format!("CREATE TABLE {table} (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)");
@@ -54,7 +54,7 @@ async fn shards_and_copies_have_one_time() {
         )
         .await;
     }
-    // Every other row, and which ones changes all the time.
+    // The condition matches every other row, and which ones changes with the clock.
     let half = "a JOIN b ON b.v = a.id WHERE a.id % 2 = MICROSECOND(NOW(6)) % 2";
     for _ in 0..12 {
         let rows: Vec<u32> = c.query(format!("SELECT a.id FROM {half}")).await.unwrap();
@@ -75,7 +75,7 @@ async fn shards_and_copies_have_one_time() {
 }
 
 #[tokio::test]
-async fn partitions_that_one_copy_cannot_stand_for_are_refused() {
+async fn partition_clauses_that_a_temporary_table_cannot_represent_are_refused() {
     let (mut c, _db) = database().await;
     let create = "CREATE TABLE p (id INT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)' \
                   PARTITION BY HASH (id) PARTITIONS 2";

@@ -1,8 +1,8 @@
-//! Partitions that are used too much are named, and one command puts them elsewhere.
+//! `reshard advise` finds hot and large partitions, and one command moves them to other shards.
 
 use super::{counts, finish, run};
 use crate::cluster::{Cluster, connect};
-use crate::shardctl::{fine, json};
+use crate::shardctl::{ctl_ok, json};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,17 +40,17 @@ async fn hot_partitions_are_found_and_moved() {
     assert_eq!(
         (
             &shards[0]["shard"],
-            &shards[1]["after"].as_u64().is_some_and(|n| n > 500)
+            &shards[1]["statements_after"].as_u64().is_some_and(|n| n > 500)
         ),
         (&"s1".into(), &true)
     );
-    // Counted as partitions, all is even.
+    // The shards are already balanced by partition count.
     crate::shardctl::refused(
         &cluster,
         &["reshard", "start", "--spread", "m.t"],
         "nothing to move",
     );
-    fine(
+    ctl_ok(
         &cluster,
         &[
             "reshard",
@@ -64,7 +64,7 @@ async fn hot_partitions_are_found_and_moved() {
     );
     assert_eq!(counts(&cluster, 2, "m.t").await, [1, 2]);
     finish(&cluster);
-    let text = fine(&cluster, &["reshard", "advise"]);
+    let text = ctl_ok(&cluster, &["reshard", "advise"]);
     assert!(text.contains("m.t") && !text.contains("--by-"), "{text}");
     cluster.stop();
 }
@@ -78,7 +78,7 @@ async fn large_partitions_are_found_and_moved() {
         "CREATE TABLE t (id INT, k VARCHAR(9), v VARCHAR(200), PRIMARY KEY (id, k)) SHARD BY LIST (k) \
          (PARTITION a VALUES IN ('a') ON s1, PARTITION b VALUES IN ('b') ON s1, \
          PARTITION c VALUES IN ('c') ON s2, PARTITION d DEFAULT ON s2)",
-        // By its collation, the first one belongs to partition b.
+        // Under the column's collation, 'B' belongs to partition b.
         "INSERT INTO t SELECT seq, IF(seq % 3 = 0, 'B', 'a'), REPEAT('x', 200) FROM seq_1_to_6000",
         "INSERT INTO t VALUES (1, 'c', ''), (1, 'é', '')",
         "ANALYZE TABLE t",
@@ -87,11 +87,11 @@ async fn large_partitions_are_found_and_moved() {
     let advice = json(&cluster, &["reshard", "advise"]);
     let [s1, s2] = [0, 1].map(|n| advice[0]["shards"][n]["bytes"].as_u64().unwrap());
     assert!(s1 > 1 << 20 && s2 < 1 << 16, "{advice}");
-    let text = fine(&cluster, &["reshard", "advise"]);
+    let text = ctl_ok(&cluster, &["reshard", "advise"]);
     assert!(text.contains("plan --spread m.t --by-size"), "{text}");
-    let plan = fine(&cluster, &["reshard", "plan", "--spread", "--by-size"]);
+    let plan = ctl_ok(&cluster, &["reshard", "plan", "--spread", "--by-size"]);
     assert!(
-        plan.contains("partition b of m.t, about 1 MiB, goes to s2"),
+        plan.contains("partition b of m.t, about 1 MiB, moves to s2"),
         "{plan}"
     );
     super::start(&cluster, &["--spread", "m.t", "--by-size"]);

@@ -1,20 +1,20 @@
-//! A session whose statements go on during a switch is waited for, whatever locks it has on the servers.
+//! A cutover waits for every session that holds a table claim, regardless of its locks on the servers.
 
 use super::{counts, finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect};
-use crate::shardctl::fine;
+use crate::shardctl::ctl_ok;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_has_only_named_the_table_is_waited_for() {
+async fn cutover_waits_for_a_session_that_only_mentioned_the_table_name() {
     let cluster = Cluster::start("reshard-claims", 2, &[]);
     let mut c = connect(cluster.port).await;
-    let make = [
+    let setup = [
         "CREATE DATABASE m",
         "USE m",
         "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id) ON (s1)",
         "CREATE TABLE o (id INT PRIMARY KEY) SHARD BY SINGLE ON s2",
     ];
-    run(&mut c, &make).await;
+    run(&mut c, &setup).await;
     let named = "SELECT id AS t FROM o";
     let cases: [(&str, &[&str], &[&str], _); 2] = [
         (
@@ -30,30 +30,31 @@ async fn a_session_that_has_only_named_the_table_is_waited_for() {
             [1, 0],
         ),
     ];
-    for (to, before, behind, rows) in cases {
+    for (to, before, after, rows) in cases {
         let rule = format!("HASH (id) ON ({to})");
-        fine(
+        ctl_ok(
             &cluster,
             &["reshard", "start", "--wait", "--rule", "m.t", &rule],
         );
         run(&mut c, before).await;
         let job = jobs(&cluster)[0]["job"].to_string();
-        fine(&cluster, &["reshard", "cutover", &job]);
-        wait(&cluster, "an attempt", |jobs| {
-            assert_ne!(jobs[0]["phase"], "switched", "{before:?}");
-            jobs[0]["trouble"]
+        ctl_ok(&cluster, &["reshard", "cutover", &job]);
+        wait(&cluster, "an aborted cutover attempt", |jobs| {
+            assert_ne!(jobs[0]["phase"], "cut_over", "{before:?}");
+            jobs[0]["last_error"]
                 .as_str()
                 .is_some_and(|t| t.contains("still uses the tables"))
         });
-        run(&mut c, behind).await;
-        wait(&cluster, "the switch", |jobs| {
-            jobs[0]["phase"] == "switched"
+        run(&mut c, after).await;
+        wait(&cluster, "cutover", |jobs| {
+            jobs[0]["phase"] == "cut_over"
         });
         finish(&cluster);
         assert_eq!(counts(&cluster, 2, "m.t").await, rows);
     }
-    // A transaction that its server has ended is not waited for, though its client stays.
-    fine(
+    // The cutover does not wait for a transaction that the server has timed out, even though its client is
+    // still connected.
+    ctl_ok(
         &cluster,
         &[
             "reshard",
@@ -70,9 +71,9 @@ async fn a_session_that_has_only_named_the_table_is_waited_for() {
     )
     .await;
     let job = jobs(&cluster)[0]["job"].to_string();
-    fine(&cluster, &["reshard", "cutover", &job]);
-    wait(&cluster, "the switch", |jobs| {
-        jobs[0]["phase"] == "switched"
+    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    wait(&cluster, "cutover", |jobs| {
+        jobs[0]["phase"] == "cut_over"
     });
     finish(&cluster);
     assert_eq!(counts(&cluster, 2, "m.t").await, [0, 1]);

@@ -1,13 +1,13 @@
-//! AUTO_INCREMENT goes on over a move, and what a copy could not keep is refused before anything happens.
+//! AUTO_INCREMENT counters survive resharding, and tables that cannot be copied exactly are refused up front.
 
 use super::{finish, jobs, run, start, wait};
 use crate::cluster::{Cluster, connect};
-use crate::shardctl::{fine, refused};
+use crate::shardctl::{ctl_ok, refused};
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
-async fn ids_are_not_given_a_second_time() {
+async fn auto_increment_values_are_not_reused() {
     let cluster = Cluster::start("counters", 2, &[]);
     let mut c = connect(cluster.port).await;
     let tables = [
@@ -40,18 +40,18 @@ async fn ids_are_not_given_a_second_time() {
         "SINGLE ON s2",
         "--wait",
     ];
-    fine(&cluster, &slow);
-    let while_copied = [
+    ctl_ok(&cluster, &slow);
+    let during_job = [
         "INSERT INTO one VALUES (), ()",
         "DELETE FROM one WHERE id > 3",
     ];
-    run(&mut c, &while_copied).await;
+    run(&mut c, &during_job).await;
     let job = jobs(&cluster).last().unwrap()["job"].to_string();
-    fine(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    ctl_ok(&cluster, &["reshard", "cutover", &job, "--wait"]);
     run(&mut c, &["INSERT INTO one VALUES ()"]).await;
     assert_eq!(c.last_insert_id(), Some(6));
 
-    // The way back of the last one ends for the next, if that is wanted.
+    // A new job on the same table closes the previous job's rollback window, which requires `--yes`.
     let again = [
         "reshard",
         "start",
@@ -62,16 +62,16 @@ async fn ids_are_not_given_a_second_time() {
         "--wait",
     ];
     refused(&cluster, &again, "--yes");
-    fine(&cluster, &[&again[..], &["--yes"]].concat());
+    ctl_ok(&cluster, &[&again[..], &["--yes"]].concat());
     run(&mut c, &["INSERT INTO one VALUES ()"]).await;
     assert!(c.last_insert_id() > Some(6), "{:?}", c.last_insert_id());
     finish(&cluster);
-    wait(&cluster, "the end", |jobs| jobs.is_empty());
+    wait(&cluster, "all jobs are removed", |jobs| jobs.is_empty());
     cluster.stop();
 }
 
 #[tokio::test]
-async fn new_shards_of_a_start_join_one_after_the_other() {
+async fn shards_added_at_startup_join_one_by_one() {
     let cluster = Cluster::start("several", 2, &[]);
     let mut c = connect(cluster.port).await;
     let reference = [

@@ -1,8 +1,8 @@
-//! Tables move with the foreign keys between them, and no client notices.
+//! Tables are resharded together with the foreign keys between them, transparently to clients.
 
 use super::{finish, jobs, run, start, wait};
 use crate::cluster::{Cluster, connect, error_of};
-use crate::shardctl::{fine, refused};
+use crate::shardctl::{ctl_ok, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::Arc;
@@ -26,8 +26,9 @@ const TABLES: [&str; 10] = [
      SHARD BY SINGLE ON s2",
 ];
 
-/// Rows that are referred to come, and go as soon as nothing refers to them.
-async fn comes_and_goes(port: u16, stop: Arc<AtomicBool>) -> u32 {
+/// Inserts parent and child rows, then deletes them children first, until `stop` is set. Returns the number
+/// of rounds.
+async fn insert_and_delete(port: u16, stop: Arc<AtomicBool>) -> u32 {
     let (mut c, mut rounds) = (connect(port).await, 0);
     while !stop.load(Ordering::Relaxed) {
         rounds += 1;
@@ -47,8 +48,8 @@ async fn comes_and_goes(port: u16, stop: Arc<AtomicBool>) -> u32 {
     rounds
 }
 
-/// Every shard refuses what one server would.
-async fn holds(c: &mut Conn) {
+/// Asserts that every shard enforces the foreign keys as a single server would, under their original names.
+async fn assert_foreign_keys(c: &mut Conn) {
     for id in [1, 2, 3, 4, 5, 6] {
         for (sql, code) in [
             (format!("DELETE FROM customer WHERE id = {id}"), 1451),
@@ -88,11 +89,11 @@ async fn holds(c: &mut Conn) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tables_that_refer_to_each_other_move_together() {
+async fn tables_linked_by_foreign_keys_move_together() {
     let cluster = Cluster::start("reshard-family", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(&mut c, &TABLES).await;
-    holds(&mut c).await;
+    assert_foreign_keys(&mut c).await;
     for (table, rule, why) in [
         ("f.piece", "SINGLE ON s1", "would cross shards"),
         ("f.part", "SINGLE ON s1", "does not move with it"),
@@ -101,40 +102,41 @@ async fn tables_that_refer_to_each_other_move_together() {
         refused(&cluster, &["reshard", "start", "--rule", table, rule], why);
     }
     let stop = Arc::new(AtomicBool::new(false));
-    let load = tokio::spawn(comes_and_goes(cluster.port, stop.clone()));
+    let load = tokio::spawn(insert_and_delete(cluster.port, stop.clone()));
     start(&cluster, &["--drain", "s2"]);
-    holds(&mut c).await;
-    // The last statement of each attempt waits, so that copies with the tables' names are put back.
-    let mut keeper = connect(crate::configured::servers_of(&cluster, 2)[1].port).await;
-    let places = [
+    assert_foreign_keys(&mut c).await;
+    // Block the last statement of each cutover attempt, so that shadow tables that were already renamed into
+    // place must be reverted.
+    let mut blocker = connect(crate::configured::servers_of(&cluster, 2)[1].port).await;
+    let lock_checkpoints = [
         "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
         "BEGIN",
         "SELECT * FROM shardwright_sys.reshard WHERE direction = 'there' FOR UPDATE",
     ];
-    run(&mut keeper, &places).await;
+    run(&mut blocker, &lock_checkpoints).await;
     for job in jobs(&cluster) {
-        fine(&cluster, &["reshard", "rollback", &job["job"].to_string()]);
+        ctl_ok(&cluster, &["reshard", "rollback", &job["job"].to_string()]);
     }
-    wait(&cluster, "attempts that are given up", |jobs| {
-        let is_late = |t: &str| t.contains("longer than statements may wait");
+    wait(&cluster, "aborted cutover attempts", |jobs| {
+        let is_timeout = |t: &str| t.contains("longer than statements may be buffered");
         jobs.iter()
-            .all(|j| j["trouble"].as_str().is_some_and(is_late))
+            .all(|j| j["last_error"].as_str().is_some_and(is_timeout))
     });
-    holds(&mut c).await;
-    run(&mut keeper, &["COMMIT"]).await;
+    assert_foreign_keys(&mut c).await;
+    run(&mut blocker, &["COMMIT"]).await;
     wait(&cluster, "the way back", |jobs| jobs.is_empty());
-    holds(&mut c).await;
+    assert_foreign_keys(&mut c).await;
     start(&cluster, &["--drain", "s2"]);
     finish(&cluster);
     start(&cluster, &["--spread"]);
     finish(&cluster);
     stop.store(true, Ordering::Relaxed);
     assert!(load.await.unwrap() > 10);
-    holds(&mut c).await;
+    assert_foreign_keys(&mut c).await;
     cluster.stop();
 }
 
-/// Tables whose rows servers delete and change with those of others.
+/// Tables with cascading foreign keys.
 const CASCADES: [&str; 11] = [
     "CREATE DATABASE g",
     "USE g",
@@ -164,35 +166,35 @@ async fn sums(c: &mut Conn) -> (u64, u64, u64, u64, u64, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_that_servers_change_with_others_move_too() {
+async fn changes_made_by_cascades_are_caught_up() {
     let cluster = Cluster::start("reshard-cascades", 2, &[]);
     let mut c = connect(cluster.port).await;
     run(&mut c, &CASCADES).await;
     run(&mut c, &["INSERT INTO piece SELECT id, id FROM part"]).await;
-    fine(&cluster, &["reshard", "start", "--drain", "s2", "--wait"]);
-    // A switch that is only tried says what it would wait for.
+    ctl_ok(&cluster, &["reshard", "start", "--drain", "s2", "--wait"]);
+    // A dry run of the cutover reports what it would wait for.
     let ready = jobs(&cluster)[0]["job"].to_string();
-    let tried = ["reshard", "cutover", &ready, "--dry-run"];
-    assert!(fine(&cluster, &tried).contains("every row is copied and compared"));
+    let dry_run = ["reshard", "cutover", &ready, "--dry-run"];
+    assert!(ctl_ok(&cluster, &dry_run).contains("every row is copied and verified"));
     let own = [
         "BEGIN",
         "SELECT COUNT(*) FROM orders",
         "SELECT COUNT(*) FROM part",
     ];
     run(&mut c, &own).await;
-    refused(&cluster, &tried, "uses the tables at this moment");
+    refused(&cluster, &dry_run, "uses the tables: the cutover would wait");
     run(&mut c, &["ROLLBACK"]).await;
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
     let mut last = sums(&mut c).await;
-    // There, and back: the log names none of these rows.
-    for (verb, rest) in [("cutover", 0), ("rollback", 1)] {
+    // Cut over, then roll back. The binlog has no events for the rows that cascades change.
+    for (verb, remainder) in [("cutover", 0), ("rollback", 1)] {
         run(
             &mut c,
             &[
-                &format!("DELETE FROM orders WHERE id % 7 = {rest}"),
-                &format!("UPDATE orders SET id = id + 10000 WHERE id % 5 = {rest}"),
-                &format!("DELETE FROM part WHERE id % 7 = {rest}"),
-                &format!("UPDATE part SET id = id + 10000 WHERE id % 5 = {rest}"),
+                &format!("DELETE FROM orders WHERE id % 7 = {remainder}"),
+                &format!("UPDATE orders SET id = id + 10000 WHERE id % 5 = {remainder}"),
+                &format!("DELETE FROM part WHERE id % 7 = {remainder}"),
+                &format!("UPDATE part SET id = id + 10000 WHERE id % 5 = {remainder}"),
             ],
         )
         .await;
@@ -206,10 +208,10 @@ async fn rows_that_servers_change_with_others_move_too() {
             "{now:?}"
         );
         for job in jobs(&cluster) {
-            fine(&cluster, &["reshard", verb, &job["job"].to_string()]);
+            ctl_ok(&cluster, &["reshard", verb, &job["job"].to_string()]);
         }
-        let is_there = |j: &serde_json::Value| verb == "cutover" && j["phase"] == "switched";
-        wait(&cluster, verb, |jobs| jobs.iter().all(is_there));
+        let is_done = |j: &serde_json::Value| verb == "cutover" && j["phase"] == "cut_over";
+        wait(&cluster, verb, |jobs| jobs.iter().all(is_done));
         assert_eq!(sums(&mut c).await, now, "{verb}");
         last = now;
     }
@@ -228,8 +230,9 @@ async fn rows_that_servers_change_with_others_move_too() {
          SHARD BY HASH (id)",
     ];
     run(&mut c, &more).await;
-    // Nothing may begin to refer to what moves, nor may what is referred to change.
-    fine(
+    // While the job runs, DDL may neither add a foreign key to a moving table nor alter a table that it
+    // references.
+    ctl_ok(
         &cluster,
         &[&drain[..], &["--rows-per-second", "1"]].concat(),
     );
@@ -239,7 +242,7 @@ async fn rows_that_servers_change_with_others_move_too() {
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(
-            code == 1205 && text.contains("redistribution"),
+            code == 1205 && text.contains("resharding job"),
             "{code} {text}"
         );
     }

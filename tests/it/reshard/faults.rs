@@ -1,17 +1,18 @@
-//! Redistributions of every kind, each with something that goes wrong on the way: every row arrives once.
+//! Every kind of resharding job, each with an injected fault: every row must arrive exactly once.
 
 use super::ledger::Ledger;
 use super::{finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
-use crate::failures::Victim;
+use crate::failures::ShardProcess;
 use crate::peers::signal;
-use crate::shardctl::{at, fine};
+use crate::shardctl::{ctl_at, ctl_ok};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Parts of a hash, a range and a list move, and between them all rows to another rule.
+/// Moves of hash slots, a range partition and a list partition, alternating with changes of the sharding rule
+/// that move all rows.
 const MOVES: [&[&str]; 6] = [
     &["--drain", "s1"],
     &[
@@ -31,51 +32,51 @@ const MOVES: [&[&str]; 6] = [
     &["--rule", "ledger.row", "HASH (id)"],
 ];
 
-/// What goes wrong.
+/// A fault injected while a job runs.
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// The proxy is killed, and with it who moves the rows, and the metadata's leader.
-    ProxyDies,
-    ShardDies,
-    ProxySleeps,
-    ShardSleeps,
-    ConnectionsEnd,
-    /// The log that is being followed goes.
-    LogIsPurged,
+    /// Kills the proxy process, which also runs the resharding worker and the metadata leader.
+    KillProxy,
+    KillShard,
+    FreezeProxy,
+    FreezeShard,
+    KillConnections,
+    /// Purges the binlog that catch-up is reading.
+    PurgeBinlog,
 }
 
 const FAULTS: [Fault; 6] = [
-    Fault::ProxyDies,
-    Fault::ShardDies,
-    Fault::ProxySleeps,
-    Fault::ShardSleeps,
-    Fault::ConnectionsEnd,
-    Fault::LogIsPurged,
+    Fault::KillProxy,
+    Fault::KillShard,
+    Fault::FreezeProxy,
+    Fault::FreezeShard,
+    Fault::KillConnections,
+    Fault::PurgeBinlog,
 ];
 
-/// Shorter than what makes others take it for dead.
-const SLEEP: Duration = Duration::from_secs(2);
+/// How long a process stays frozen. Shorter than the time after which it is considered dead.
+const FREEZE_DURATION: Duration = Duration::from_secs(2);
 
-async fn befall(fault: Fault, mut cluster: Cluster, shard: u16) -> Cluster {
+async fn inject(fault: Fault, mut cluster: Cluster, shard: u16) -> Cluster {
     let name = format!("s{shard}");
     let port = servers_of(&cluster, shard)
         .remove(usize::from(shard) - 1)
         .port;
     let pid = match fault {
-        Fault::ProxySleeps => Some(cluster.pid()),
-        Fault::ShardSleeps => Some(Victim::of(&cluster, &name).pid),
+        Fault::FreezeProxy => Some(cluster.pid()),
+        Fault::FreezeShard => Some(ShardProcess::of(&cluster, &name).pid),
         _ => None,
     };
     if let Some(pid) = pid {
         signal("-STOP", pid);
-        tokio::time::sleep(SLEEP).await;
+        tokio::time::sleep(FREEZE_DURATION).await;
         signal("-CONT", pid);
         return cluster;
     }
     match fault {
-        Fault::ProxyDies => cluster = cluster.kill_and_start(3),
-        Fault::ShardDies => Victim::of(&cluster, &name).kill_and_start(),
-        Fault::LogIsPurged => {
+        Fault::KillProxy => cluster = cluster.kill_and_start(3),
+        Fault::KillShard => ShardProcess::of(&cluster, &name).kill_and_start(),
+        Fault::PurgeBinlog => {
             let purge = "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY";
             run(&mut connect(port).await, &["FLUSH BINARY LOGS", purge]).await;
         }
@@ -85,7 +86,7 @@ async fn befall(fault: Fault, mut cluster: Cluster, shard: u16) -> Cluster {
                           WHERE ID <> CONNECTION_ID() AND USER <> 'system user'";
             let others: Vec<u64> = c.query(others).await.unwrap();
             for id in others {
-                // Some end by themselves meanwhile.
+                // Some connections have closed in the meantime.
                 let _ = c.query_drop(format!("KILL {id}")).await;
             }
         }
@@ -93,38 +94,38 @@ async fn befall(fault: Fault, mut cluster: Cluster, shard: u16) -> Cluster {
     cluster
 }
 
-/// More rounds: SHARDWRIGHT_RESHARD_ROUNDS=200.
+/// To run more rounds, set for example `SHARDWRIGHT_RESHARD_ROUNDS=200`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_goes_wrong_on_the_way_every_row_arrives_once() {
+async fn every_row_arrives_exactly_once_despite_faults() {
     let rounds = crate::tier::count("SHARDWRIGHT_RESHARD_ROUNDS", FAULTS.len(), 20);
     let mut cluster = Cluster::start("reshard-faults", 3, &["--meta", "1"]);
-    // Whoever is killed is followed after this time.
-    fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
+    // The job of a killed proxy is taken over after this time.
+    ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
     run(&mut connect(cluster.port).await, &Ledger::SCHEMA).await;
     let ledger = Ledger::start(cluster.port);
-    let mut given_up = 0;
+    let mut aborted = 0;
     for round in 0..rounds {
         let what = MOVES[round % MOVES.len()];
-        // The last one may have ended without the shard that was killed, before the proxy saw it come back.
+        // The previous job may have finished without the killed shard, before the proxy noticed its restart.
         let plan = [&["reshard", "plan"], what].concat();
-        wait(&cluster, "all shards", |_| at(cluster.admin, &plan).0 == 0);
-        fine(&cluster, &[&["reshard", "start", "--auto"], what].concat());
-        // Anywhere between the first row and the end.
-        let moment = Duration::from_millis(round as u64 * 397 % 1_900);
-        tokio::time::sleep(moment).await;
-        // Each move meets each of them in the end.
+        wait(&cluster, "all shards are up", |_| ctl_at(cluster.admin, &plan).0 == 0);
+        ctl_ok(&cluster, &[&["reshard", "start", "--auto"], what].concat());
+        // Inject the fault anywhere between the first copied row and the end of the job.
+        let delay = Duration::from_millis(round as u64 * 397 % 1_900);
+        tokio::time::sleep(delay).await;
+        // Over enough rounds, every move is combined with every fault.
         let fault = FAULTS[(round + round / MOVES.len()) % FAULTS.len()];
         let shard = 1 + (round * 5 / 3 % 3) as u16;
-        println!("{round}: {what:?}, {fault:?} at s{shard} after {moment:?}");
-        cluster = befall(fault, cluster, shard).await;
-        ledger.go_to(cluster.port);
-        let is_switched = |jobs: &[Value]| jobs.iter().all(|j| j["phase"] == "switched");
-        wait(&cluster, &format!("round {round}"), is_switched);
-        given_up += usize::from(jobs(&cluster).is_empty());
+        println!("{round}: {what:?}, {fault:?} at s{shard} after {delay:?}");
+        cluster = inject(fault, cluster, shard).await;
+        ledger.set_port(cluster.port);
+        let is_cut_over = |jobs: &[Value]| jobs.iter().all(|j| j["phase"] == "cut_over");
+        wait(&cluster, &format!("round {round}"), is_cut_over);
+        aborted += usize::from(jobs(&cluster).is_empty());
         finish(&cluster);
     }
     let mut c = connect(cluster.port).await;
-    let rows = ledger.end(&mut c).await;
-    println!("{rows} rows after {rounds} rounds, {given_up} of them given up");
+    let rows = ledger.stop_and_verify(&mut c).await;
+    println!("{rows} rows after {rounds} rounds, {aborted} jobs aborted");
     cluster.stop();
 }

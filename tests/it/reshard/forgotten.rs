@@ -1,48 +1,48 @@
-//! A transaction that somebody has forgotten keeps tables from switching, and does so no longer than it may.
+//! An idle open transaction blocks a cutover only until the job's transaction time limit is reached.
 
 use super::{jobs, run, wait};
 use crate::cluster::{Cluster, connect};
-use crate::shardctl::fine;
+use crate::shardctl::ctl_ok;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_transaction_is_named_and_ended() {
+async fn idle_transaction_that_blocks_cutover_is_reported_and_killed() {
     let cluster = Cluster::start("reshard-forgotten", 2, &[]);
     let mut c = connect(cluster.port).await;
-    let make = [
+    let setup = [
         "CREATE DATABASE k",
         "CREATE TABLE k.t (id INT PRIMARY KEY) SHARD BY HASH (id)",
         "INSERT INTO k.t VALUES (1), (2), (3)",
         "CREATE TABLE k.other (id INT PRIMARY KEY) SHARD BY SINGLE ON s1",
     ];
-    run(&mut c, &make).await;
-    let [mut forgotten, mut of_others] = [connect(cluster.port).await, connect(cluster.port).await];
-    run(&mut of_others, &["BEGIN", "INSERT INTO k.other VALUES (1)"]).await;
+    run(&mut c, &setup).await;
+    let [mut idle, mut unrelated] = [connect(cluster.port).await, connect(cluster.port).await];
+    run(&mut unrelated, &["BEGIN", "INSERT INTO k.other VALUES (1)"]).await;
     let rule = ["--rule", "k.t", "HASH (id) ON (s2)", "--auto"];
-    fine(&cluster, &[&["reshard", "start"], &rule[..]].concat());
-    run(&mut forgotten, &["BEGIN", "SELECT * FROM k.t"]).await;
-    let id: Option<u32> = forgotten
+    ctl_ok(&cluster, &[&["reshard", "start"], &rule[..]].concat());
+    run(&mut idle, &["BEGIN", "SELECT * FROM k.t"]).await;
+    let id: Option<u32> = idle
         .query_first("SELECT CONNECTION_ID()")
         .await
         .unwrap();
     let named = format!("session {} of root", id.unwrap());
-    let is_named = |jobs: &[serde_json::Value]| {
-        let trouble = jobs[0]["trouble"].as_str();
-        jobs[0]["phase"] == "switched" || trouble.is_some_and(|t| t.contains(&named))
+    let is_reported = |jobs: &[serde_json::Value]| {
+        let error = jobs[0]["last_error"].as_str();
+        jobs[0]["phase"] == "cut_over" || error.is_some_and(|t| t.contains(&named))
     };
-    wait(&cluster, "the session is named", is_named);
+    wait(&cluster, "the job reports the blocking session", is_reported);
     let job = jobs(&cluster)[0]["job"].to_string();
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
-    fine(
+    ctl_ok(
         &cluster,
         &["reshard", "set", &job, "--transaction-s-max", "2"],
     );
-    wait(&cluster, "the switch", |jobs| {
-        jobs[0]["phase"] == "switched"
+    wait(&cluster, "cutover", |jobs| {
+        jobs[0]["phase"] == "cut_over"
     });
-    assert_eq!(jobs(&cluster)[0]["transactions_ended"], 1);
-    assert!(forgotten.query_drop("SELECT 1").await.is_err());
-    run(&mut of_others, &["COMMIT"]).await;
+    assert_eq!(jobs(&cluster)[0]["killed_transactions"], 1);
+    assert!(idle.query_drop("SELECT 1").await.is_err());
+    run(&mut unrelated, &["COMMIT"]).await;
     let count: Option<u32> = c.query_first("SELECT COUNT(*) FROM k.other").await.unwrap();
     assert_eq!(count, Some(1));
     cluster.stop();

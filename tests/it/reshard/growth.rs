@@ -1,14 +1,14 @@
-//! One command grows a quickstart from two shards to four, and one shrinks it back, under load.
+//! One command scales a quickstart cluster from two shards to four, and another scales it back, under load.
 
 use super::load::Load;
 use super::{counts, jobs, run, wait};
 use crate::binaries::{SHARDWRIGHT, shardctl};
 use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
-use crate::shardctl::{fine, json, refused};
+use crate::shardctl::{ctl_ok, json, refused};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_shards_become_four_and_two_again() {
+async fn scale_out_to_four_shards_and_back_to_two() {
     let cluster = Cluster::start("reshard-growth", 2, &[]);
     let tables = [
         "SET NAMES utf8mb4",
@@ -19,7 +19,7 @@ async fn two_shards_become_four_and_two_again() {
     ];
     run(&mut connect(cluster.port).await, &tables).await;
     let load = Load::start(&cluster, 2_000).await;
-    // The quickstart runs the one beside it.
+    // Build shardctl first: `quickstart` runs the one in its own directory.
     shardctl();
     let grown = std::process::Command::new(SHARDWRIGHT)
         .args(["quickstart", "--add-shards", "2", "--spread"])
@@ -29,18 +29,18 @@ async fn two_shards_become_four_and_two_again() {
         .unwrap();
     assert!(grown.status.success(), "{grown:?}");
     let mut last = connect(servers_of(&cluster, 4)[3].port).await;
-    let letters = [
+    let emoji_inserts = [
         "SET NAMES utf8mb4",
         "BEGIN",
         "INSERT INTO bank.mood VALUES (1, '😁')",
         "INSERT INTO bank.moods VALUES ('😁', 2)",
         "ROLLBACK",
     ];
-    run(&mut last, &letters).await;
+    run(&mut last, &emoji_inserts).await;
     let four = counts(&cluster, 4, "bank.account").await;
     assert!(four.iter().all(|n| *n > 400), "{four:?}");
-    assert_eq!(jobs(&cluster)[0]["phase"], "switched");
-    wait(&cluster, "the pause", |jobs| !jobs[0]["pause_ms"].is_null());
+    assert_eq!(jobs(&cluster)[0]["phase"], "cut_over");
+    wait(&cluster, "the cutover pause is recorded", |jobs| !jobs[0]["pause_ms"].is_null());
     let last = &json(&cluster, &["reshard", "history"])[0];
     assert!(last["pause_ms"].is_u64(), "{last}");
 
@@ -57,7 +57,7 @@ async fn two_shards_become_four_and_two_again() {
         &["reshard", "start", "--drain", "s3", "s4"],
         "--yes",
     );
-    fine(
+    ctl_ok(
         &cluster,
         &["shard", "remove", "s3", "s4", "--drain", "--yes"],
     );
@@ -65,6 +65,6 @@ async fn two_shards_become_four_and_two_again() {
     assert_eq!(shards.as_array().unwrap().len(), 2, "{shards}");
     let two = counts(&cluster, 2, "bank.account").await;
     assert!(two.iter().all(|n| *n > 800), "{two:?}");
-    load.end().await;
+    load.stop_and_verify().await;
     cluster.stop();
 }

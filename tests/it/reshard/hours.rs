@@ -1,11 +1,11 @@
-//! Rows are moved in the hours that are given for it.
+//! Resharding runs only within the time window given by `--between`.
 
 use super::{finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect};
-use crate::shardctl::fine;
+use crate::shardctl::ctl_ok;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Two hours of the day that begin in so many.
+/// Returns a two-hour `--between` window that starts `hours` after the current full hour (UTC).
 pub(super) fn hours_in(hours: u64) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let hour = now.as_secs() / 3600 + hours;
@@ -13,7 +13,7 @@ pub(super) fn hours_in(hours: u64) -> String {
 }
 
 #[tokio::test]
-async fn rows_move_at_their_time() {
+async fn job_waits_for_its_time_window() {
     let cluster = Cluster::start("hours", 2, &[]);
     let mut c = connect(cluster.port).await;
     let statements = [
@@ -24,7 +24,7 @@ async fn rows_move_at_their_time() {
     run(&mut c, &statements).await;
     let spread = ["reshard", "start", "--spread", "--auto", "--between"];
     let later = hours_in(3);
-    fine(&cluster, &[&spread[..], &[&later]].concat());
+    ctl_ok(&cluster, &[&spread[..], &[&later]].concat());
     let waits = format!("waiting until {} UTC", &later[..5]);
     wait(&cluster, &waits, |jobs| {
         jobs.iter().any(|j| j["stage"] == waits.as_str())
@@ -32,12 +32,12 @@ async fn rows_move_at_their_time() {
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
 
     let job = jobs(&cluster)[0]["job"].to_string();
-    fine(
+    ctl_ok(
         &cluster,
         &["reshard", "set", &job, "--between", &hours_in(0)],
     );
-    wait(&cluster, "the switch", |jobs| {
-        jobs[0]["phase"] == "switched"
+    wait(&cluster, "cutover", |jobs| {
+        jobs[0]["phase"] == "cut_over"
     });
     finish(&cluster);
     cluster.stop();

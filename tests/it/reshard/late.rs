@@ -1,16 +1,16 @@
-//! What is copied reaches the replicas too: copying waits for one that is behind.
+//! Backfilled rows are replicated too, so the backfill waits for a lagging replica.
 
 use super::{finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect};
-use crate::shardctl::fine;
+use crate::shardctl::ctl_ok;
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
-/// A server of another cluster follows the first shard of this one from here on.
-async fn follow(source: u16, replica: &mut Conn) {
-    let mut at = connect(source).await;
-    let log: Option<Row> = at.query_first("SHOW MASTER STATUS").await.unwrap();
+/// Makes `replica` replicate from the server on port `source`, starting at the current binlog position.
+async fn start_replication(source: u16, replica: &mut Conn) {
+    let mut primary = connect(source).await;
+    let log: Option<Row> = primary.query_first("SHOW MASTER STATUS").await.unwrap();
     let log = log.unwrap();
     let (file, position): (String, u64) = (log.get(0).unwrap(), log.get(1).unwrap());
     let change = format!(
@@ -24,17 +24,17 @@ async fn follow(source: u16, replica: &mut Conn) {
     .await;
 }
 
-async fn behind_s(replica: &mut Conn) -> Option<u64> {
+async fn lag_seconds(replica: &mut Conn) -> Option<u64> {
     let status: Option<Row> = replica.query_first("SHOW SLAVE STATUS").await.unwrap();
     status?.get::<Option<u64>, _>("Seconds_Behind_Master")?
 }
 
 #[tokio::test]
-async fn copying_waits_for_replicas() {
+async fn backfill_waits_for_lagging_replicas() {
     let cluster = Cluster::start("late", 2, &[]);
     let other = Cluster::start("follower", 1, &[]);
     let (mut c, mut replica) = (connect(cluster.port).await, connect(other.shard_port).await);
-    follow(cluster.shard_port, &mut replica).await;
+    start_replication(cluster.shard_port, &mut replica).await;
     let statements = [
         "CREATE DATABASE late",
         "USE late",
@@ -50,7 +50,7 @@ async fn copying_waits_for_replicas() {
     run(&mut replica, &["FLUSH TABLES WITH READ LOCK"]).await;
     run(&mut c, &["INSERT INTO late.t VALUES (0)"]).await;
     eventually("the replica lags", async || {
-        behind_s(&mut replica).await >= Some(3)
+        lag_seconds(&mut replica).await >= Some(3)
     })
     .await;
 
@@ -62,18 +62,18 @@ async fn copying_waits_for_replicas() {
         "--replica-lag-s-max",
         "1",
     ];
-    fine(
+    ctl_ok(
         &cluster,
         &[&spread[..], &["--rows-per-second", "5000"]].concat(),
     );
-    wait(&cluster, "the replica", |jobs| {
+    wait(&cluster, "the job waits for the replica", |jobs| {
         let stage = jobs.first().and_then(|j| j["stage"].as_str());
         stage.is_some_and(|s| s.contains("a replica of s1, is"))
     });
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
     run(&mut replica, &["UNLOCK TABLES"]).await;
-    wait(&cluster, "the switch", |jobs| {
-        jobs[0]["phase"] == "switched"
+    wait(&cluster, "cutover", |jobs| {
+        jobs[0]["phase"] == "cut_over"
     });
     finish(&cluster);
     run(&mut replica, &["STOP SLAVE"]).await;

@@ -1,9 +1,9 @@
-//! A shard leaves the cluster while clients use it, and is not missed.
+//! A shard is drained and removed while clients use it, and the cluster keeps working without it.
 
 use super::load::Load;
 use super::run;
 use crate::cluster::{Cluster, connect, error_of};
-use crate::shardctl::{at, fine, json, refused};
+use crate::shardctl::{ctl_at, ctl_ok, json, refused};
 use crate::tier::by_tier;
 use crate::wait::eventually;
 use mysql_async::Conn;
@@ -70,7 +70,7 @@ impl Client {
     }
 }
 
-/// Writes a reference table, and reads it in another session at once, which any shard may answer.
+/// Writes to a reference table and immediately reads it in a new session, which any shard may serve.
 async fn writes_and_reads(port: u16, progress: Arc<Progress>) {
     let (mut writer, mut rows) = (connect(port).await, 0);
     while progress.should_continue().await {
@@ -87,7 +87,7 @@ async fn writes_and_reads(port: u16, progress: Arc<Progress>) {
     }
 }
 
-/// Transactions that begin wherever the database lives, and read what they have written.
+/// Runs transactions that begin on the database's default shard and read their own writes.
 async fn sees_its_own_writes(port: u16, id: u32, progress: Arc<Progress>) {
     let mut c = connect(port).await;
     run(
@@ -106,7 +106,7 @@ async fn sees_its_own_writes(port: u16, id: u32, progress: Arc<Progress>) {
         for sql in ["BEGIN", "SELECT 1", &update] {
             written = written && c.query_drop(sql).await.is_ok();
         }
-        // Whoever used the shard may have to repeat the transaction, and knows it.
+        // A transaction that used the removed shard may have to be retried, but then it receives an error.
         if let Ok(seen) = c.query_first::<String, _>(&select).await
             && written
         {
@@ -116,7 +116,7 @@ async fn sees_its_own_writes(port: u16, id: u32, progress: Arc<Progress>) {
             }
         }
         let ended = c.query_drop("ROLLBACK").await;
-        // On a closed connection this loop would never give way.
+        // On a closed connection this loop would never yield.
         assert!(
             matches!(ended, Ok(()) | Err(mysql_async::Error::Server(_))),
             "{ended:?}"
@@ -124,16 +124,16 @@ async fn sees_its_own_writes(port: u16, id: u32, progress: Arc<Progress>) {
     }
 }
 
-/// A temporary table is there until its shard is gone, whatever others do meanwhile.
+/// Checks that a temporary table exists until its shard is removed, regardless of other sessions.
 async fn keeps_its_temporary_table(port: u16, progress: Arc<Progress>) {
     let mut c = connect(port).await;
-    let make = [
+    let setup = [
         "USE home",
         "CREATE TEMPORARY TABLE own (n INT)",
         "INSERT INTO own VALUES (1)",
     ];
-    run(&mut c, &make).await;
-    // Not stopped: it ends when its shard is gone.
+    run(&mut c, &setup).await;
+    // The stop flag is ignored: the loop ends when the shard is removed.
     loop {
         progress.should_continue().await;
         match c.query_first("SELECT n FROM own").await {
@@ -150,8 +150,8 @@ async fn keeps_its_temporary_table(port: u16, progress: Arc<Progress>) {
 
 const NAMES: &str = "SELECT GROUP_CONCAT(name ORDER BY id) FROM city";
 
-/// All that was done with it goes on without it.
-async fn is_not_missed(cluster: &Cluster, c: &mut Conn) {
+/// Asserts that everything the removed shard used to serve still works.
+async fn assert_works_without_shard(cluster: &Cluster, c: &mut Conn) {
     run(c, &["INSERT INTO city VALUES (3, 'Oslo')"]).await;
     for _ in 0..4 {
         let mut c = connect(cluster.port).await;
@@ -159,7 +159,7 @@ async fn is_not_missed(cluster: &Cluster, c: &mut Conn) {
         let names: Option<String> = c.query_first(NAMES).await.unwrap();
         assert_eq!(names.as_deref(), Some("Riga,Roma,Oslo"));
     }
-    // What had its home there has another.
+    // The database whose default shard was removed has a new one.
     run(
         c,
         &[
@@ -180,7 +180,7 @@ async fn is_not_missed(cluster: &Cluster, c: &mut Conn) {
 const DRAIN: [&str; 5] = ["shard", "remove", "s3", "--drain", "--yes"];
 
 /// Drains a shard while clients use the reference tables on it.
-async fn drain_beside_clients(cluster: &Cluster) {
+async fn drain_under_load(cluster: &Cluster) {
     let port = cluster.port;
     let mut clients = vec![Client::start(|p| writes_and_reads(port, p))];
     clients.extend((100..116).map(|id| Client::start(|p| sees_its_own_writes(port, id, p))));
@@ -189,18 +189,18 @@ async fn drain_beside_clients(cluster: &Cluster) {
         client.until_more_rounds(10).await;
     }
 
-    // A transaction that has changed a reference table is waited for.
+    // The removal waits for a transaction that has written to a reference table.
     let mut writer = connect(port).await;
     let change = ["BEGIN", "UPDATE home.city SET name = 'Roma' WHERE id = 2"];
     run(&mut writer, &change).await;
     let admin = cluster.admin;
-    let removal = tokio::task::spawn_blocking(move || at(admin, &DRAIN));
+    let removal = tokio::task::spawn_blocking(move || ctl_at(admin, &DRAIN));
     eventually("the removal waits for the transaction", async || {
         assert!(!removal.is_finished(), "the removal has not waited");
-        let waits = |job: &Value| job["stage"] == "waiting for those who use the shard";
+        let waits = |job: &Value| job["stage"] == "waiting for sessions that use the shard";
         let jobs = json(cluster, &["reshard", "status"]);
         let mut jobs = jobs.as_array().unwrap().iter();
-        jobs.any(|job| waits(job) && job["trouble"] != "")
+        jobs.any(|job| waits(job) && job["last_error"] != "")
     })
     .await;
     run(&mut writer, &["COMMIT"]).await;
@@ -215,7 +215,7 @@ async fn drain_beside_clients(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_leaves_under_load_and_does_not_come_back() {
+async fn shard_is_removed_under_load_and_stays_removed_after_restart() {
     let cluster = Cluster::start("leaving", 3, &[]);
     let mut c = connect(cluster.port).await;
     run(
@@ -225,7 +225,7 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
             "CREATE DATABASE home DEFAULT SHARD s3",
             "USE home",
             "CREATE TABLE city (id INT PRIMARY KEY, name VARCHAR(20)) SHARD BY REFERENCE",
-            // Neither a primary key nor a trigger keeps a shard from leaving.
+            // Neither a missing primary key nor a trigger prevents the removal.
             "CREATE TABLE log (what VARCHAR(20)) SHARD BY REFERENCE",
             "INSERT INTO city VALUES (1, 'Riga'), (2, 'Rome')",
             "CREATE TABLE one (id INT PRIMARY KEY)",
@@ -241,7 +241,7 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
         &["shard", "remove", "s3", "--yes"],
         "still has rows of",
     );
-    // It would find no table where it is.
+    // The procedure would no longer find its table on its shard.
     refused(&cluster, &DRAIN, "procedure home.count_one uses home.one");
     run(
         &mut c,
@@ -254,15 +254,15 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
     refused(&cluster, &DRAIN, "procedure home.alone");
     run(&mut c, &["DROP PROCEDURE alone"]).await;
 
-    drain_beside_clients(&cluster).await;
+    drain_under_load(&cluster).await;
     run(&mut c, &["DELETE FROM city WHERE id > 99"]).await;
     assert_eq!(shards(&cluster), ["s1", "s2"]);
     load.check().await;
 
-    is_not_missed(&cluster, &mut c).await;
-    load.end().await;
+    assert_works_without_shard(&cluster, &mut c).await;
+    load.stop_and_verify().await;
 
-    // Its server is still in the configuration of a quickstart.
+    // The removed server is still in the quickstart configuration.
     drop(c);
     let cluster = cluster.restart(3, &[]);
     assert_eq!(shards(&cluster), ["s1", "s2"]);
@@ -273,11 +273,12 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
     cluster.stop();
 }
 
-/// A time when a session had the named lock: from when to when, if it had it until it gave it back.
-type Held = (Instant, Instant);
+/// The interval during which a session held the named lock. Recorded only if the session released the lock
+/// itself.
+type HoldInterval = (Instant, Instant);
 
-/// Takes a named lock and gives it back, again and again.
-async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -> Vec<Held> {
+/// Acquires and releases a named lock until `stop` is set. Returns the intervals in which it was held.
+async fn cycle_named_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -> Vec<HoldInterval> {
     let (mut c, mut held) = (connect(port).await, Vec::new());
     while !stop.load(Ordering::Relaxed) {
         let got: Result<Option<u8>, _> = c.query_first("SELECT GET_LOCK('one at a time', 5)").await;
@@ -285,7 +286,7 @@ async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -
         match got {
             Ok(Some(1)) => {}
             Ok(_) => continue,
-            // It had the lock when the shard left, and is told so.
+            // The session held the lock when the shard was removed, and receives an error.
             Err(_) => {
                 c = connect(port).await;
                 continue;
@@ -293,9 +294,9 @@ async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
         let until = Instant::now();
-        let given: Result<Option<Option<u8>>, _> =
+        let released: Result<Option<Option<u8>>, _> =
             c.query_first("SELECT RELEASE_LOCK('one at a time')").await;
-        if matches!(given, Ok(Some(Some(1)))) {
+        if matches!(released, Ok(Some(Some(1)))) {
             held.push((from, until));
             count.fetch_add(1, Ordering::Relaxed);
         }
@@ -303,13 +304,13 @@ async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -
     held
 }
 
-/// The first shard keeps the named locks of all sessions; when it leaves, another does, and no lock is given
-/// twice.
+/// The first shard holds the named locks of all sessions. When it is removed another shard takes over, and no
+/// lock is granted twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_shard_leaves_and_named_locks_have_another_keeper() {
+async fn named_locks_stay_exclusive_when_the_first_shard_is_removed() {
     let cluster = Cluster::start("first-leaves", 2, &[]);
     let mut c = connect(cluster.port).await;
-    let make = [
+    let setup = [
         "CREATE DATABASE home DEFAULT SHARD s1",
         "USE home",
         "CREATE TABLE one (id INT PRIMARY KEY)",
@@ -317,10 +318,10 @@ async fn the_first_shard_leaves_and_named_locks_have_another_keeper() {
         "CREATE TABLE many (id INT PRIMARY KEY) SHARD BY HASH (id)",
         "INSERT INTO many VALUES (1), (2), (3), (4), (5), (6)",
     ];
-    run(&mut c, &make).await;
+    run(&mut c, &setup).await;
     let stop = Arc::new(AtomicBool::new(false));
     let count = Arc::new(AtomicU32::new(0));
-    let all = (0..6).map(|_| tokio::spawn(holds_a_lock(cluster.port, stop.clone(), count.clone())));
+    let all = (0..6).map(|_| tokio::spawn(cycle_named_lock(cluster.port, stop.clone(), count.clone())));
     let all: Vec<_> = all.collect();
     let more_locks = async || {
         let before = count.load(Ordering::Relaxed);
@@ -330,7 +331,7 @@ async fn the_first_shard_leaves_and_named_locks_have_another_keeper() {
         .await;
     };
     more_locks().await;
-    fine(&cluster, &["shard", "remove", "s1", "--drain", "--yes"]);
+    ctl_ok(&cluster, &["shard", "remove", "s1", "--drain", "--yes"]);
     let left = Instant::now();
     more_locks().await;
     stop.store(true, Ordering::Relaxed);
@@ -346,7 +347,7 @@ async fn the_first_shard_leaves_and_named_locks_have_another_keeper() {
         held.len()
     );
     for two in held.windows(2) {
-        assert!(two[0].1 <= two[1].0, "two sessions had the lock: {two:?}");
+        assert!(two[0].1 <= two[1].0, "two sessions held the lock at once: {two:?}");
     }
     assert_eq!(shards(&cluster), ["s2"]);
     let rows = "SELECT (SELECT COUNT(*) FROM one) + (SELECT COUNT(*) FROM many)";

@@ -1,4 +1,5 @@
-//! Writers that insert, update and delete whatever dies, and know of each row what it may be.
+//! A workload that keeps inserting, updating and deleting through crashes, and tracks the possible values of
+//! every row.
 
 use crate::cluster::try_connect;
 use mysql_async::Conn;
@@ -9,28 +10,29 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// By id, the value that a row has, `None` if it is not there; two of them where an answer was lost.
-type Known = BTreeMap<u64, Vec<Option<String>>>;
+/// The possible values of each row, by id; `None` means that the row is absent. A row has two values if a
+/// response was lost.
+type ExpectedRows = BTreeMap<u64, Vec<Option<String>>>;
 
 #[derive(Default)]
 struct Shared {
-    /// Of the proxy, which has another one after it was killed.
+    /// The proxy's port, which changes when the proxy is killed and restarted.
     port: AtomicU16,
     stop: AtomicBool,
-    known: Mutex<Known>,
+    expected: Mutex<ExpectedRows>,
 }
 
-/// Writers of `ledger.row`.
+/// Concurrent writers of the table `ledger.row`.
 pub struct Ledger {
     shared: Arc<Shared>,
     writers: Vec<JoinHandle<()>>,
 }
 
-/// The row that a writer changes in a step, its value afterwards, and the statement.
-fn change(known: &Known, first: u64, step: u64) -> (u64, Option<String>, String) {
+/// Chooses a writer's next change. Returns the row id, its new value and the statement.
+fn change(expected: &ExpectedRows, first: u64, step: u64) -> (u64, Option<String>, String) {
     let (new, value) = (first + step, format!("step {step}"));
-    // One whose answer was lost may still change: it is left alone.
-    let mut own = known.range(first + step * (step % 97) / 97..new);
+    // Skip rows whose last response was lost: that statement may still take effect.
+    let mut own = expected.range(first + step * (step % 97) / 97..new);
     let old = own.find(|(_, values)| matches!(values[..], [Some(_)]));
     match (old, step % 5) {
         (Some((&id, _)), 0 | 2) => {
@@ -63,32 +65,32 @@ async fn write(shared: Arc<Shared>, first: u64) {
             continue;
         };
         while !shared.stop.load(Ordering::Relaxed) {
-            // Else the table grows faster than many rounds can move it.
+            // Without a pause, the table grows faster than a test with many rounds can move it.
             tokio::time::sleep(Duration::from_millis(crate::tier::by_tier(40, 10))).await;
             step += 1;
-            let (id, value, sql) = change(&shared.known.lock().unwrap(), first, step);
+            let (id, value, sql) = change(&shared.expected.lock().unwrap(), first, step);
             let done = c.query_drop(&sql).await;
-            // A row that is missing for a while must not go unnoticed because it is to be deleted.
+            // Detect a temporarily missing row even if this statement was going to delete it.
             assert!(done.is_err() || c.affected_rows() == 1, "no row: {sql}");
-            let mut known = shared.known.lock().unwrap();
+            let mut expected = shared.expected.lock().unwrap();
             if done.is_err() {
-                known.entry(id).or_insert(vec![None]).push(value);
+                expected.entry(id).or_insert(vec![None]).push(value);
                 break;
             }
-            known.insert(id, vec![value]);
+            expected.insert(id, vec![value]);
         }
     }
 }
 
 impl Ledger {
-    /// What makes the table.
+    /// The statements that create the table.
     pub const SCHEMA: [&str; 2] = [
         "CREATE DATABASE ledger",
         "CREATE TABLE ledger.row (id BIGINT, k TINYINT, v VARCHAR(20), PRIMARY KEY (id, k)) \
          SHARD BY HASH (id)",
     ];
 
-    /// Starts to write.
+    /// Starts the writers.
     pub fn start(port: u16) -> Ledger {
         let shared = Arc::new(Shared::default());
         shared.port.store(port, Ordering::Relaxed);
@@ -100,32 +102,32 @@ impl Ledger {
         }
     }
 
-    /// The proxy has another port.
-    pub fn go_to(&self, port: u16) {
+    /// Points the writers to the proxy's new port.
+    pub fn set_port(&self, port: u16) {
         self.shared.port.store(port, Ordering::Relaxed);
     }
 
-    /// Ends the writers, and compares what is there with what must be.
-    pub async fn end(self, c: &mut Conn) -> usize {
+    /// Stops the writers and compares the table with the expected values. Returns the row count.
+    pub async fn stop_and_verify(self, c: &mut Conn) -> usize {
         self.shared.stop.store(true, Ordering::Relaxed);
         for writer in self.writers {
             writer.await.unwrap();
         }
         let rows: Vec<(u64, String)> = c.query("SELECT id, v FROM ledger.row").await.unwrap();
-        let known = std::mem::take(&mut *self.shared.known.lock().unwrap());
-        let there: BTreeMap<u64, String> = rows.iter().cloned().collect();
-        assert_eq!(there.len(), rows.len(), "rows are there twice");
-        for (id, values) in &known {
-            let value = there.get(id).cloned();
+        let expected = std::mem::take(&mut *self.shared.expected.lock().unwrap());
+        let actual: BTreeMap<u64, String> = rows.iter().cloned().collect();
+        assert_eq!(actual.len(), rows.len(), "duplicate rows");
+        for (id, values) in &expected {
+            let value = actual.get(id).cloned();
             assert!(
                 values.contains(&value),
                 "row {id} is {value:?}, not {values:?}"
             );
         }
-        let ids: Vec<_> = there.keys().collect();
-        let strange = ids.iter().find(|id| !known.contains_key(id));
-        assert_eq!(strange, None, "no writer wrote it");
-        // By its key a row is looked for where the catalog says that it is.
+        let ids: Vec<_> = actual.keys().collect();
+        let unexpected = ids.iter().find(|id| !expected.contains_key(id));
+        assert_eq!(unexpected, None, "found a row that no writer inserted");
+        // A lookup by sharding key checks that the row is on the shard where the catalog places it.
         for id in ids.iter().step_by(ids.len() / 200 + 1) {
             let sql = format!(
                 "SELECT COUNT(*) FROM ledger.row WHERE id = {id} AND k = {}",

@@ -1,5 +1,5 @@
-//! Clients that go on while rows move: transfers between accounts, changes of one row, new rows and rows
-//! that go. What they were told is compared with what is there.
+//! A workload that runs during resharding: transfers between accounts, single-row updates, inserts and
+//! deletes. Acknowledged writes are compared with the table contents.
 
 use crate::cluster::{Cluster, connect};
 use mysql_async::prelude::Queryable;
@@ -8,26 +8,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::task::JoinHandle;
 
-/// What each account has at the start.
-const EACH: i64 = 1_000;
-/// Errors after which a client tries again: lock waits, deadlocks, a table that has moved since the
+/// The initial balance of each account.
+const INITIAL_BALANCE: i64 = 1_000;
+/// Errors that a client retries: lock wait timeout, deadlock, and a table that has moved since the
 /// transaction began.
-const AGAIN: [u16; 3] = [1205, 1213, 1412];
-/// ER_NEED_REPREPARE: a text that was prepared on a shard whose table has gone to another.
-const PREPARE_AGAIN: u16 = 1615;
+const RETRYABLE: [u16; 3] = [1205, 1213, 1412];
+/// ER_NEED_REPREPARE: the statement was prepared on a shard from which its table has since moved.
+const NEED_REPREPARE: u16 = 1615;
 
 #[derive(Default)]
 struct Shared {
     stop: AtomicBool,
     transfers: AtomicU64,
-    again: AtomicU64,
-    /// Rows of `entry` that were acknowledged, and not deleted.
+    retries: AtomicU64,
+    /// Acknowledged rows of `entry` that have not been deleted.
     entries: AtomicU64,
-    /// Rows of `note` that were acknowledged.
+    /// Acknowledged rows of `note`.
     notes: AtomicU64,
 }
 
-/// The clients.
+/// The running clients of the workload.
 pub struct Load {
     port: u16,
     accounts: u64,
@@ -35,8 +35,8 @@ pub struct Load {
     clients: Vec<JoinHandle<()>>,
 }
 
-/// A number that looks like no other before it.
-fn next(seed: &mut u64) -> u64 {
+/// Returns the next pseudo-random number (xorshift).
+fn next_random(seed: &mut u64) -> u64 {
     *seed ^= *seed << 13;
     *seed ^= *seed >> 7;
     *seed ^= *seed << 17;
@@ -64,29 +64,29 @@ async fn client(port: u16, accounts: u64, number: u64, shared: Arc<Shared>) {
     let mut c = connect(port).await;
     c.query_drop("USE bank").await.unwrap();
     if number == 1 {
-        // Its transactions keep images of the tables that move.
+        // This client's transactions write undo logs for the moving tables.
         let mode = "SET shardwright_transaction_mode = compensating";
         c.query_drop(mode).await.unwrap();
     }
-    let (mut seed, mut own) = (number * 7_919 + 1, 0);
+    let (mut seed, mut inserted) = (number * 7_919 + 1, 0);
     while !shared.stop.load(Ordering::Relaxed) {
         pace().await;
-        let (from, to) = (next(&mut seed) % accounts, next(&mut seed) % accounts);
+        let (from, to) = (next_random(&mut seed) % accounts, next_random(&mut seed) % accounts);
         match transfer(&mut c, from.min(to), from.max(to)).await {
             Ok(()) => drop(shared.transfers.fetch_add(1, Ordering::Relaxed)),
-            Err(Error::Server(e)) if AGAIN.contains(&e.code) => {
-                shared.again.fetch_add(1, Ordering::Relaxed);
+            Err(Error::Server(e)) if RETRYABLE.contains(&e.code) => {
+                shared.retries.fetch_add(1, Ordering::Relaxed);
                 c.query_drop("ROLLBACK").await.unwrap();
             }
-            Err(e) => panic!("a transfer: {e}"),
+            Err(e) => panic!("transfer failed: {e}"),
         }
-        // What is a transaction of its own sees no error at all.
-        own += 1;
-        let id = number * 1_000_000 + own;
+        // Autocommit statements must never fail.
+        inserted += 1;
+        let id = number * 1_000_000 + inserted;
         let sql = format!("INSERT INTO entry VALUES ({id}, {from}, 'é{id}')");
         c.query_drop(sql).await.unwrap();
         shared.entries.fetch_add(1, Ordering::Relaxed);
-        if own % 3 == 0 {
+        if inserted % 3 == 0 {
             let sql = format!("DELETE FROM entry WHERE account = {from} AND id = {id}");
             c.query_drop(sql).await.unwrap();
             shared.entries.fetch_sub(1, Ordering::Relaxed);
@@ -94,7 +94,8 @@ async fn client(port: u16, accounts: u64, number: u64, shared: Arc<Shared>) {
     }
 }
 
-/// Writes by a text that its server has prepared: it names no table, and must wait with the others.
+/// Writes through a statement prepared on the server. EXECUTE names no table, but must be buffered during
+/// cutover like any other statement.
 async fn preparing_client(port: u16, shared: Arc<Shared>) {
     let mut c = connect(port).await;
     let prepare = "PREPARE note FROM 'INSERT INTO bank.note VALUES (?)'";
@@ -105,7 +106,7 @@ async fn preparing_client(port: u16, shared: Arc<Shared>) {
         c.query_drop(format!("SET @id = {id}")).await.unwrap();
         match c.query_drop("EXECUTE note USING @id").await {
             Ok(()) => drop(shared.notes.fetch_add(1, Ordering::Relaxed)),
-            Err(Error::Server(e)) if e.code == PREPARE_AGAIN => {
+            Err(Error::Server(e)) if e.code == NEED_REPREPARE => {
                 c.query_drop(prepare).await.unwrap();
             }
             Err(e) => panic!("EXECUTE: {e}"),
@@ -114,7 +115,7 @@ async fn preparing_client(port: u16, shared: Arc<Shared>) {
 }
 
 impl Load {
-    /// Makes the tables, in one table group, and starts.
+    /// Creates the tables in one table group and starts the clients.
     pub async fn start(cluster: &Cluster, accounts: u64) -> Load {
         let port = cluster.port;
         let mut c = connect(port).await;
@@ -130,7 +131,7 @@ impl Load {
         }
         for first in (0..accounts).step_by(5_000) {
             let rows = (first..(first + 5_000).min(accounts))
-                .map(|id| format!("({id}, {EACH}, {id}.1, '2026-01-02 03:04:05.678')"));
+                .map(|id| format!("({id}, {INITIAL_BALANCE}, {id}.1, '2026-01-02 03:04:05.678')"));
             let rows: Vec<_> = rows.collect();
             let sql = format!("INSERT INTO account VALUES {}", rows.join(","));
             c.query_drop(sql).await.unwrap();
@@ -146,12 +147,12 @@ impl Load {
         }
     }
 
-    /// Nothing was lost, doubled or changed so far.
+    /// Asserts that no account has been lost, duplicated or changed so far.
     pub async fn check(&self) {
         let mut c = connect(self.port).await;
         let sql = "SELECT COUNT(*), COUNT(DISTINCT id), SUM(balance), SUM(rate = id + 0.1) \
                    FROM bank.account";
-        let mut again = 0;
+        let mut retries = 0;
         loop {
             c.query_drop("START TRANSACTION WITH CONSISTENT SNAPSHOT")
                 .await
@@ -162,17 +163,17 @@ impl Load {
                 Ok(row) => {
                     let (rows, ids, sum, _) = row.unwrap();
                     assert_eq!((rows, ids), (self.accounts, self.accounts));
-                    assert_eq!(sum, self.accounts as i64 * EACH);
+                    assert_eq!(sum, self.accounts as i64 * INITIAL_BALANCE);
                     return;
                 }
-                Err(Error::Server(e)) if AGAIN.contains(&e.code) && again < 20 => again += 1,
+                Err(Error::Server(e)) if RETRYABLE.contains(&e.code) && retries < 20 => retries += 1,
                 Err(e) => panic!("{e}"),
             }
         }
     }
 
-    /// Ends the clients, and compares what they were told with what is there.
-    pub async fn end(self) {
+    /// Stops the clients and compares their acknowledged writes with the table contents.
+    pub async fn stop_and_verify(self) {
         let transfers = || self.shared.transfers.load(Ordering::Relaxed);
         crate::wait::eventually("100 transfers are done", async || transfers() > 100).await;
         self.check().await;
@@ -194,7 +195,7 @@ impl Load {
             .unwrap();
         assert_eq!(notes, self.shared.notes.load(Ordering::Relaxed));
         let done = self.shared.transfers.load(Ordering::Relaxed);
-        let again = self.shared.again.load(Ordering::Relaxed);
-        println!("{done} transfers, {again} tried again");
+        let retries = self.shared.retries.load(Ordering::Relaxed);
+        println!("{done} transfers, {retries} retries");
     }
 }

@@ -1,17 +1,17 @@
-//! A process without clients moves the rows, and a proxy goes on when it is gone.
+//! A dedicated resharding worker moves the rows, and a proxy takes over when the worker is killed.
 
 use super::{finish, jobs, run, wait};
 use crate::binaries::SHARDWRIGHT;
 use crate::cluster::connect;
-use crate::peers::{Many, signal};
-use crate::shardctl::{fine, json, refused};
+use crate::peers::{MultiProxy, signal};
+use crate::shardctl::{ctl_ok, json, refused};
 use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use std::process::{Child, Command};
 
-struct Mover(Child);
+struct WorkerProcess(Child);
 
-impl Drop for Mover {
+impl Drop for WorkerProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -19,10 +19,10 @@ impl Drop for Mover {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_mover_moves_rows_for_those_with_clients() {
-    let many = Many::start_over("mover", 2);
+async fn worker_runs_the_job_and_a_proxy_takes_over() {
+    let many = MultiProxy::with_shards("mover", 2);
     let cluster = &many.first;
-    // A mover takes the configuration file of a proxy; this one has ended.
+    // A resharding worker uses a proxy's configuration file. Start a proxy to get one, then stop it.
     let configured = many.add_with("mover", "", true);
     signal("-TERM", configured.pid());
     eventually("the proxy has left", async || {
@@ -30,18 +30,18 @@ async fn a_mover_moves_rows_for_those_with_clients() {
     })
     .await;
     let file = configured.file();
-    let mover = Command::new(SHARDWRIGHT)
-        .args(["mover", "--config", file.to_str().unwrap()])
+    let worker = Command::new(SHARDWRIGHT)
+        .args(["reshard-worker", "--config", file.to_str().unwrap()])
         .spawn();
-    let mover = Mover(mover.unwrap());
-    wait_for_it(&many).await;
+    let worker = WorkerProcess(worker.unwrap());
+    wait_for_worker(&many).await;
     let incarnation = json(cluster, &["proxy", "list"])[1]["incarnation"].to_string();
     refused(
         cluster,
         &["proxy", "drain", &incarnation, "--undo"],
-        "takes no clients",
+        "accepts no clients",
     );
-    assert!(fine(cluster, &["proxy", "list"]).contains("moves rows"));
+    assert!(ctl_ok(cluster, &["proxy", "list"]).contains("resharding worker"));
 
     let mut c = connect(cluster.port).await;
     let statements = [
@@ -59,15 +59,15 @@ async fn a_mover_moves_rows_for_those_with_clients() {
         "--rows-per-second",
         "500",
     ];
-    fine(cluster, &slowly);
-    wait(cluster, "rows on their way", |jobs| {
+    ctl_ok(cluster, &slowly);
+    wait(cluster, "the worker is copying rows", |jobs| {
         jobs[0]["driver"] == "mover" && jobs[0]["phase"] == "copying"
     });
-    drop(mover);
+    drop(worker);
     let job = jobs(cluster)[0]["job"].to_string();
-    fine(cluster, &["reshard", "set", &job, "--rows-per-second", "0"]);
-    wait(cluster, "the switch by the proxy", |jobs| {
-        jobs[0]["driver"] != "mover" && jobs[0]["phase"] == "switched"
+    ctl_ok(cluster, &["reshard", "set", &job, "--rows-per-second", "0"]);
+    wait(cluster, "cutover by the proxy", |jobs| {
+        jobs[0]["driver"] != "mover" && jobs[0]["phase"] == "cut_over"
     });
     let count: Option<u64> = c
         .query_first("SELECT COUNT(*) FROM moving.t")
@@ -78,9 +78,9 @@ async fn a_mover_moves_rows_for_those_with_clients() {
     many.first.stop();
 }
 
-async fn wait_for_it(many: &Many) {
-    eventually("the mover has registered", async || {
-        json(&many.first, &["proxy", "list"])[1]["mover"] == true
+async fn wait_for_worker(many: &MultiProxy) {
+    eventually("the worker has registered", async || {
+        json(&many.first, &["proxy", "list"])[1]["resharding_worker"] == true
     })
     .await;
 }

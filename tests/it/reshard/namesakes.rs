@@ -1,20 +1,20 @@
-//! Tables of two databases whose constraints have the same names move together.
+//! Tables in two databases whose constraints have the same names are resharded together.
 
-use super::{PATIENCE, run};
+use super::{JOB_TIMEOUT, run};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Runs a verb of `shardctl reshard`.
+/// Runs a subcommand of `shardctl reshard`. Returns its exit code and output.
 pub type Ctl<'c> = &'c dyn Fn(&[&str]) -> (i32, String);
 
-/// The number of the only redistribution, once it is as wanted.
-pub fn job_when(ctl: Ctl<'_>, is_there: impl Fn(&Value) -> bool) -> String {
-    let until = Instant::now() + PATIENCE;
+/// Waits until the only resharding job meets `condition`, and returns its id.
+pub fn job_when(ctl: Ctl<'_>, condition: impl Fn(&Value) -> bool) -> String {
+    let until = Instant::now() + JOB_TIMEOUT;
     loop {
         let all: Value = serde_json::from_str(&ctl(&["status", "--output", "json"]).1).unwrap();
-        if is_there(&all[0]) {
+        if condition(&all[0]) {
             return all[0]["job"].to_string();
         }
         assert!(Instant::now() < until, "{all:#}");
@@ -37,8 +37,9 @@ async fn constraints(c: &mut Conn) -> Vec<String> {
     all
 }
 
-/// On a cluster with the shards s1 and s2, and no other sharded table with such a rule.
-pub async fn keep_their_constraints(c: &mut Conn, ctl: Ctl<'_>) {
+/// Checks that constraints survive cutover, rollback and finish. Requires shards s1 and s2, and no other
+/// table with the same sharding rule.
+pub async fn check_constraint_names_survive(c: &mut Conn, ctl: Ctl<'_>) {
     for database in ["e1", "e2"] {
         let statements = [
             &format!("CREATE DATABASE {database}; USE {database}"),
@@ -64,9 +65,9 @@ pub async fn keep_their_constraints(c: &mut Conn, ctl: Ctl<'_>) {
             "0-8000",
             "s2",
         ];
-        let (code, said) = ctl(&start);
-        assert_eq!(code, 0, "{said}");
-        let job = job_when(ctl, |j| j["phase"] == "switched");
+        let (code, output) = ctl(&start);
+        assert_eq!(code, 0, "{output}");
+        let job = job_when(ctl, |j| j["phase"] == "cut_over");
         assert_eq!(constraints(c).await, before);
         assert_eq!(ctl(&[end, &job, "--yes"]).0, 0);
         job_when(ctl, Value::is_null);

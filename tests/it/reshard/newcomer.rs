@@ -1,10 +1,9 @@
-//! A server that has served an application alone becomes a part of a cluster, and its rows are spread while
-//! the application goes on.
+//! A standalone server joins a cluster, and its tables are sharded while the application keeps running.
 
 use super::{finish, run};
 use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
-use crate::shardctl::{fine, json, refused};
+use crate::shardctl::{ctl_ok, json, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::Arc;
@@ -24,8 +23,8 @@ const APPLICATION: [&str; 10] = [
     "CREATE FUNCTION twice(n INT) RETURNS INT DETERMINISTIC RETURN 2 * n",
 ];
 
-/// What the application does all the time; counts its own orders.
-async fn orders(mut c: Conn, stop: Arc<AtomicBool>) -> u32 {
+/// The application's workload: inserts orders until `stop` is set, and returns their count.
+async fn insert_orders(mut c: Conn, stop: Arc<AtomicBool>) -> u32 {
     let mut done = 0;
     run(&mut c, &["USE shop"]).await;
     while !stop.load(Ordering::Relaxed) {
@@ -37,8 +36,9 @@ async fn orders(mut c: Conn, stop: Arc<AtomicBool>) -> u32 {
     done
 }
 
-/// Who writes to the server directly never finds a table without its foreign keys.
-async fn has_had_its_keys_until_it_left(server: &mut Conn) {
+/// Asserts that foreign keys were dropped only from shadow tables, so that a client writing directly to the
+/// server never sees a table without them.
+async fn assert_foreign_keys_never_dropped(server: &mut Conn) {
     let file: mysql_async::Row = server
         .query_first("SHOW MASTER STATUS")
         .await
@@ -51,22 +51,22 @@ async fn has_had_its_keys_until_it_left(server: &mut Conn) {
     let text = |row: mysql_async::Row| row.get::<String, _>("Info").unwrap();
     let mut events = server.query_map(events, text).await.unwrap();
     events.retain(|e| e.contains("DROP FOREIGN KEY"));
-    let is_of_copy = |e: &String| e.contains("ALTER TABLE `shardwright_move`");
+    let is_on_shadow_table = |e: &String| e.contains("ALTER TABLE `shardwright_move`");
     assert!(
-        !events.is_empty() && events.iter().all(is_of_copy),
+        !events.is_empty() && events.iter().all(is_on_shadow_table),
         "{events:?}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_served_alone_is_spread() {
-    let outside = Cluster::start("newcomer", 1, &[]);
-    let mut direct = connect(outside.shard_port).await;
+async fn standalone_server_is_imported_and_sharded() {
+    let standalone = Cluster::start("newcomer", 1, &[]);
+    let mut direct = connect(standalone.shard_port).await;
     run(&mut direct, &APPLICATION).await;
 
     let cluster = Cluster::start("takes-it", 2, &[]);
-    let port = outside.shard_port.to_string();
-    fine(
+    let port = standalone.shard_port.to_string();
+    ctl_ok(
         &cluster,
         &[
             "shard",
@@ -89,19 +89,19 @@ async fn a_server_that_served_alone_is_spread() {
         ],
     )
     .await;
-    fine(&cluster, &[&import[..], &["--dry-run"]].concat());
+    ctl_ok(&cluster, &[&import[..], &["--dry-run"]].concat());
     assert_eq!(json(&cluster, &["table", "list"]), serde_json::json!([]));
-    let notes = fine(&cluster, &import);
+    let notes = ctl_ok(&cluster, &import);
     assert!(notes.contains("shop.named is a view"), "{notes}");
     refused(
         &cluster,
         &import,
-        "no table in shop that the catalog does not know",
+        "no table in shop that is not already in the catalog",
     );
 
-    // The application goes through the proxy from now on.
+    // From here on, the application connects through the proxy.
     let stop = Arc::new(AtomicBool::new(false));
-    let load = tokio::spawn(orders(connect(cluster.port).await, stop.clone()));
+    let load = tokio::spawn(insert_orders(connect(cluster.port).await, stop.clone()));
     let spread = |more: &[&'static str]| {
         let start = ["reshard", "start", "--auto", "--wait"];
         [&start[..], more].concat()
@@ -109,14 +109,14 @@ async fn a_server_that_served_alone_is_spread() {
     let of_customers = ["--rule", "shop.customer", "HASH (id) ON (s1, s2)"];
     refused(&cluster, &spread(&of_customers), "does not move with it");
     let both = ["--rule", "shop.a_order", "HASH (customer) ON (s1, s2)"];
-    // As the import has advised.
+    // The view must be recreated, as the import advised.
     let of_both = spread(&[of_customers, both].concat());
     refused(&cluster, &of_both, "create it again through the proxy");
     let view = "CREATE OR REPLACE VIEW named AS SELECT name FROM customer";
     run(&mut c, &[view]).await;
-    fine(&cluster, &of_both);
-    has_had_its_keys_until_it_left(&mut direct).await;
-    fine(&cluster, &spread(&["--rule", "shop.country", "REFERENCE"]));
+    ctl_ok(&cluster, &of_both);
+    assert_foreign_keys_never_dropped(&mut direct).await;
+    ctl_ok(&cluster, &spread(&["--rule", "shop.country", "REFERENCE"]));
     finish(&cluster);
     stop.store(true, Ordering::Relaxed);
     let done = load.await.unwrap();
@@ -135,13 +135,13 @@ async fn a_server_that_served_alone_is_spread() {
     let id: Option<u32> = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
     assert!(id > Some(2_000));
 
-    // Made again it leaves the old server, as its tables did.
+    // Recreating the view moves it off the old server, like its tables.
     run(&mut c, &[view, "DROP FUNCTION twice"]).await;
     let named: Option<u32> = c.query_first("SELECT COUNT(*) FROM named").await.unwrap();
     assert_eq!(named, Some(2_001));
-    fine(&cluster, &["shard", "remove", "old", "--drain", "--yes"]);
+    ctl_ok(&cluster, &["shard", "remove", "old", "--drain", "--yes"]);
     let left = json(&cluster, &["shard", "list"]);
     assert_eq!(left.as_array().unwrap().len(), 2);
     cluster.stop();
-    outside.stop();
+    standalone.stop();
 }

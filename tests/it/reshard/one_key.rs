@@ -1,4 +1,5 @@
-//! The rows of one sharding key go to a shard of their own, with those of its table group.
+//! `reshard start --key` moves the rows of one sharding key value, in all tables of the table group, to a
+//! dedicated shard.
 
 use super::{counts, finish, run, start};
 use crate::cluster::{Cluster, connect};
@@ -14,7 +15,7 @@ async fn shard_of(c: &mut Conn, table: &str, id: u32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_customer_gets_a_shard_alone() {
+async fn one_customer_moves_to_a_dedicated_shard() {
     let cluster = Cluster::start("reshard-key", 3, &[]);
     let mut c = connect(cluster.port).await;
     let ids: Vec<String> = (1..=200).map(|n| format!("({n}, {n})")).collect();
@@ -43,15 +44,15 @@ async fn one_customer_gets_a_shard_alone() {
     refused(&cluster, &key("shop.orders", "7, 8", "s3"), "7, 8");
     refused(&cluster, &key("shop.orders", "7", "s9"), "s9");
     refused(&cluster, &key("shop.nothing", "7", "s3"), "no table");
-    let was = shard_of(&mut c, "orders", 7).await;
-    refused(&cluster, &key("shop.orders", "7", &was), "nothing to move");
+    let original_shard = shard_of(&mut c, "orders", 7).await;
+    refused(&cluster, &key("shop.orders", "7", &original_shard), "nothing to move");
 
     start(&cluster, &["--key", "shop.orders", "42", "s3"]);
     for table in ["shop.orders", "shop.item"] {
         assert_eq!(counts(&cluster, 3, table).await[2], 1, "{table}");
         assert_eq!(shard_of(&mut c, table, 42).await, "s3");
     }
-    assert_eq!(shard_of(&mut c, "orders", 7).await, was);
+    assert_eq!(shard_of(&mut c, "orders", 7).await, original_shard);
     finish(&cluster);
 
     start(&cluster, &["--key", "shop.tenant", "42", "s3"]);

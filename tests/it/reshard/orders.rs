@@ -1,9 +1,10 @@
-//! What a DBA orders while rows move holds, and a command that waits reports what became of them.
+//! Admin commands take effect on a running resharding job, and a command that waits reports the job's
+//! outcome.
 
 use super::hours::hours_in;
 use super::{counts, finish, jobs, run, start, wait};
 use crate::cluster::{Cluster, connect, error_of};
-use crate::shardctl::{at, fine, json, refused};
+use crate::shardctl::{ctl_at, ctl_ok, json, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::thread::JoinHandle;
@@ -24,52 +25,52 @@ async fn with_table(name: &str) -> (Cluster, Conn) {
     (cluster, c)
 }
 
-/// Runs a command that starts a redistribution and waits for it; the number of that, too.
-fn waiting(cluster: &Cluster, args: Vec<&'static str>) -> (JoinHandle<(i32, String)>, String) {
+/// Spawns a command that starts a resharding job and waits for it. Returns its thread and the job id.
+fn spawn_waiting(cluster: &Cluster, args: Vec<&'static str>) -> (JoinHandle<(i32, String)>, String) {
     let admin = cluster.admin;
-    let command = std::thread::spawn(move || at(admin, &args));
-    wait(cluster, "its start", |jobs| !jobs.is_empty());
+    let command = std::thread::spawn(move || ctl_at(admin, &args));
+    wait(cluster, "the job has started", |jobs| !jobs.is_empty());
     (command, jobs(cluster)[0]["job"].to_string())
 }
 
-fn attempts_held(cluster: &Cluster) -> usize {
-    let audit = fine(cluster, &["audit", "--limit", "1000"]);
-    audit.matches("has given up an attempt to switch").count()
+fn audited_aborts(cluster: &Cluster) -> usize {
+    let audit = ctl_ok(cluster, &["audit", "--limit", "1000"]);
+    audit.matches("aborted a cutover attempt").count()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_switch_waits_for_the_end_of_a_pause_and_of_a_transaction() {
+async fn cutover_waits_for_resume_and_for_open_transactions() {
     let (cluster, mut c) = with_table("reshard-paused").await;
     let ready = ["reshard", "start", "--wait", "--pause-ms-max", "20000"];
-    fine(&cluster, &[&ready[..], &TO_S2].concat());
+    ctl_ok(&cluster, &[&ready[..], &TO_S2].concat());
     let job = jobs(&cluster)[0]["job"].to_string();
-    // All is copied and compared, and in the end only the pause keeps it from switching.
-    fine(
+    // All rows are copied and verified. After these commands, only the pause prevents the cutover.
+    ctl_ok(
         &cluster,
         &["reshard", "set", &job, "--between", &hours_in(3)],
     );
-    fine(&cluster, &["reshard", "cutover", &job]);
-    fine(&cluster, &["reshard", "pause", &job]);
-    fine(&cluster, &["reshard", "set", &job, "--between", "always"]);
-    // Time to do what it must not.
+    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    ctl_ok(&cluster, &["reshard", "pause", &job]);
+    ctl_ok(&cluster, &["reshard", "set", &job, "--between", "always"]);
+    // Leave time for a cutover that must not happen.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    wait(&cluster, "the pause", |jobs| {
+    wait(&cluster, "the job is paused", |jobs| {
         assert_eq!(jobs[0]["phase"], "copying");
         jobs[0]["stage"] == "paused"
     });
     refused(&cluster, &["reshard", "cutover", &job], "resume");
 
     run(&mut c, &["BEGIN", "SELECT * FROM t"]).await;
-    fine(&cluster, &["reshard", "resume", &job]);
-    wait(&cluster, "two attempts", |jobs| {
-        jobs[0]["attempts_given_up"].as_u64() > Some(1)
+    ctl_ok(&cluster, &["reshard", "resume", &job]);
+    wait(&cluster, "two aborted cutover attempts", |jobs| {
+        jobs[0]["aborted_cutovers"].as_u64() > Some(1)
     });
-    assert_eq!(attempts_held(&cluster), 1, "one transaction, one wait");
+    assert_eq!(audited_aborts(&cluster), 1, "one transaction must cause statements to be buffered only once");
     run(&mut c, &["COMMIT"]).await;
-    wait(&cluster, "the switch", |jobs| {
-        jobs[0]["phase"] == "switched"
+    wait(&cluster, "cutover", |jobs| {
+        jobs[0]["phase"] == "cut_over"
     });
-    fine(&cluster, &["reshard", "pause", &job]);
+    ctl_ok(&cluster, &["reshard", "pause", &job]);
     refused(&cluster, &["reshard", "rollback", &job], "resume");
     finish(&cluster);
     assert_eq!(counts(&cluster, 2, "m.t").await, [0, 400]);
@@ -77,15 +78,15 @@ async fn a_switch_waits_for_the_end_of_a_pause_and_of_a_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_waits_for_a_cancelled_redistribution_fails() {
+async fn command_waiting_for_a_cancelled_job_fails() {
     let (cluster, mut c) = with_table("reshard-cancelled").await;
     run(&mut c, &["BEGIN", "SELECT * FROM t"]).await;
     for args in [
         [&["reshard", "start", "--auto", "--wait"][..], &TO_S2].concat(),
         vec!["shard", "remove", "s1", "--drain", "--yes"],
     ] {
-        let (command, job) = waiting(&cluster, args);
-        fine(&cluster, &["reshard", "cancel", &job]);
+        let (command, job) = spawn_waiting(&cluster, args);
+        ctl_ok(&cluster, &["reshard", "cancel", &job]);
         let (code, text) = command.join().unwrap();
         assert!(
             code == 1 && text.contains("was cancelled"),
@@ -100,7 +101,7 @@ async fn who_waits_for_a_cancelled_redistribution_fails() {
     refused(
         &cluster,
         &["reshard", "status", "999", "--watch"],
-        "no redistribution 999",
+        "resharding job 999 does not exist",
     );
     run(&mut c, &["COMMIT"]).await;
     assert_eq!(counts(&cluster, 2, "m.t").await[0], 400);
@@ -108,16 +109,16 @@ async fn who_waits_for_a_cancelled_redistribution_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slots_move_as_they_are_named_and_not_by_an_old_plan() {
+async fn slot_ranges_move_as_specified_and_a_stale_epoch_is_refused() {
     let (cluster, mut c) = with_table("reshard-slots").await;
     let epoch = || {
         let plan = json(&cluster, &["reshard", "plan", "--drain", "s1"]);
-        let answer = plan["answer"].to_string();
-        answer.replace(|c: char| !c.is_ascii_digit(), "")
+        let result = plan["result"].to_string();
+        result.replace(|c: char| !c.is_ascii_digit(), "")
     };
     let old = epoch();
     run(&mut c, &["ALTER TABLE t ADD COLUMN v INT"]).await;
-    let late = [
+    let stale = [
         "reshard",
         "start",
         "--drain",
@@ -125,7 +126,7 @@ async fn slots_move_as_they_are_named_and_not_by_an_old_plan() {
         "--expected-epoch",
         &old,
     ];
-    refused(&cluster, &late, "epoch");
+    refused(&cluster, &stale, "epoch");
     assert!(jobs(&cluster).is_empty());
 
     for (slots, why) in [("9-3", "no slots"), ("0-16384", "to 16383"), ("a", "0-99")] {
@@ -156,7 +157,7 @@ async fn slots_move_as_they_are_named_and_not_by_an_old_plan() {
         "{more:?}"
     );
     finish(&cluster);
-    // The epoch is that before its first step, which changes it.
+    // The expected epoch is checked before the first step of the removal, which changes the epoch.
     let remove = [
         "shard",
         "remove",
@@ -165,18 +166,18 @@ async fn slots_move_as_they_are_named_and_not_by_an_old_plan() {
         "--yes",
         "--expected-epoch",
     ];
-    fine(&cluster, &[&remove[..], &[&epoch()]].concat());
+    ctl_ok(&cluster, &[&remove[..], &[&epoch()]].concat());
     cluster.stop();
 }
 
 #[tokio::test]
-async fn force_ends_the_way_back_and_no_redistribution_that_has_not_switched() {
+async fn alter_force_closes_the_rollback_window_but_is_refused_before_cutover() {
     let (cluster, mut c) = with_table("reshard-force").await;
     let alter = "ALTER TABLE t ADD w INT, FORCE";
-    fine(&cluster, &[&["reshard", "start"], &TO_S2[..]].concat());
+    ctl_ok(&cluster, &[&["reshard", "start"], &TO_S2[..]].concat());
     assert_eq!(error_of(&mut c, alter).await.0, 1205);
     let job = jobs(&cluster)[0]["job"].to_string();
-    fine(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    ctl_ok(&cluster, &["reshard", "cutover", &job, "--wait"]);
     let plain = error_of(&mut c, "ALTER TABLE t ADD w INT").await;
     assert_eq!(plain.0, 1205);
     run(&mut c, &[alter]).await;

@@ -1,15 +1,17 @@
-//! What servers and their management account lack is named before rows move, and when it goes missing.
+//! Missing server settings and privileges of the management account are reported before a job starts, and
+//! when they are lost during one.
 
 use super::{counts, finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect, connect_as};
 use crate::configured::servers_of;
-use crate::shardctl::{at, fine};
+use crate::shardctl::{ctl_at, ctl_ok};
 use mysql_async::Conn;
 
-/// The management account of a quickstart, however the proxy reaches the server.
+/// The management account of a quickstart cluster, for both socket and TCP connections.
 const ROOTS: &str = "root@localhost, root@'127.0.0.1'";
 
-/// A table on the first of two shards, and a connection to the second with an account that stays.
+/// Starts two shards with a table on s1. Returns the cluster and a connection to s2 under a separate account
+/// that the tests do not modify.
 async fn with_table(name: &str) -> (Cluster, Conn) {
     let cluster = Cluster::start(name, 2, &[]);
     let statements = [
@@ -49,18 +51,18 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
         "--rows-per-second",
         "1",
     ];
-    let (code, text) = at(cluster.admin, &start);
-    for lack in [
+    let (code, text) = ctl_at(cluster.admin, &start);
+    for problem in [
         "root on s2 lacks privileges: GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.*",
         "GRANT ALTER ON `m`.*",
         "GRANT ALTER ON `shardwright_move`.*",
         "binlog_row_image is MINIMAL on s2",
-        "s2 keeps its binary log for 10 minutes",
+        "s2 retains its binary log for 10 minutes",
     ] {
-        assert!(code == 1 && text.contains(lack), "{lack}: {text}");
+        assert!(code == 1 && text.contains(problem), "{problem}: {text}");
     }
     assert!(jobs(&cluster).is_empty());
-    // What it asks for is enough.
+    // The privileges that the error asks for are sufficient.
     for what in [
         "REPLICATION SLAVE, REPLICATION CLIENT ON *.*",
         "ALTER ON m.*",
@@ -76,26 +78,26 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_redistribution_whose_account_is_deleted_says_so_and_waits_for_it() {
+async fn job_reports_a_dropped_account_and_resumes_when_it_is_recreated() {
     let (cluster, mut s2) = with_table("reshard-no-account").await;
-    fine(&cluster, &["reshard", "start", "--drain", "s1", "--wait"]);
+    ctl_ok(&cluster, &["reshard", "start", "--drain", "s1", "--wait"]);
     let job = jobs(&cluster)[0]["job"].to_string();
     run(&mut s2, &[&format!("DROP USER {ROOTS}"), "KILL USER root"]).await;
-    fine(&cluster, &["reshard", "cutover", &job]);
-    wait(&cluster, "the reason", |jobs| {
+    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    wait(&cluster, "the job reports the error", |jobs| {
         assert_eq!(jobs[0]["phase"], "copying");
-        let trouble = jobs[0]["trouble"].as_str().unwrap();
-        trouble.contains("s2") && trouble.contains("Access denied for user 'root'")
+        let error = jobs[0]["last_error"].as_str().unwrap();
+        error.contains("s2") && error.contains("Access denied for user 'root'")
     });
     let mut c = connect(cluster.port).await;
     run(&mut c, &["INSERT INTO m.t VALUES (0)"]).await;
-    let again = [
+    let recreate = [
         format!("CREATE USER {ROOTS}"),
         format!("GRANT ALL ON *.* TO {ROOTS} WITH GRANT OPTION"),
     ];
-    run(&mut s2, &[&again[0], &again[1]]).await;
-    wait(&cluster, "the switch", |jobs| {
-        jobs[0]["phase"] == "switched"
+    run(&mut s2, &[&recreate[0], &recreate[1]]).await;
+    wait(&cluster, "cutover", |jobs| {
+        jobs[0]["phase"] == "cut_over"
     });
     finish(&cluster);
     assert_eq!(counts(&cluster, 2, "m.t").await, [0, 6_001]);

@@ -15,7 +15,7 @@ async fn after_cutover(name: &str) -> Cluster {
     ];
     run(&mut connect(cluster.port).await, &setup).await;
     start(&cluster, &["--rule", "d.t", "HASH (id) ON (s2)"]);
-    let is_open = async || jobs(&cluster)[0]["stage"] == "done; the way back is open";
+    let is_open = async || jobs(&cluster)[0]["stage"] == "done; the rollback window is open";
     eventually("the rollback window is open", is_open).await;
     cluster
 }
@@ -39,6 +39,6 @@ async fn row_counts_survive_cutover_and_a_restart() {
 async fn the_binlog_reader_is_not_a_replica() {
     let cluster = after_cutover("status-replicas").await;
     let report = json(&cluster, &["inspect"]).to_string();
-    assert_eq!(report.matches("no replica follows").count(), 2, "{report}");
+    assert_eq!(report.matches("has no replica").count(), 2, "{report}");
     cluster.stop();
 }

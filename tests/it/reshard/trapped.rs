@@ -1,130 +1,133 @@
-//! Faults at exact statements of the switch: every change arrives once, and the way back has it too.
+//! Faults injected at specific statements of the cutover: every change arrives exactly once, and survives a
+//! rollback.
 
 use super::ledger::Ledger;
-use super::{PATIENCE, counts, finish, jobs, wait};
-use crate::atomic::bed::Bed;
-use crate::atomic::line::{Act, Trap, Traps};
+use super::{JOB_TIMEOUT, counts, finish, jobs, wait};
+use crate::atomic::bed::Testbed;
+use crate::atomic::line::{FaultAction, FaultRule, FaultInjector};
 use crate::cluster::{Cluster, connect, try_connect};
-use crate::shardctl::{at, fine, json};
+use crate::shardctl::{ctl_at, ctl_ok, json};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Each goes to both shards at once; a trap lets none or one of the two pass.
+/// Each of these statements is sent to both shards at once; a fault rule fires on the first or the second.
 const LOCK: &str = "LOCK TABLES `ledger`";
 const RENAME_AWAY: &str = "RENAME TABLE `ledger`";
 const RENAME_IN: &str = "RENAME TABLE `shardwright_move`";
 const FIRST: u32 = 0;
 const SECOND: u32 = 1;
 
-fn trap(text: &'static str, after: u32, act: Act) -> Trap {
-    Trap { text, after, act }
+fn fault(text: &'static str, after: u32, action: FaultAction) -> FaultRule {
+    FaultRule { text, after, action }
 }
 
-struct Trapped {
+struct FaultyCluster {
     cluster: Cluster,
-    traps: Traps,
+    faults: FaultInjector,
     ledger: Ledger,
-    /// The shards as the catalog has them behind the lines.
-    lines: Value,
+    /// The output of `shard list` while the catalog points to the fault-injecting relays.
+    relayed_shards: Value,
 }
 
-impl Trapped {
+impl FaultyCluster {
     async fn start(name: &str) -> Self {
-        let bed = Bed::new(name, "xa").await;
+        let bed = Testbed::new(name, "xa").await;
         bed.set_up(&Ledger::SCHEMA.map(String::from)).await;
-        let Bed { cluster, traps, .. } = bed;
-        fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
+        let Testbed { cluster, faults, .. } = bed;
+        ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
         let ledger = Ledger::start(cluster.port);
         Self {
-            lines: json(&cluster, &["shard", "list"]),
+            relayed_shards: json(&cluster, &["shard", "list"]),
             cluster,
-            traps,
+            faults,
             ledger,
         }
     }
 
-    /// Gives an order, and waits until it has met the traps.
-    async fn order(mut self, args: &[&str], traps: &[Trap]) -> Self {
-        println!("{args:?}: {traps:?}");
-        self.behind_lines().await;
-        self.traps.arm(traps.to_vec());
-        // The trap may kill the proxy before it has answered.
-        let (code, text) = at(self.cluster.admin, args);
+    /// Runs an admin command and waits until the given faults have fired.
+    async fn command(mut self, args: &[&str], faults: &[FaultRule]) -> Self {
+        println!("{args:?}: {faults:?}");
+        self.route_through_relays().await;
+        self.faults.arm(faults.to_vec());
+        // The fault may kill the proxy before it responds.
+        let (code, text) = ctl_at(self.cluster.admin, args);
         assert!(code == 0 || code == 3, "{text}");
         assert!(
-            self.traps.sprung(PATIENCE).await,
-            "{traps:?} did not spring"
+            self.faults.fired(JOB_TIMEOUT).await,
+            "{faults:?} did not fire"
         );
-        if traps.iter().any(|t| matches!(t.act, Act::KillAfter(_))) {
+        if faults.iter().any(|t| matches!(t.action, FaultAction::KillAfter(_))) {
             self.wait_until_killed().await;
             self.cluster = self.cluster.kill_and_start(2);
-            self.ledger.go_to(self.cluster.port);
+            self.ledger.set_port(self.cluster.port);
         }
         self
     }
 
-    /// A quickstart that starts again gives the shards their own addresses.
-    async fn behind_lines(&self) {
-        if json(&self.cluster, &["shard", "list"])[0]["port"] != self.lines[0]["port"] {
-            for shard in self.lines.as_array().unwrap() {
+    /// Points the catalog to the relays again: a restarted quickstart resets the shards to their direct
+    /// addresses.
+    async fn route_through_relays(&self) {
+        if json(&self.cluster, &["shard", "list"])[0]["port"] != self.relayed_shards[0]["port"] {
+            for shard in self.relayed_shards.as_array().unwrap() {
                 let (name, port) = (shard["name"].as_str().unwrap(), shard["port"].to_string());
                 let add = ["shard", "add", name, "127.0.0.1", "--port", &port, "--yes"];
-                fine(&self.cluster, &add);
+                ctl_ok(&self.cluster, &add);
             }
         }
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + JOB_TIMEOUT;
         let probe = async || {
             let mut c = try_connect(self.cluster.port, "root", "").await?;
             let sql = "SELECT id FROM ledger.row WHERE v = 'on both lines'";
             c.query_drop(sql).await
         };
         loop {
-            let passes = Act::Cut(Duration::ZERO);
-            self.traps.arm([trap("on both lines", SECOND, passes)]);
+            let passes = FaultAction::Cut(Duration::ZERO);
+            self.faults.arm([fault("on both lines", SECOND, passes)]);
             let read = probe().await;
-            if self.traps.sprung(Duration::from_millis(50)).await && read.is_ok() {
+            if self.faults.fired(Duration::from_millis(50)).await && read.is_ok() {
                 return;
             }
             assert!(Instant::now() < until, "{read:?}");
         }
     }
 
-    /// A trap has sprung when its request passes, and kills when the answer comes.
+    /// Waits for the proxy to exit. A fault counts as fired when its request passes, but kills only when the
+    /// response arrives.
     async fn wait_until_killed(&self) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + JOB_TIMEOUT;
         while std::net::TcpStream::connect(("127.0.0.1", self.cluster.port)).is_ok() {
-            assert!(Instant::now() < until, "the proxy lives");
+            assert!(Instant::now() < until, "the proxy is still running");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Rows go from each shard to the other, and back, each time through these traps.
-    async fn there_and_back(mut self, traps: impl Fn(i32) -> [Vec<Trap>; 2]) -> Self {
+    /// Moves rows from each shard to the other and rolls back, injecting the given faults in each direction.
+    async fn cut_over_and_roll_back(mut self, faults: impl Fn(i32) -> [Vec<FaultRule>; 2]) -> Self {
         let rule = "LIST (k) (PARTITION a VALUES IN (0, 1) ON s1, PARTITION b DEFAULT ON s2)";
         let start = ["reshard", "start", "--auto", "--rule", "ledger.row", rule];
-        let [there, _] = traps(self.cluster.pid());
-        self = self.order(&start, &there).await;
-        wait(&self.cluster, "the switch", |jobs| {
-            jobs[0]["phase"] == "switched"
+        let [cutover, _] = faults(self.cluster.pid());
+        self = self.command(&start, &cutover).await;
+        wait(&self.cluster, "cutover", |jobs| {
+            jobs[0]["phase"] == "cut_over"
         });
         let job = jobs(&self.cluster)[0]["job"].to_string();
-        let [_, back] = traps(self.cluster.pid());
-        self = self.order(&["reshard", "rollback", &job], &back).await;
-        wait(&self.cluster, "the way back", |jobs| jobs.is_empty());
+        let [_, rollback] = faults(self.cluster.pid());
+        self = self.command(&["reshard", "rollback", &job], &rollback).await;
+        wait(&self.cluster, "rollback", |jobs| jobs.is_empty());
         let last = &json(&self.cluster, &["reshard", "history"])[0];
-        assert_eq!(last["ended"][1], "taken_back", "{last}");
+        assert_eq!(last["ended"][1], "rolled_back", "{last}");
         self
     }
 
     async fn end(self) {
         finish(&self.cluster);
-        let rows = self.ledger.end(&mut connect(self.cluster.port).await).await;
+        let rows = self.ledger.stop_and_verify(&mut connect(self.cluster.port).await).await;
         let on_shards = counts(&self.cluster, 2, "ledger.row").await;
         assert_eq!(on_shards.iter().sum::<u64>(), rows as u64);
-        let audit = fine(&self.cluster, &["audit", "--limit", "1000"]);
+        let audit = ctl_ok(&self.cluster, &["audit", "--limit", "1000"]);
         assert!(
-            audit.contains("has given up an attempt to switch"),
+            audit.contains("aborted a cutover attempt"),
             "{audit}"
         );
         self.cluster.stop();
@@ -132,44 +135,45 @@ impl Trapped {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_is_lost_or_late_at_each_step_of_the_switch() {
-    let mut t = Trapped::start("reshard-cut").await;
-    // Longer than statements may wait: the request arrives when the attempt is given up.
-    let late = Act::Cut(Duration::from_millis(1_500));
-    let lost = Act::LoseAnswer;
-    for [there, back] in [
-        [trap(LOCK, SECOND, lost), trap(RENAME_AWAY, FIRST, lost)],
+async fn connection_is_lost_or_delayed_at_each_cutover_step() {
+    let mut t = FaultyCluster::start("reshard-cut").await;
+    // Longer than statements may be buffered: the request arrives after the attempt has been aborted.
+    let late = FaultAction::Cut(Duration::from_millis(1_500));
+    let lost = FaultAction::LoseResponse;
+    for [cutover, rollback] in [
+        [fault(LOCK, SECOND, lost), fault(RENAME_AWAY, FIRST, lost)],
         [
-            trap(RENAME_AWAY, SECOND, late),
-            trap(RENAME_IN, FIRST, Act::LoseRequest),
+            fault(RENAME_AWAY, SECOND, late),
+            fault(RENAME_IN, FIRST, FaultAction::LoseRequest),
         ],
-        [trap(RENAME_IN, SECOND, lost), trap(RENAME_IN, SECOND, late)],
+        [fault(RENAME_IN, SECOND, lost), fault(RENAME_IN, SECOND, late)],
     ] {
         t = t
-            .there_and_back(|_| [vec![there.clone()], vec![back.clone()]])
+            .cut_over_and_roll_back(|_| [vec![cutover.clone()], vec![rollback.clone()]])
             .await;
     }
     t.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_driver_dies_at_each_step_of_the_switch() {
-    let mut t = Trapped::start("reshard-killed").await;
-    let dies = |text, after, pid| trap(text, after, Act::KillAfter(pid));
-    for [there, back] in [
+async fn proxy_is_killed_at_each_cutover_step() {
+    let mut t = FaultyCluster::start("reshard-killed").await;
+    let kill = |text, after, pid| fault(text, after, FaultAction::KillAfter(pid));
+    for [cutover, rollback] in [
         [(LOCK, FIRST), (RENAME_AWAY, SECOND)],
         [(RENAME_AWAY, FIRST), (RENAME_IN, FIRST)],
     ] {
-        let traps = |pid| [there, back].map(|(text, after)| vec![dies(text, after, pid)]);
-        t = t.there_and_back(traps).await;
+        let faults = |pid| [cutover, rollback].map(|(text, after)| vec![kill(text, after, pid)]);
+        t = t.cut_over_and_roll_back(faults).await;
     }
-    // Both shards have the new copies in place; then also while the old ones are put back.
-    let undoing = |pid| {
+    // Kill the proxy after both shards have renamed the shadow tables into place, and then also while an
+    // attempt is being reverted.
+    let while_reverting = |pid| {
         vec![
-            trap(RENAME_IN, SECOND, Act::LoseAnswer),
-            dies(RENAME_AWAY, FIRST, pid),
+            fault(RENAME_IN, SECOND, FaultAction::LoseResponse),
+            kill(RENAME_AWAY, FIRST, pid),
         ]
     };
-    let traps = |pid| [vec![dies(RENAME_IN, SECOND, pid)], undoing(pid)];
-    t.there_and_back(traps).await.end().await;
+    let faults = |pid| [vec![kill(RENAME_IN, SECOND, pid)], while_reverting(pid)];
+    t.cut_over_and_roll_back(faults).await.end().await;
 }

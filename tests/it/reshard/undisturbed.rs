@@ -1,4 +1,4 @@
-//! The first copy waits for a row that a transaction has, and keeps nobody from other rows meanwhile.
+//! The backfill waits for a row locked by a transaction without blocking writes to other rows.
 
 use super::namesakes::{Ctl, job_when};
 use super::run;
@@ -7,7 +7,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
-async fn is_not_kept_waiting(c: &mut Conn, sql: &str) {
+async fn assert_not_blocked(c: &mut Conn, sql: &str) {
     // Far less than the five seconds for which the backfill waits for a lock.
     run(c, &["SET innodb_lock_wait_timeout = 2"]).await;
     for _ in 0..10 {
@@ -17,8 +17,8 @@ async fn is_not_kept_waiting(c: &mut Conn, sql: &str) {
     run(c, &["SET innodb_lock_wait_timeout = DEFAULT"]).await;
 }
 
-/// On a cluster with the shards s1 and s2.
-pub async fn writers_go_on([a, b]: [&mut Conn; 2], ctl: Ctl<'_>) {
+/// Checks that writers are not blocked while the backfill waits for a row lock. Requires shards s1 and s2.
+pub async fn check_writers_are_not_blocked([a, b]: [&mut Conn; 2], ctl: Ctl<'_>) {
     let rows = Vec::from_iter((1..=300).map(|k| format!("({k}, 0, 0)"))).join(", ");
     let statements = [
         "CREATE DATABASE l",
@@ -30,11 +30,11 @@ pub async fn writers_go_on([a, b]: [&mut Conn; 2], ctl: Ctl<'_>) {
     run(a, &statements).await;
     assert_eq!(ctl(&["start", "--rule", "l.t", "HASH (k)"]).0, 0);
     job_when(ctl, |j| {
-        j["stage"] == "copying" || j["stage"] == "ready to switch"
+        j["stage"] == "copying" || j["stage"] == "ready for cutover"
     });
-    is_not_kept_waiting(b, "UPDATE l.t SET v = v + 1 WHERE k = 5").await;
+    assert_not_blocked(b, "UPDATE l.t SET v = v + 1 WHERE k = 5").await;
     run(a, &["UPDATE l.t SET v = 1 WHERE k = 1", "COMMIT"]).await;
-    let job = job_when(ctl, |j| j["stage"] == "ready to switch");
+    let job = job_when(ctl, |j| j["stage"] == "ready for cutover");
     assert_eq!(ctl(&["cutover", &job, "--wait"]).0, 0);
     let sql = "SELECT k, v FROM l.t WHERE v > 0 ORDER BY k";
     let rows: Vec<(u32, u32)> = b.query(sql).await.unwrap();
@@ -44,11 +44,11 @@ pub async fn writers_go_on([a, b]: [&mut Conn; 2], ctl: Ctl<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_disturb_neither_writers_nor_each_other() {
+async fn backfill_does_not_block_writers_and_constraint_names_do_not_collide() {
     let cluster = Cluster::start("reshard-undisturbed", 2, &[]);
-    let ctl = |args: &[&str]| crate::shardctl::at(cluster.admin, &[&["reshard"], args].concat());
+    let ctl = |args: &[&str]| crate::shardctl::ctl_at(cluster.admin, &[&["reshard"], args].concat());
     let (mut a, mut b) = (connect(cluster.port).await, connect(cluster.port).await);
-    writers_go_on([&mut a, &mut b], &ctl).await;
-    super::namesakes::keep_their_constraints(&mut a, &ctl).await;
+    check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
+    super::namesakes::check_constraint_names_survive(&mut a, &ctl).await;
     cluster.stop();
 }

@@ -1,8 +1,9 @@
-//! What SHOW CREATE TABLE does not show is kept wherever a table is made again from its text.
+//! Characters that SHOW CREATE TABLE cannot display are preserved wherever a table is recreated from its
+//! definition.
 
 use super::run;
 use crate::cluster::{Cluster, connect, error_of};
-use crate::shardctl::{fine, refused};
+use crate::shardctl::{ctl_ok, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -10,21 +11,22 @@ const COLUMNS: &str = "(id INT PRIMARY KEY, e ENUM('a😀', 'b?', '😁') DEFAUL
     s SET('😀', 'x', '😁') DEFAULT '😀,😁', v VARCHAR(9) DEFAULT 'x😀', b BINARY(3) DEFAULT x'ff00fe', \
     t TEXT DEFAULT ('t😀'), g VARCHAR(20) AS (CONCAT(v, '😀')), CHECK (v <> '😀'))";
 
-/// New rows get the defaults, and the first value of the ENUM by its number.
-async fn is_as_made(c: &mut Conn, table: &str, computed: &str) {
+/// Asserts that new rows get the original defaults, and the first ENUM value by its index.
+async fn assert_definition_intact(c: &mut Conn, table: &str, computed: &str) {
     let insert = format!("INSERT INTO {table} (id, e) VALUES (50, DEFAULT), (51, 1), (52, 'b?')");
     run(c, &[&insert]).await;
     let sql = format!(
         "SELECT CONCAT_WS(' ', e, s, v, HEX(b), t, {computed}) FROM {table} WHERE id >= 50 ORDER BY id"
     );
     let rows: Vec<String> = c.query(sql).await.unwrap();
-    let wanted = ["😁", "a😀", "b?"].map(|e| format!("{e} 😀,😁 x😀 FF00FE t😀 x😀😀"));
-    assert_eq!(rows, wanted, "{table}");
+    let expected = ["😁", "a😀", "b?"].map(|e| format!("{e} 😀,😁 x😀 FF00FE t😀 x😀😀"));
+    assert_eq!(rows, expected, "{table}");
     run(c, &[&format!("DELETE FROM {table} WHERE id >= 50")]).await;
 }
 
-/// On a cluster with the shards s1 and s2; `start` takes the arguments of `shardctl reshard start`.
-pub async fn tables_are_made_again(c: &mut Conn, start: impl Fn(&[&str])) {
+/// Checks every operation that recreates a table from its definition. Requires shards s1 and s2; `start`
+/// takes the arguments of `shardctl reshard start`.
+pub async fn check_recreated_tables(c: &mut Conn, start: impl Fn(&[&str])) {
     let statements = [
         "SET NAMES utf8mb4",
         "CREATE DATABASE w COLLATE utf8mb4_bin",
@@ -54,10 +56,10 @@ pub async fn tables_are_made_again(c: &mut Conn, start: impl Fn(&[&str])) {
         assert_eq!(rows, ["3 a😀 1", "4 b? 2", "2 😁 3", "5 😁 3"], "{table}");
         run(c, &["COMMIT"]).await;
     }
-    is_as_made(c, "asked", "CONCAT(v, '😀')").await;
+    assert_definition_intact(c, "asked", "CONCAT(v, '😀')").await;
     start(&["--auto", "--wait", "--rule", "w.one", "HASH (id)"]);
     for table in ["one", "many", "kept"] {
-        is_as_made(c, table, "g").await;
+        assert_definition_intact(c, table, "g").await;
         let checked = format!("INSERT INTO {table} (id, v) VALUES (60, '😀')");
         let (code, text) = error_of(c, &checked).await;
         assert!([3819, 4025].contains(&code), "{text}");
@@ -65,11 +67,11 @@ pub async fn tables_are_made_again(c: &mut Conn, start: impl Fn(&[&str])) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn letters_that_a_server_does_not_show_are_kept() {
+async fn characters_hidden_by_show_create_table_are_preserved() {
     let cluster = Cluster::start("reshard-unshown", 2, &[]);
     let mut c = connect(cluster.port).await;
-    let start = |args: &[&str]| drop(fine(&cluster, &[&["reshard", "start"], args].concat()));
-    tables_are_made_again(&mut c, start).await;
+    let start = |args: &[&str]| drop(ctl_ok(&cluster, &[&["reshard", "start"], args].concat()));
+    check_recreated_tables(&mut c, start).await;
     let odd = [
         "CREATE TABLE blank (id INT PRIMARY KEY, s SET('', 'a')) SHARD BY SINGLE ON s1",
         "SET sql_mode = ''",
@@ -79,17 +81,17 @@ async fn letters_that_a_server_does_not_show_are_kept() {
     run(&mut c, &odd).await;
     let plan = ["reshard", "plan", "--rule", "w.blank", "SINGLE ON s2"];
     refused(&cluster, &plan, "has '' among the values");
-    // Its copy has the same text, and another number.
+    // In the shadow table, the value has the same string but a different ENUM index.
     start(&["--auto", "--rule", "w.twice", "SINGLE ON s2"]);
-    super::wait(&cluster, "the difference", |jobs| {
-        let mut troubles = jobs.iter().filter_map(|j| j["trouble"].as_str());
-        troubles.any(|t| t.contains("w.twice differ in the row (`id` = 7)"))
+    super::wait(&cluster, "the job reports the difference", |jobs| {
+        let mut errors = jobs.iter().filter_map(|j| j["last_error"].as_str());
+        errors.any(|t| t.contains("w.twice differ in the row (`id` = 7)"))
     });
     cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn such_letters_are_asked_for_once_and_again_after_a_change() {
+async fn exact_definitions_are_cached_until_the_table_changes() {
     const ROUNDS: u64 = 40;
     let cluster = Cluster::start("unshown-kept", 2, &[]);
     let mut c = connect(cluster.port).await;
@@ -116,19 +118,19 @@ async fn such_letters_are_asked_for_once_and_again_after_a_change() {
     )
     .await;
     for _ in 0..ROUNDS {
-        // Its next id is a part of what the server shows.
+        // The next AUTO_INCREMENT value is part of SHOW CREATE TABLE, and must not invalidate the cache.
         run(&mut c, &["INSERT INTO one (e) VALUES ('😀')"]).await;
         assert_eq!(numbers(&mut c).await, [1.0, 1.0]);
     }
     let probes =
         "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'CREATE%shardwright_shown%'";
-    let asked: u64 = shard.query_first(probes).await.unwrap().unwrap();
-    // Once for each of the three, and again where the answers grow old meanwhile.
-    assert!((3..ROUNDS).contains(&asked), "asked {asked} times");
-    // The server shows the same text as before.
+    let probe_count: u64 = shard.query_first(probes).await.unwrap().unwrap();
+    // One probe for each of the two tables and the view, plus one whenever a cache entry expires.
+    assert!((3..ROUNDS).contains(&probe_count), "probed {probe_count} times");
+    // SHOW CREATE TABLE returns the same output after this change.
     run(&mut c, &["ALTER TABLE many MODIFY e ENUM('😁', '😀')"]).await;
     assert_eq!(numbers(&mut c).await, [2.0, 2.0]);
-    // So it does for another table that takes the name.
+    // The output is also the same when another table takes over the name.
     let twin = [
         "DROP VIEW seen",
         "CREATE TABLE twin (id INT PRIMARY KEY, e ENUM('😀', '😁')) SHARD BY HASH (id)",

@@ -1,25 +1,26 @@
-//! The Join Order Benchmark and TPC-DS over sharded tables, beside one plain server. Nothing may be refused.
+//! The Join Order Benchmark and TPC-DS on sharded tables, compared with a standalone server. No query may be
+//! refused.
 //!
-//! `tests/compare/benchmarks.sh` fetches their text into the folder that SHARDWRIGHT_BENCHMARKS names;
-//! `make soak PARTS=compare` does both.
+//! `tests/compare/benchmarks.sh` downloads the queries into the directory named by `SHARDWRIGHT_BENCHMARKS`;
+//! `make soak PARTS=compare` downloads and runs them.
 
 mod conditions;
 mod rows;
 mod tables;
 
 use super::script::{Script, has_order};
-use super::{Both, Tally};
+use super::{ServerPair, Tally};
 use crate::cluster::{Cluster, connect, plain};
 use crate::compare::{Seen, see};
 use mysql_async::{Params, Value};
 use tables::Layout;
 
-/// A benchmark, and what it must reach for its comparison to mean something.
+/// A benchmark and the minimum counts that make its comparison meaningful.
 struct Benchmark {
     name: &'static str,
-    /// Queries that MariaDB accepts: it knows neither GROUPING() nor FULL JOIN.
+    /// Queries that MariaDB accepts; it supports neither GROUPING() nor FULL JOIN.
     accepted_at_least: usize,
-    /// Queries that find rows.
+    /// Queries that return rows.
     with_rows_at_least: usize,
 }
 
@@ -36,21 +37,21 @@ const TPCDS: Benchmark = Benchmark {
 };
 
 fn lines(file: &str) -> Vec<String> {
-    let folder = std::env::var("SHARDWRIGHT_BENCHMARKS").expect(
-        "SHARDWRIGHT_BENCHMARKS names the folder that tests/compare/benchmarks.sh has filled",
+    let dir = std::env::var("SHARDWRIGHT_BENCHMARKS").expect(
+        "SHARDWRIGHT_BENCHMARKS must name the directory that tests/compare/benchmarks.sh has filled",
     );
-    let text = std::fs::read_to_string(format!("{folder}/{file}"));
-    let text = text.unwrap_or_else(|e| panic!("{folder}/{file}: {e}"));
+    let text = std::fs::read_to_string(format!("{dir}/{file}"));
+    let text = text.unwrap_or_else(|e| panic!("{dir}/{file}: {e}"));
     text.lines().map(str::to_string).collect()
 }
 
-/// False also for the one row that aggregates make of nothing.
+/// Whether a result has rows. The single row that aggregates return for empty input does not count.
 fn has_rows(seen: &Seen) -> bool {
     let is_something = |v: &Value| *v != Value::NULL && *v != Value::from("0");
-    matches!(seen, Seen::Answer { rows, .. } if rows.iter().flatten().any(is_something))
+    matches!(seen, Seen::Success { rows, .. } if rows.iter().flatten().any(is_something))
 }
 
-/// The statement with all its columns at the end of ORDER BY, so that rows have one order only.
+/// Appends all result columns to the ORDER BY of `sql`, which makes the row order deterministic.
 fn without_ties(sql: &str, columns: usize) -> String {
     let (query, limit) = match sql.rsplit_once(" limit ") {
         Some((query, n)) if n.parse::<u32>().is_ok() => (query, format!(" limit {n}")),
@@ -63,44 +64,45 @@ fn without_ties(sql: &str, columns: usize) -> String {
     }
 }
 
-/// What one layout of a benchmark gave, in queries; some consist of two statements.
+/// The results of one benchmark layout, counted in queries. Some queries consist of two statements.
 #[derive(Debug, Default)]
 struct Counts {
     accepted: usize,
     with_rows: usize,
-    /// Executions that agree only once ties in their order are broken.
+    /// Executions that match only after ties in ORDER BY are broken.
     tied: usize,
 }
 
-impl Both {
-    /// The plain server's answer as text, after comparing it as text and prepared.
-    async fn compare_but_ties(
+impl ServerPair {
+    /// Compares `sql` in the text and binary protocols, ignoring the order of ties. Returns the standalone
+    /// server's text result.
+    async fn compare_ignoring_ties(
         &mut self,
         sql: &str,
         tally: &mut Tally,
         counts: &mut Counts,
     ) -> Seen {
         let is_sorted = !has_order(&sql.to_uppercase());
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for prepared in [false, true] {
             let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, is_sorted).await;
             let ours = see(&mut self.ours, sql, prepared, Params::Empty, is_sorted).await;
             match (&ours, &theirs) {
-                (Seen::Answer { rows: a, .. }, Seen::Answer { rows, columns, .. })
+                (Seen::Success { rows: a, .. }, Seen::Success { rows, columns, .. })
                     if a != rows && a.len() == rows.len() =>
                 {
                     counts.tied += 1;
                     let sql = without_ties(sql, columns.len());
                     let theirs = see(&mut self.theirs, &sql, prepared, Params::Empty, false).await;
                     let ours = see(&mut self.ours, &sql, prepared, Params::Empty, false).await;
-                    assert!(matches!(theirs, Seen::Answer { .. }), "{sql}: {theirs:?}");
+                    assert!(matches!(theirs, Seen::Success { .. }), "{sql}: {theirs:?}");
                     self.count(&sql, prepared, (&ours, &theirs), tally);
                 }
                 _ => self.count(sql, prepared, (&ours, &theirs), tally),
             }
-            answers.push(theirs);
+            results.push(theirs);
         }
-        answers.swap_remove(0)
+        results.swap_remove(0)
     }
 
     async fn compare_queries(&mut self, queries: &[String], tally: &mut Tally) -> Counts {
@@ -108,10 +110,10 @@ impl Both {
         for (n, query) in queries.iter().enumerate() {
             let (mut is_accepted, mut finds_rows) = (true, false);
             for sql in query.split(';').map(str::trim).filter(|s| !s.is_empty()) {
-                let theirs = self.compare_but_ties(sql, tally, &mut counts).await;
+                let theirs = self.compare_ignoring_ties(sql, tally, &mut counts).await;
                 finds_rows |= has_rows(&theirs);
                 if let Seen::Error(code, ..) = theirs {
-                    println!("query {}: the plain server gives error {code}", n + 1);
+                    println!("query {}: the standalone server returns error {code}", n + 1);
                     is_accepted = false;
                 }
             }
@@ -131,12 +133,12 @@ async fn compare(benchmark: &Benchmark) {
         lines(&format!("{name}.queries")),
     );
     let cluster = Cluster::start(name, shards, &[]);
-    let mut both = Both {
+    let mut pair = ServerPair {
         ours: connect(cluster.port).await,
         theirs: connect(plain().shard_port).await,
         on_mysql: false,
     };
-    let tables = tables::read(&mut both.theirs, name, &schema).await;
+    let tables = tables::read(&mut pair.theirs, name, &schema).await;
     let (mut tally, mut all) = (Tally::default(), Vec::new());
     for layout in [Layout::Hashed, Layout::Star] {
         let script = Script {
@@ -146,8 +148,8 @@ async fn compare(benchmark: &Benchmark) {
             reads: Vec::new(),
             edits: Vec::new(),
         };
-        both.fill(&script, shards.into()).await;
-        let counts = both.compare_queries(&queries, &mut tally).await;
+        pair.fill(&script, shards.into()).await;
+        let counts = pair.compare_queries(&queries, &mut tally).await;
         let of = queries.len();
         println!("{name}, {layout:?}, {shards} shards, {of} queries: {counts:?}");
         all.push(counts);
@@ -165,11 +167,11 @@ async fn compare(benchmark: &Benchmark) {
 }
 
 #[tokio::test]
-async fn the_join_order_benchmark_agrees() {
+async fn join_order_benchmark_matches_a_single_server() {
     compare(&JOB).await;
 }
 
 #[tokio::test]
-async fn tpcds_agrees() {
+async fn tpcds_matches_a_single_server() {
     compare(&TPCDS).await;
 }

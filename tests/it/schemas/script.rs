@@ -1,31 +1,31 @@
-//! The files of tests/compare/schemas: definitions, rows, reads with alternatives in them, and edits.
+//! Parses the files in `tests/compare/schemas`: DDL, rows, query templates and writes (edits).
 
 use std::path::Path;
 
-/// The line in front of a file's edits.
+/// The line that starts the edits section of a file.
 const EDITS: &str = "\n-- EDITS\n";
-/// How often they run: `$n` is 1, 2, ... and `$m` is as many more.
+/// How many times the edits run. `$n` is the round (1, 2, ...) and `$m` is `$n + ROUNDS`.
 const ROUNDS: usize = 3;
 
-/// One schema.
+/// A schema with its data and statements.
 pub struct Script {
-    /// Name of its file, and of its database.
+    /// The name of the file, also used for the database.
     pub name: String,
-    /// CREATE and the like, for both sides.
+    /// CREATE and SET statements, run on both sides.
     pub definitions: Vec<String>,
-    /// INSERTs for the plain server, from which the rows are copied.
+    /// Statements that load the standalone server, from which the rows are copied.
     pub rows: Vec<String>,
-    /// Everything else: `{{a // b}}` stands for two statements.
+    /// Query templates: `{{a // b}}` expands to two statements.
     pub reads: Vec<String>,
-    /// What both sides run in this order behind the reads, each statement once.
+    /// Statements that both sides run once each, in order, after the reads.
     pub edits: Vec<String>,
 }
 
 impl Script {
-    /// Those of every file, for so many shards.
+    /// Reads all script files and adapts them to a cluster with `shards` shards.
     pub fn all(shards: usize) -> Vec<Script> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compare/schemas");
-        let mut files: Vec<_> = folder
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compare/schemas");
+        let mut files: Vec<_> = dir
             .read_dir()
             .unwrap()
             .map(|f| f.unwrap().path())
@@ -50,19 +50,20 @@ impl Script {
             script.edits.extend(statements(&edits));
         }
         for sql in &statements(text) {
-            let of_kind = match sql.split([' ', '\n']).next() {
+            let section = match sql.split([' ', '\n']).next() {
                 Some("CREATE" | "SET") => &mut script.definitions,
                 Some("INSERT" | "UPDATE") => &mut script.rows,
                 _ => &mut script.reads,
             };
-            of_kind.push(on_shards(sql, shards));
+            section.push(on_shards(sql, shards));
         }
         script
     }
 }
 
 impl Script {
-    /// Tables of numbers that MariaDB has by itself and MySQL does not: name, first and last.
+    /// The sequence tables that the script uses, as (name, first, last). MariaDB has them built in; MySQL
+    /// does not.
     pub fn numbers(&self) -> Vec<(String, u32, u32)> {
         let mut out = Vec::new();
         let of_sql = |sql: &String| sql.split("seq_").skip(1).map(str::to_string).collect();
@@ -94,7 +95,7 @@ fn statements(text: &str) -> Vec<String> {
     all.filter(|s| !s.is_empty()).map(str::to_string).collect()
 }
 
-/// With partitions on the shards that there are: `on s5` means the first of four.
+/// Maps partitions to existing shards: with four shards, `on s5` becomes `on s1`.
 fn on_shards(sql: &str, shards: usize) -> String {
     let mut parts = sql.split(" on s");
     let mut out = parts.next().unwrap_or_default().to_string();
@@ -110,12 +111,12 @@ fn on_shards(sql: &str, shards: usize) -> String {
     out
 }
 
-/// Every statement that a template stands for.
+/// Expands a template into all its statements.
 pub fn expand(template: &str) -> Vec<String> {
     let Some((before, rest)) = template.split_once("{{") else {
         return vec![template.to_string()];
     };
-    let (choices, after) = rest.split_once("}}").expect("{{ has its }}");
+    let (choices, after) = rest.split_once("}}").expect("unmatched {{ without }}");
     let ends = expand(after);
     let mut out = Vec::new();
     for choice in choices.split("//").map(str::trim) {
@@ -124,15 +125,15 @@ pub fn expand(template: &str) -> Vec<String> {
     out
 }
 
-/// At most `n` of them, spread over all.
-pub fn some(all: Vec<String>, n: usize) -> Vec<String> {
+/// Returns at most `n` statements, evenly spaced.
+pub fn sample(all: Vec<String>, n: usize) -> Vec<String> {
     let step = all.len().div_ceil(n).max(1);
-    // A step that shares a factor with the number of choices would always take the same one.
+    // A step that shares a factor with the number of alternatives would always pick the same one.
     let step = if step > 1 { step | 1 } else { 1 };
     all.into_iter().step_by(step).collect()
 }
 
-/// True if rows come in an order that the statement gives: ORDER BY outside of parentheses.
+/// Whether the statement defines its row order, that is, has ORDER BY outside parentheses.
 pub fn has_order(sql: &str) -> bool {
     let mut depth = 0;
     let outside: String = sql

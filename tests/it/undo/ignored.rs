@@ -1,7 +1,7 @@
-//! Rows that a statement with IGNORE skips are not undone.
+//! Rows skipped by a statement with IGNORE are not undone.
 
 use super::scenarios::Scenario;
-use super::twins::Twins;
+use super::twins::UndoFixture;
 use super::{mariadb, scenarios};
 use mysql_async::prelude::Queryable;
 
@@ -12,13 +12,13 @@ const UNIQUE: &[&str] = &[
     "INSERT INTO t (id, u, v) VALUES (1, 10, 0), (2, 11, 0), (3, 20, 0)",
     "INSERT INTO o VALUES (1, 0), (3, 0)",
 ];
-const AMOUNT: [&str; 2] = [
+const RELATIVE_UPDATE: [&str; 2] = [
     "SET @shardwright_relative = 1",
     "UPDATE IGNORE t SET u = u + 1, v = v + 5 WHERE id = 1",
 ];
 
 const SKIPPED: &[Scenario] = &[
-    (UNIQUE, &AMOUNT),
+    (UNIQUE, &RELATIVE_UPDATE),
     (
         UNIQUE,
         &[
@@ -28,7 +28,7 @@ const SKIPPED: &[Scenario] = &[
             "INSERT IGNORE INTO t (id) VALUES (1), (9) ON DUPLICATE KEY UPDATE u = 11, v = 1",
         ],
     ),
-    // Both ends of a foreign key, whose parent need not be unique.
+    // The parent and child sides of a foreign key whose referenced key is not unique.
     (
         &[
             "CREATE TABLE p (id INT PRIMARY KEY, k INT, KEY (k))",
@@ -44,7 +44,7 @@ const SKIPPED: &[Scenario] = &[
             "DELETE IGNORE p FROM p JOIN c",
         ],
     ),
-    // Keys of computed values, of texts that compare alike, of long texts; no partition for the row.
+    // Unique keys on generated columns, case-insensitive strings and TEXT; a row that fits no partition.
     (
         &[
             "CREATE TABLE g (id INT PRIMARY KEY, v INT, tens INT AS (v DIV 10) VIRTUAL UNIQUE)",
@@ -68,37 +68,37 @@ async fn skipped_rows_stay_as_they_are() {
 }
 
 #[tokio::test]
-async fn a_row_is_known_as_skipped_whatever_the_snapshot_has() {
-    let mut twins = Twins::new(mariadb(), UNIQUE).await;
-    let mut other = twins.account.connect().await;
-    let gid: String = twins.gid.iter().map(|b| format!("{b:02x}")).collect();
+async fn skipped_row_is_detected_despite_a_stale_snapshot() {
+    let mut fixture = UndoFixture::new(mariadb(), UNIQUE).await;
+    let mut other = fixture.account.connect().await;
+    let gid: String = fixture.gid.iter().map(|b| format!("{b:02x}")).collect();
     let begin = format!("SET @shardwright_gid = x'{gid}'");
     for sql in [&begin, "START TRANSACTION WITH CONSISTENT SNAPSHOT"] {
-        twins.kept.query_drop(sql).await.unwrap();
+        fixture.logged.query_drop(sql).await.unwrap();
     }
-    let change = format!("UPDATE {}_kept.t SET u = 19 WHERE id = 1", twins.name);
+    let change = format!("UPDATE {}_kept.t SET u = 19 WHERE id = 1", fixture.name);
     other.query_drop(change).await.unwrap();
-    // A server with innodb_snapshot_isolation refuses it.
-    let _ = twins.kept.query_drop(AMOUNT[1]).await;
-    for t in twins.tables.clone().iter() {
-        let images = format!("SELECT COUNT(*) FROM {}", t.name());
-        assert_eq!(twins.kept.query_first(images).await.unwrap(), Some(0));
+    // A server with `innodb_snapshot_isolation` rejects this statement.
+    let _ = fixture.logged.query_drop(RELATIVE_UPDATE[1]).await;
+    for t in fixture.tables.clone().iter() {
+        let undo_rows = format!("SELECT COUNT(*) FROM {}", t.name());
+        assert_eq!(fixture.logged.query_first(undo_rows).await.unwrap(), Some(0));
     }
-    twins.kept.query_drop("ROLLBACK").await.unwrap();
-    twins.end().await;
+    fixture.logged.query_drop("ROLLBACK").await.unwrap();
+    fixture.end().await;
 }
 
 #[tokio::test]
 async fn a_trigger_of_an_earlier_version_is_replaced() {
-    let mut twins = Twins::new(mariadb(), UNIQUE).await;
+    let mut fixture = UndoFixture::new(mariadb(), UNIQUE).await;
     let find = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() \
                 AND EVENT_OBJECT_TABLE = 't' AND EVENT_MANIPULATION = 'UPDATE'";
-    let name: String = twins.kept.query_first(find).await.unwrap().unwrap();
+    let name: String = fixture.logged.query_first(find).await.unwrap().unwrap();
     let earlier =
         format!("CREATE OR REPLACE TRIGGER {name} AFTER UPDATE ON t FOR EACH ROW DO 'KILL QUERY'");
-    twins.kept.query_drop(earlier).await.unwrap();
-    twins.keep_images().await;
-    twins.transaction(&["UPDATE IGNORE t SET u = u + 1"]).await;
-    twins.undo_all().await;
-    twins.end().await;
+    fixture.logged.query_drop(earlier).await.unwrap();
+    fixture.enable_undo_logs().await;
+    fixture.transaction(&["UPDATE IGNORE t SET u = u + 1"]).await;
+    fixture.undo_all().await;
+    fixture.end().await;
 }

@@ -1,9 +1,9 @@
-//! What a transaction does, in every way that statements have.
+//! Transactions to undo, covering every kind of write statement.
 
-/// Tables and rows, and a transaction on them.
+/// Setup statements and the statements of a transaction.
 pub type Scenario = (&'static [&'static str], &'static [&'static str]);
 
-/// Columns of every kind, with values that are easily lost on a way through text.
+/// A table with columns of every type, for values that are easily lost when converted to strings.
 const TYPES: &str = "CREATE TABLE types (id INT UNSIGNED AUTO_INCREMENT PRIMARY KEY, \
     t TINYINT UNSIGNED, b BIGINT UNSIGNED, m DECIMAL(65,30), f FLOAT, d DOUBLE, bits BIT(64), y YEAR, \
     day DATE, clock TIME(6), at DATETIME(6), \
@@ -39,7 +39,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "INSERT INTO types (t) VALUES (4), (5)",
         ],
     ),
-    // Values that a server shows as `?`.
+    // Values that the server displays as `?` in table definitions.
     (
         &[
             "SET NAMES utf8mb4",
@@ -53,7 +53,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "INSERT INTO t VALUES ('?', '', NULL)",
         ],
     ),
-    // One row many times; keys that change; rows that come, go and come again.
+    // Repeated changes to one row; primary key updates; rows that are inserted, deleted and reinserted.
     (
         &[
             "CREATE TABLE t (a VARCHAR(9) COLLATE utf8mb4_general_ci, b INT, v INT, w VARCHAR(9), \
@@ -78,7 +78,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "UPDATE t SET v = v",
         ],
     ),
-    // Unique keys whose values change places; REPLACE and upserts over several of them.
+    // Swapped unique key values; REPLACE and upserts that hit several unique keys.
     (
         &[
             "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT, s VARCHAR(20), n INT DEFAULT 0, \
@@ -100,7 +100,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "UPDATE t SET id = id + 1000",
         ],
     ),
-    // Rows that refer to each other, in one table and in two; statements over several tables.
+    // Foreign keys within one table and between two; multi-table statements.
     (
         &[
             "CREATE TABLE tree (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES tree (id))",
@@ -121,7 +121,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "DELETE FROM tree WHERE id = 1",
         ],
     ),
-    // What a savepoint takes back was never done.
+    // Changes rolled back to a savepoint are not undone again.
     (
         &[
             "CREATE TABLE t (id INT PRIMARY KEY, v INT)",
@@ -138,7 +138,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "DELETE FROM t WHERE id = 2",
         ],
     ),
-    // Triggers that assign columns, of every type and the key among them.
+    // Triggers that assign columns of every type, including the primary key.
     (
         &[
             TYPES,
@@ -164,7 +164,7 @@ pub const SCENARIOS: &[Scenario] = &[
             "DELETE FROM types WHERE id IN (2, 3, 107)",
         ],
     ),
-    // Prepared statements; more rows than are undone at once.
+    // Prepared statements; more rows than fit in one undo batch.
     (
         &[
             "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(40), n INT, KEY (n))",

@@ -1,5 +1,5 @@
-//! Three databases of one server with the same tables: in one a transaction runs and is undone, in one it
-//! runs without anybody watching, in one it never runs.
+//! A fixture of three databases with the same tables on one server. A transaction runs with an undo log in
+//! the first and is undone, runs without an undo log in the second, and never runs in the third.
 
 use crate::cluster::connect_as;
 use catalog::TableName;
@@ -10,14 +10,14 @@ use shard::{ConnClass, Login, ServerConn, Timeouts};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use txn::undo::driver::{self, Undoing};
-use txn::undo::setup::{self, Kept};
-use txn::undo::{Imaged, Others, UndoTable, Undone};
+use txn::undo::driver::{self, UndoConnection};
+use txn::undo::setup::{self, UndoSetup};
+use txn::undo::{LoggedTables, ConflictPolicy, UndoTable, UndoOutcome};
 
-/// For how long images are kept.
-pub const KEPT: Duration = Duration::from_secs(600);
+/// How long undo logging stays enabled for a table.
+pub const RETENTION: Duration = Duration::from_secs(600);
 
-/// A server and an account that may do everything.
+/// A server and a superuser account on it.
 #[derive(Clone, Copy)]
 pub struct Account<'a> {
     pub port: u16,
@@ -45,24 +45,24 @@ impl Account<'_> {
         }
     }
 
-    /// As the proxies use it.
+    /// Opens a management connection, initialized as a proxy does it.
     pub async fn manager(&self) -> ServerConn {
         let login = self.login();
         let conn = ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await;
         let mut conn = conn.unwrap();
-        driver::settle(&mut conn).await.unwrap();
+        driver::init_session(&mut conn).await.unwrap();
         conn
     }
 }
 
-pub struct Twins<'a> {
+pub struct UndoFixture<'a> {
     pub account: Account<'a>,
-    /// Where images are kept.
-    pub kept: Conn,
-    /// Where none are.
+    /// The database with undo logging.
+    pub logged: Conn,
+    /// The database without undo logging.
     pub plain: Conn,
-    /// Where the transaction never runs.
-    pub never: Conn,
+    /// The database in which the transaction never runs.
+    pub baseline: Conn,
     pub name: String,
     pub tables: Rc<[UndoTable]>,
     pub gid: [u8; 16],
@@ -73,8 +73,8 @@ async fn values(c: &mut Conn, sql: &str) -> Vec<Vec<Value>> {
     rows.into_iter().map(Row::unwrap).collect()
 }
 
-/// Runs a statement, and asks what a client can ask about it.
-async fn see(c: &mut Conn, sql: &str) -> String {
+/// Runs a statement and returns everything a client can observe about it, as one string.
+async fn observe(c: &mut Conn, sql: &str) -> String {
     let rows: Result<Vec<Row>, _> = c.query(sql).await;
     let rows = match rows {
         Ok(rows) => rows.into_iter().map(Row::unwrap).collect(),
@@ -89,12 +89,12 @@ async fn see(c: &mut Conn, sql: &str) -> String {
     let all = [rows, warnings, later].into_iter().flatten().flatten();
     let all: Vec<String> = all.map(text).collect();
     let seen = format!("{affected} {insert_id:?} {info} {}", all.join(" "));
-    // The databases differ in their names alone.
+    // The databases differ only in name.
     seen.replace("_kept`", "_plain`")
 }
 
-/// The guard table of a table of the connection's database.
-pub async fn guard_table(shard: &mut Conn, table: &str) -> String {
+/// Returns the name of the table that holds the lock records for `table` in the current database.
+pub async fn lock_table_of(shard: &mut Conn, table: &str) -> String {
     let sql = format!(
         "SELECT REPLACE(TABLE_NAME, 'undo_', 'shardwright_sys.guard_') FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_COMMENT LIKE CONCAT('% ', DATABASE(), '.{table}')"
@@ -102,27 +102,28 @@ pub async fn guard_table(shard: &mut Conn, table: &str) -> String {
     shard.query_first(sql).await.unwrap().unwrap()
 }
 
-/// Switches the guard off for what is in doubt in a table just now.
-pub async fn remove_marks(shard: &mut Conn, table: &str) {
-    let guard = guard_table(shard, table).await;
-    let sql = format!("DELETE FROM {guard} WHERE gid IS NOT NULL");
+/// Deletes the lock records of in-doubt transactions on `table`, which disables the global row lock check for
+/// their rows.
+pub async fn delete_lock_records(shard: &mut Conn, table: &str) {
+    let locks = lock_table_of(shard, table).await;
+    let sql = format!("DELETE FROM {locks} WHERE gid IS NOT NULL");
     shard.query_drop(sql).await.unwrap();
 }
 
-/// Tries again as proxies do: other tests use the same server, and nothing waits there beyond a second.
-async fn until_ready(mut attempt: impl AsyncFnMut() -> Kept) {
-    let mut kept = attempt().await;
+/// Retries as proxies do: other tests use the same server, and no lock wait there lasts longer than a second.
+async fn until_ready(mut attempt: impl AsyncFnMut() -> UndoSetup) {
+    let mut state = attempt().await;
     for _ in 0..20 {
-        if matches!(kept, Kept::Busy(_)) {
-            kept = attempt().await;
+        if matches!(state, UndoSetup::Busy(_)) {
+            state = attempt().await;
         }
     }
-    assert_eq!(kept, Kept::Ready);
+    assert_eq!(state, UndoSetup::Ready);
 }
 
-impl<'a> Twins<'a> {
-    /// Makes the databases, fills them, and sets up what keeps images in the first.
-    pub async fn new(account: Account<'a>, setup: &[&str]) -> Twins<'a> {
+impl<'a> UndoFixture<'a> {
+    /// Creates the three databases, runs `setup` in each, and enables undo logging in the first.
+    pub async fn new(account: Account<'a>, setup: &[&str]) -> UndoFixture<'a> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("undo{n}");
@@ -143,23 +144,23 @@ impl<'a> Twins<'a> {
             }
             conns.push(c);
         }
-        let [kept, plain, never] = <[Conn; 3]>::try_from(conns).ok().unwrap();
+        let [logged, plain, baseline] = <[Conn; 3]>::try_from(conns).ok().unwrap();
         let mut gid = [7; 16];
         gid[..4].copy_from_slice(&n.to_be_bytes());
-        let mut twins = Twins {
+        let mut fixture = UndoFixture {
             account,
-            kept,
+            logged,
             plain,
-            never,
+            baseline,
             tables: Rc::default(),
             gid,
             name,
         };
-        twins.keep_images().await;
-        twins
+        fixture.enable_undo_logs().await;
+        fixture
     }
 
-    pub async fn keep_images(&mut self) {
+    pub async fn enable_undo_logs(&mut self) {
         let database = format!("{}_kept", self.name);
         let mut conn = self.account.manager().await;
         let infos = schema::read::database(&mut conn, &database).await.unwrap();
@@ -167,114 +168,114 @@ impl<'a> Twins<'a> {
             let table = TableName::new(&database, table);
             for _ in 0..2 {
                 until_ready(async || {
-                    setup::keep_images(&mut conn, &table, KEPT, &|_| true)
+                    setup::enable_undo_log(&mut conn, &table, RETENTION, &|_| true)
                         .await
                         .unwrap()
                 })
                 .await;
             }
         }
-        let all = Imaged::all(&mut conn).await.unwrap().tables;
-        let of_this = |t: &UndoTable| t.table().database == database;
-        self.tables = all.into_iter().filter(of_this).collect();
+        let all = LoggedTables::all(&mut conn).await.unwrap().tables;
+        let in_fixture = |t: &UndoTable| t.table().database == database;
+        self.tables = all.into_iter().filter(in_fixture).collect();
         assert_eq!(self.tables.len(), infos.len());
     }
 
-    /// Runs a transaction where images are kept, and commits it provisionally; beside it the same where none
-    /// are. What clients see must be the same.
+    /// Runs a transaction with undo logging and commits it provisionally, and runs it without undo logging
+    /// too. Asserts that clients see the same in both.
     pub async fn transaction(&mut self, writes: &[&str]) {
         let gid: String = self.gid.iter().map(|b| format!("{b:02x}")).collect();
         let begin = format!("SET @shardwright_gid = x'{gid}'");
-        self.kept.query_drop(begin).await.unwrap();
+        self.logged.query_drop(begin).await.unwrap();
         for sql in ["START TRANSACTION"].iter().chain(writes) {
             let (ours, theirs) = (
-                see(&mut self.kept, sql).await,
-                see(&mut self.plain, sql).await,
+                observe(&mut self.logged, sql).await,
+                observe(&mut self.plain, sql).await,
             );
             assert_eq!(ours, theirs, "{sql}");
         }
         let branch = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (x'{gid}')");
         for sql in [&branch, "COMMIT", "SET @shardwright_gid = NULL"] {
-            self.kept.query_drop(sql).await.unwrap();
+            self.logged.query_drop(sql).await.unwrap();
         }
         self.plain.query_drop("COMMIT").await.unwrap();
-        let (kept, plain) = (
-            contents(&mut self.kept).await,
+        let (logged, plain) = (
+            contents(&mut self.logged).await,
             contents(&mut self.plain).await,
         );
-        assert_eq!(kept, plain, "triggers change nothing");
+        assert_eq!(logged, plain, "undo triggers must not change the data");
     }
 
-    /// Lets others past the guard, as where a handler swallows its error.
-    pub async fn unguard(&mut self) {
+    /// Lets other sessions bypass the global row lock check, as when a handler suppresses its error.
+    pub async fn bypass_row_locks(&mut self) {
         for t in self.tables.iter() {
-            remove_marks(&mut self.kept, &t.table().table).await;
+            delete_lock_records(&mut self.logged, &t.table().table).await;
         }
     }
 
-    /// Runs what others write after the transaction.
-    pub async fn meanwhile(&mut self, writes: &[&str]) {
+    /// Runs the writes of other sessions after the transaction.
+    pub async fn write_later(&mut self, writes: &[&str]) {
         for sql in writes {
-            self.kept.query_drop(*sql).await.unwrap();
-            self.never.query_drop(*sql).await.unwrap();
+            self.logged.query_drop(*sql).await.unwrap();
+            self.baseline.query_drop(*sql).await.unwrap();
         }
     }
 
-    /// Lets time pass.
-    pub async fn later(&mut self) {
-        for c in [&mut self.kept, &mut self.never] {
+    /// Advances the session timestamp.
+    pub async fn advance_clock(&mut self) {
+        for c in [&mut self.logged, &mut self.baseline] {
             c.query_drop("SET timestamp = 1790000000").await.unwrap();
         }
     }
 
     /// Undoes the transaction.
-    pub async fn undo(&mut self) -> Undone {
-        let mut undoing = Undoing::open(&self.account.login()).await.unwrap();
-        undoing.undo(self.gid, Others::Stay).await.unwrap()
+    pub async fn undo(&mut self) -> UndoOutcome {
+        let mut conn = UndoConnection::open(&self.account.login()).await.unwrap();
+        conn.undo(self.gid, ConflictPolicy::Block).await.unwrap()
     }
 
-    /// Undoes the transaction completely: nothing of it is left.
+    /// Undoes the transaction and asserts that no changes, undo rows or lock records remain.
     pub async fn undo_all(&mut self) {
         let outcome = self.undo().await;
-        assert!(matches!(outcome, Undone::Complete { .. }), "{outcome:?}");
-        self.is_as_if_never().await;
-        assert_eq!(self.undo().await, Undone::Settled, "once");
+        assert!(matches!(outcome, UndoOutcome::Complete { .. }), "{outcome:?}");
+        self.assert_matches_baseline().await;
+        assert_eq!(self.undo().await, UndoOutcome::NothingToUndo, "once");
         for t in self.tables.iter() {
             let left = format!(
                 "SELECT (SELECT COUNT(*) FROM {}) + (SELECT COUNT(gid) FROM {})",
                 t.name(),
-                t.guard_name()
+                t.lock_table_name()
             );
-            assert_eq!(self.kept.query_first(left).await.unwrap(), Some(0));
+            assert_eq!(self.logged.query_first(left).await.unwrap(), Some(0));
         }
     }
 
-    pub async fn is_as_if_never(&mut self) {
-        let (kept, never) = (
-            contents(&mut self.kept).await,
-            contents(&mut self.never).await,
+    pub async fn assert_matches_baseline(&mut self) {
+        let (logged, baseline) = (
+            contents(&mut self.logged).await,
+            contents(&mut self.baseline).await,
         );
-        assert_eq!(kept, never);
+        assert_eq!(logged, baseline);
     }
 
     pub async fn end(mut self) {
         let mut conn = self.account.manager().await;
-        // What could not be undone stays.
+        // Purge the undo log that a blocked undo has left.
         let names = self.tables.iter().map(|t| t.table());
-        driver::forget_images(&mut conn, &[self.gid], names)
+        driver::purge_undo_log(&mut conn, &[self.gid], names)
             .await
             .unwrap();
         for t in self.tables.iter() {
-            until_ready(async || setup::keep_no_images(&mut conn, t.table()).await.unwrap()).await;
+            until_ready(async || setup::disable_undo_log(&mut conn, t.table()).await.unwrap()).await;
         }
         for suffix in ["kept", "plain", "never"] {
             let sql = format!("DROP DATABASE {}_{suffix}", self.name);
-            self.kept.query_drop(sql).await.unwrap();
+            self.logged.query_drop(sql).await.unwrap();
         }
         let left = "SELECT COUNT(*) FROM information_schema.TABLES \
                     WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_COMMENT LIKE ?";
-        let of_this = (format!("% {}\\_%", self.name),);
-        assert_eq!(self.kept.exec_first(left, of_this).await.unwrap(), Some(0));
+        let in_fixture = (format!("% {}\\_%", self.name),);
+        assert_eq!(self.logged.exec_first(left, in_fixture).await.unwrap(), Some(0));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Who gives way in written circles of waits, and in thousands of random ones.
+//! Victim selection in hand-written wait-for graphs and in thousands of random ones.
 
 use super::*;
 
@@ -7,17 +7,17 @@ fn thread(server: &str, id: u64) -> Thread {
     Thread { server, id }
 }
 
-fn holder(server: &str, id: u64) -> Holder {
+fn holder(server: &str, id: u64) -> LockHolder {
     let (thread, transaction) = (thread(server, id), "t".to_string());
-    Holder {
+    LockHolder {
         thread,
         transaction,
     }
 }
 
-/// BranchedStatement `number` of a proxy, whose connections have this number on each of the servers.
-fn statement(number: u64, changed: u64, servers: &[&str]) -> BranchedStatement {
-    BranchedStatement {
+/// Builds statement `number`, whose connections have that thread id on each of `servers`.
+fn statement(number: u64, changed: u64, servers: &[&str]) -> DistributedStatement {
+    DistributedStatement {
         id: StatementId { proxy: 1, number },
         changed,
         connections: servers.iter().map(|s| thread(s, number)).collect(),
@@ -40,29 +40,29 @@ fn unsure(server: &str, waiter: u64, one_of: &[u64]) -> LockWait {
     }
 }
 
-fn victims(statements: &[BranchedStatement], waits: &[LockWait]) -> Vec<u64> {
-    let look = Look {
+fn victims(statements: &[DistributedStatement], waits: &[LockWait]) -> Vec<u64> {
+    let snapshot = WaitSnapshot {
         statements: statements.to_vec(),
         waits: waits.to_vec(),
     };
-    look.victims().iter().map(|id| id.number).collect()
+    snapshot.victims().iter().map(|id| id.number).collect()
 }
 
 #[test]
-fn who_changed_least_gives_way() {
+fn victim_has_changed_the_fewest_rows() {
     let both = ["a", "b"];
-    let circle = [wait("a", 1, &[2]), wait("b", 2, &[1])];
-    let of = |x, y| victims(&[statement(1, x, &both), statement(2, y, &both)], &circle);
+    let cycle = [wait("a", 1, &[2]), wait("b", 2, &[1])];
+    let of = |x, y| victims(&[statement(1, x, &both), statement(2, y, &both)], &cycle);
     assert_eq!(of(5, 6), [1]);
     assert_eq!(of(6, 5), [2]);
-    assert_eq!(of(5, 5), [2], "the same one, whoever looks");
+    assert_eq!(of(5, 5), [2], "ties are broken the same way by every proxy");
 }
 
 #[test]
 fn a_long_wait_is_no_deadlock() {
     let all = [1, 2, 3].map(|n| statement(n, 0, &["a", "b"]));
     assert!(victims(&all, &[]).is_empty());
-    // Everybody waits for somebody who only sleeps.
+    // All wait for an idle transaction.
     let queue = [
         wait("a", 1, &[9]),
         wait("a", 2, &[1, 9]),
@@ -72,16 +72,16 @@ fn a_long_wait_is_no_deadlock() {
 }
 
 #[test]
-fn transactions_of_one_server_are_links_and_no_victims() {
+fn single_server_transactions_link_cycles_but_are_never_victims() {
     let two = [statement(1, 7, &["a", "b"]), statement(2, 8, &["a", "b"])];
     // 1 waits for 50 on a, which waits for 2; 2 waits for 1 on b.
-    let circle = [wait("a", 1, &[50]), wait("a", 50, &[2]), wait("b", 2, &[1])];
-    assert_eq!(victims(&two, &circle), [1]);
-    assert!(victims(&two, &circle[1..]).is_empty());
+    let cycle = [wait("a", 1, &[50]), wait("a", 50, &[2]), wait("b", 2, &[1])];
+    assert_eq!(victims(&two, &cycle), [1]);
+    assert!(victims(&two, &cycle[1..]).is_empty());
 }
 
 #[test]
-fn circles_over_three_servers_and_two_at_once() {
+fn cycles_over_three_servers_and_two_cycles_at_once() {
     let all = [1, 2, 3, 4, 5].map(|n| statement(n, n, &["a", "b", "c"]));
     let three = [wait("a", 1, &[2]), wait("b", 2, &[3]), wait("c", 3, &[1])];
     assert_eq!(victims(&all, &three), [1]);
@@ -91,7 +91,7 @@ fn circles_over_three_servers_and_two_at_once() {
 }
 
 #[test]
-fn where_a_server_does_not_say_who_holds_a_lock_all_of_them_must_wait() {
+fn unknown_blocker_requires_all_candidates_to_be_deadlocked() {
     let both = ["a", "b"];
     let all = [1, 2, 3].map(|n| statement(n, n, &both));
     let back = [wait("b", 2, &[1])];
@@ -100,9 +100,9 @@ fn where_a_server_does_not_say_who_holds_a_lock_all_of_them_must_wait() {
         victims(&all, &[&[first], &back[..], more].concat())
     };
     assert_eq!(with(&[2], &[]), [1]);
-    assert!(with(&[2, 3], &[]).is_empty(), "it may be 3, who only works");
+    assert!(with(&[2, 3], &[]).is_empty(), "the blocker may be 3, which is not waiting");
     assert_eq!(with(&[2, 3], &[wait("b", 3, &[1])]), [1]);
-    // 2 may not be in the way of 1 at all: who gives way waits for itself in any case.
+    // 2 may not block 1 at all. A victim must be deadlocked whichever blocker is the real one.
     let light = [
         statement(1, 9, &both),
         statement(2, 0, &both),
@@ -117,36 +117,36 @@ fn where_a_server_does_not_say_who_holds_a_lock_all_of_them_must_wait() {
 }
 
 #[test]
-fn only_what_two_looks_have_in_common_stands() {
+fn only_waits_common_to_two_snapshots_count() {
     let both = ["a", "b"];
     let statements = vec![statement(1, 0, &both), statement(2, 0, &both)];
-    let look = |waits: Vec<LockWait>| Look {
+    let snapshot = |waits: Vec<LockWait>| WaitSnapshot {
         statements: statements.clone(),
         waits,
     };
-    let circle = look(vec![wait("a", 1, &[2]), wait("b", 2, &[1])]);
-    assert_eq!(circle.standing_since(&circle), circle);
-    // The waits never were at the same time.
-    let half = look(vec![wait("a", 1, &[2])]);
-    assert_eq!(circle.standing_since(&half).victims(), []);
-    // Another request, another transaction in the way, another statement.
-    let mut again = circle.clone();
+    let cycle = snapshot(vec![wait("a", 1, &[2]), wait("b", 2, &[1])]);
+    assert_eq!(cycle.unchanged_since(&cycle), cycle);
+    // The two waits never coexisted.
+    let half = snapshot(vec![wait("a", 1, &[2])]);
+    assert_eq!(cycle.unchanged_since(&half).victims(), []);
+    // The request, the blocking transaction or the statement differs between the snapshots.
+    let mut again = cycle.clone();
     again.waits[0].request.push('2');
-    assert_eq!(again.standing_since(&circle).victims(), []);
-    let mut again = circle.clone();
+    assert_eq!(again.unchanged_since(&cycle).victims(), []);
+    let mut again = cycle.clone();
     again.waits[0].all_of[0].transaction.push('2');
-    assert_eq!(again.standing_since(&circle).victims(), []);
-    let mut again = circle.clone();
+    assert_eq!(again.unchanged_since(&cycle).victims(), []);
+    let mut again = cycle.clone();
     again.statements[0].id.number = 3;
-    assert_eq!(again.standing_since(&circle).victims(), []);
-    // Whoever has ended since was not in the way.
-    let then = look(vec![unsure("a", 1, &[2, 8]), wait("b", 2, &[1])]);
-    let now = look(vec![unsure("a", 1, &[2, 9]), wait("b", 2, &[1])]);
+    assert_eq!(again.unchanged_since(&cycle).victims(), []);
+    // A transaction that has ended since the first snapshot was not the blocker.
+    let then = snapshot(vec![unsure("a", 1, &[2, 8]), wait("b", 2, &[1])]);
+    let now = snapshot(vec![unsure("a", 1, &[2, 9]), wait("b", 2, &[1])]);
     assert_eq!(now.victims(), []);
-    assert_eq!(now.standing_since(&then).victims().len(), 1);
+    assert_eq!(now.unchanged_since(&then).victims().len(), 1);
 }
 
-/// A small generator, so that a failure names a seed that gives it again.
+/// A small seeded generator, so that a failure can be reproduced from its seed.
 struct Random(u64);
 
 impl Random {
@@ -158,7 +158,8 @@ impl Random {
     }
 }
 
-/// True if `from` waits for `to`, by plain search; nobody in `without` is in anybody's way.
+/// Returns true if `from` transitively waits for `to`, by plain graph search. Nodes in `without` block
+/// nobody.
 fn reaches(edges: &[(u64, u64)], from: u64, to: u64, without: &[u64]) -> bool {
     let (mut todo, mut seen) = (vec![from], Vec::new());
     while let Some(n) = todo.pop() {
@@ -179,7 +180,7 @@ fn reaches(edges: &[(u64, u64)], from: u64, to: u64, without: &[u64]) -> bool {
 }
 
 #[test]
-fn random_waits_end_without_circles_and_nobody_ends_in_vain() {
+fn random_graphs_lose_all_cycles_without_needless_victims() {
     let servers = ["a", "b", "c"];
     let mut deadlocks = 0;
     for seed in 1..=5_000 {
@@ -205,17 +206,17 @@ fn random_waits_end_without_circles_and_nobody_ends_in_vain() {
             let others = &chosen[..n];
             assert!(
                 reaches(&edges, *victim, *victim, others),
-                "seed {seed}: {victim} in vain"
+                "seed {seed}: victim {victim} was not deadlocked"
             );
         }
         for n in (0..count).filter(|n| !chosen.contains(n)) {
             assert!(
                 !reaches(&edges, n, n, &chosen),
-                "seed {seed}: {n} waits for ever"
+                "seed {seed}: {n} is still deadlocked"
             );
         }
         deadlocks += usize::from(!chosen.is_empty());
-        // Another proxy hears the same in another order.
+        // Another proxy receives the same data in a different order.
         statements.reverse();
         waits.reverse();
         assert_eq!(victims(&statements, &waits), chosen, "seed {seed}");

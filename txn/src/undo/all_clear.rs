@@ -1,10 +1,10 @@
-//! The *all-clear* of a table: a named lock that says that its guard table has no marks, and that none will
-//! be committed while the lock is held. Writers then leave the guard out (decision 44).
+//! The *lock-check bypass* of a table: a named lock which promises that the table has no lock records and
+//! that none will be committed while it is held. Writers then skip the global row lock check (decision 44).
 //!
-//! One statement on the shard checks for marks, takes the lock and lets go of it, so a proxy that is frozen
-//! holds nothing. A transaction beside its home leaves its mark first and asks for the lock's end afterwards;
-//! who gives the all-clear says first that it is checking, and reads the marks afterwards. So one of the two
-//! always meets the other.
+//! A single statement on the shard checks for lock records, takes the named lock and releases it, so a frozen
+//! proxy holds nothing. A participant inserts its lock record first and then asks for the bypass to end. The
+//! granting statement first announces that it is checking and then reads the lock records. So one of the two
+//! always sees the other.
 
 pub(super) mod driver;
 
@@ -12,101 +12,105 @@ use super::guard::wait_while;
 use super::name::GID;
 use std::time::Duration;
 
-/// What the comment of a guard table begins with.
+/// Prefix of a lock table's comment.
 const COMMENT: &str = "all-clear ";
-/// Hexadecimal digits of the secret.
+/// Length of the secret in hexadecimal digits.
 const DIGITS: usize = 32;
-/// Whoever holds this lock asks for the end of all all-clears of the server.
-const MARKS_COMING: &str = "'shardwright_marks_coming'";
-/// How often the statement that gives the all-clear checks for that.
+/// Holding this named lock requests the end of all bypasses on the server.
+const END_REQUEST_LOCK: &str = "'shardwright_marks_coming'";
+/// Interval at which the granting statement polls for that request.
 const CHECK_EVERY_MS: u32 = 4;
-/// A replica gets marks by no trigger, and may be promoted. The variable is a number or a word, by version.
-const IS_WRITTEN_TO: &str = "CONCAT(@@read_only) IN ('0', 'OFF')";
+/// SQL condition: the server is writable. A replica receives lock records without running triggers, and may
+/// be promoted. The variable is a number or a word, depending on the version.
+const IS_WRITABLE: &str = "CONCAT(@@read_only) IN ('0', 'OFF')";
 
-/// The names of a table's locks. Clients can take named locks too, so these have a secret in them, which is
-/// noted at the guard table and written into the triggers.
+/// The names of a table's bypass locks. Clients can take named locks too, so the names contain a secret,
+/// which is stored in the lock table's comment and in the triggers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct AllClear {
+pub(super) struct LockBypass {
     secret: String,
 }
 
-impl AllClear {
-    /// `None` if the system has no random numbers.
-    pub(super) fn new() -> Option<AllClear> {
+impl LockBypass {
+    /// Generates a new secret. Returns `None` if the system's random generator fails.
+    pub(super) fn new() -> Option<LockBypass> {
         let (a, b) = (crate::driver::random()?, crate::driver::random()?);
         let secret = format!("{a:016x}{b:016x}");
-        Some(AllClear { secret })
+        Some(LockBypass { secret })
     }
 
-    /// From the comment of a guard table; those of earlier versions have none.
-    pub(super) fn noted(comment: &str) -> Option<AllClear> {
+    /// Parses the secret from a lock table's comment. Tables created by earlier versions have none.
+    pub(super) fn from_comment(comment: &str) -> Option<LockBypass> {
         let secret = comment.strip_prefix(COMMENT)?.to_string();
         let is_one = secret.len() == DIGITS && secret.bytes().all(|b| b.is_ascii_hexdigit());
-        is_one.then_some(AllClear { secret })
+        is_one.then_some(LockBypass { secret })
     }
 
     pub(super) fn comment(&self) -> String {
         format!("{COMMENT}{}", self.secret)
     }
 
-    fn given(&self) -> String {
+    fn granted_lock(&self) -> String {
         format!("'shardwright_clear_{}'", self.secret)
     }
 
-    /// In the text of all triggers that end the all-clear before their marks can be committed.
-    fn checking(&self) -> String {
+    /// The named lock held while checking for lock records. It appears in every trigger that ends the bypass
+    /// before its lock records can commit.
+    fn checking_lock(&self) -> String {
         format!("'shardwright_check_{}'", self.secret)
     }
 
-    /// `guard` for those who need it. It must follow the change of a row: who has waited for that row's lock
-    /// then finds the all-clear ended by whoever had it.
-    pub(super) fn unless_given(&self, guard: &str) -> String {
-        let given = self.given();
-        format!("IF {GID} IS NOT NULL OR IS_FREE_LOCK({given}) THEN {guard}END IF; ")
+    /// Wraps the lock check so that it runs only for participants or without the bypass. The SQL must run
+    /// after the row change: a writer that waited for the row's InnoDB lock then finds the bypass ended by
+    /// the previous holder.
+    pub(super) fn unless_granted(&self, lock_check: &str) -> String {
+        let granted_lock = self.granted_lock();
+        format!("IF {GID} IS NOT NULL OR IS_FREE_LOCK({granted_lock}) THEN {lock_check}END IF; ")
     }
 
-    /// What follows the marks of a transaction beside its home. The locks are asked for in the order in which
-    /// they are taken, and one expression takes and frees its own, so that a KILL cannot leave it held.
+    /// SQL that ends the bypass after a participant has inserted its lock records. The named locks are tested
+    /// in the order in which they are taken. A single expression takes and releases the request lock, so that
+    /// KILL cannot leave it held.
     pub(super) fn end(&self) -> String {
-        let (checking, given) = (self.checking(), self.given());
-        let is_held = format!("NOT (IS_FREE_LOCK({checking}) AND IS_FREE_LOCK({given}))");
+        let (checking_lock, granted_lock) = (self.checking_lock(), self.granted_lock());
+        let is_held = format!("NOT (IS_FREE_LOCK({checking_lock}) AND IS_FREE_LOCK({granted_lock}))");
         let pause = format!(
-            "0 * COALESCE(GET_LOCK({MARKS_COMING}, 0) + SLEEP(0.001) + RELEASE_LOCK({MARKS_COMING}), 0)"
+            "0 * COALESCE(GET_LOCK({END_REQUEST_LOCK}, 0) + SLEEP(0.001) + RELEASE_LOCK({END_REQUEST_LOCK}), 0)"
         );
         let wait = wait_while(&is_held, "FALSE", &pause);
         format!("BEGIN DECLARE waited_ms INT DEFAULT 0; {wait}END; ")
     }
 
-    /// Takes the lock if `guard` has no marks. The read locks and does not wait, so it fails at a mark that
-    /// is not committed yet, and at one that an undo has deleted and may bring back.
-    fn give(&self, guard: &str) -> String {
-        let (checking, given) = (self.checking(), self.given());
+    /// SQL that grants the bypass if the lock table is free of lock records. The read locks without waiting,
+    /// so it fails on an uncommitted record, and on one that an undo has deleted and may restore.
+    fn grant(&self, lock_table: &str) -> String {
+        let (checking_lock, granted_lock) = (self.checking_lock(), self.granted_lock());
         format!(
-            "IF {IS_WRITTEN_TO} AND GET_LOCK({checking}, 0) THEN BEGIN \
+            "IF {IS_WRITABLE} AND GET_LOCK({checking_lock}, 0) THEN BEGIN \
              DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; \
-             DECLARE EXIT HANDLER FOR NOT FOUND DO GET_LOCK({given}, 0); \
+             DECLARE EXIT HANDLER FOR NOT FOUND DO GET_LOCK({granted_lock}, 0); \
              SELECT 1 INTO marked {} LOCK IN SHARE MODE; END; \
-             DO RELEASE_LOCK({checking}); END IF; ",
-            first_mark(guard)
+             DO RELEASE_LOCK({checking_lock}); END IF; ",
+            first_lock_record(lock_table)
         )
     }
 }
 
-/// What follows the columns in a read of one mark.
-fn first_mark(guard: &str) -> String {
-    format!("FROM {guard} FORCE INDEX (gid) WHERE gid IS NOT NULL LIMIT 1")
+/// The FROM clause and the rest of a query that reads one lock record.
+fn first_lock_record(lock_table: &str) -> String {
+    format!("FROM {lock_table} FORCE INDEX (gid) WHERE gid IS NOT NULL LIMIT 1")
 }
 
-/// Gives the all-clear for those of these guard tables that have no marks, for `held` or until marks are
-/// coming.
-fn give_all(guards: &[(String, AllClear)], held: Duration) -> String {
+/// A statement that grants the bypass for each of these lock tables that has no lock records, for `held` or
+/// until a participant requests its end.
+fn grant_all(lock_tables: &[(String, LockBypass)], held: Duration) -> String {
     let held_ms = held.as_millis();
-    let give: String = guards.iter().map(|(g, clear)| clear.give(g)).collect();
-    let end = |(_, clear): &(_, AllClear)| format!("RELEASE_LOCK({})", clear.given());
-    let end: Vec<String> = guards.iter().map(end).collect();
+    let grant: String = lock_tables.iter().map(|(g, bypass)| bypass.grant(g)).collect();
+    let end = |(_, bypass): &(_, LockBypass)| format!("RELEASE_LOCK({})", bypass.granted_lock());
+    let end: Vec<String> = lock_tables.iter().map(end).collect();
     format!(
-        "BEGIN NOT ATOMIC DECLARE marked, held_ms INT DEFAULT 0; {give}\
-         WHILE held_ms < {held_ms} AND IS_FREE_LOCK({MARKS_COMING}) AND {IS_WRITTEN_TO} DO \
+        "BEGIN NOT ATOMIC DECLARE marked, held_ms INT DEFAULT 0; {grant}\
+         WHILE held_ms < {held_ms} AND IS_FREE_LOCK({END_REQUEST_LOCK}) AND {IS_WRITABLE} DO \
          SET held_ms = held_ms + {CHECK_EVERY_MS} + SLEEP({CHECK_EVERY_MS}e-3); END WHILE; \
          DO {}; END",
         end.join(", ")
@@ -118,13 +122,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_comment_but_its_own_gets_into_a_statement() {
-        let new = AllClear::new().unwrap();
-        assert_ne!(AllClear::new().unwrap(), new);
-        assert_eq!(AllClear::noted(&new.comment()), Some(new));
+    fn only_well_formed_secrets_are_parsed() {
+        let new = LockBypass::new().unwrap();
+        assert_ne!(LockBypass::new().unwrap(), new);
+        assert_eq!(LockBypass::from_comment(&new.comment()), Some(new));
         let quotes = format!("{COMMENT}{}", "'".repeat(DIGITS));
         for other in ["", COMMENT, "all-clear 12", &quotes] {
-            assert_eq!(AllClear::noted(other), None, "{other}");
+            assert_eq!(LockBypass::from_comment(other), None, "{other}");
         }
     }
 }

@@ -1,17 +1,17 @@
-//! Tables whose own triggers assign columns of their row. These run again when a row is put back, and no
-//! server can switch them off for one connection. So a trigger in front of them saves the values that undo
-//! writes, and one behind them assigns these again.
+//! Undo for tables with user triggers that assign columns of `NEW`. Those triggers fire again when a row is
+//! restored, and cannot be disabled for one connection. So a trigger before them saves the values that the
+//! undo writes, and a trigger after them restores these values.
 
 use super::name::{self, DEFINER, UNDOING};
 use super::obstacle::NotUndoable;
 use super::table::UndoTable;
 use super::unchecked::NOT_STRICT;
 use catalog::TableName;
-use catalog::definition::{Column, OfRow, Trigger};
+use catalog::definition::{Column, TriggerAnalysis, Trigger};
 use sql::ident::{quote_name, quote_qualified};
 
-/// Kinds of the triggers around a table's own: for inserts, then for updates.
-pub(super) const AROUND: [&str; 4] = [
+/// Kinds of the triggers that wrap the user triggers: two for INSERT, then two for UPDATE.
+pub(super) const WRAPPER_KINDS: [&str; 4] = [
     "save_insert",
     "restore_insert",
     "save_update",
@@ -22,40 +22,41 @@ pub(super) const AROUND: [&str; 4] = [
 const INSERT: &str = "BEFORE INSERT";
 const UPDATE: &str = "BEFORE UPDATE";
 
-/// What the triggers of one event assign.
+/// The columns that the user triggers of one event assign.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Assigned {
+pub(super) struct AssignedColumns {
     event: &'static str,
-    /// The one of them that runs first.
+    /// Name of the user trigger that fires first.
     first: String,
     columns: Vec<Column>,
 }
 
-impl Assigned {
-    /// One for each event at which some of these columns are assigned; an error if a trigger does more.
+impl AssignedColumns {
+    /// Returns one entry for each event whose triggers assign any of `columns`. Fails if a trigger does more
+    /// than assign.
     pub(super) fn of(
         triggers: &[Trigger],
         columns: &[Column],
-    ) -> Result<Vec<Assigned>, NotUndoable> {
-        let mut known: Vec<(&Trigger, &OfRow)> = Vec::new();
+    ) -> Result<Vec<AssignedColumns>, NotUndoable> {
+        let mut known: Vec<(&Trigger, &TriggerAnalysis)> = Vec::new();
         for trigger in triggers {
-            // One that refuses changes may refuse the way back.
+            // A trigger that can reject changes could also reject the undo.
             let only_assigns =
-                |t: &&OfRow| t.others.is_empty() && !t.body.to_ascii_uppercase().contains("SIGNAL");
-            let of_row = trigger.of_row.as_ref().filter(only_assigns);
-            let of_row = of_row.ok_or_else(|| NotUndoable::Trigger(trigger.name.clone()))?;
-            known.push((trigger, of_row));
+                |t: &&TriggerAnalysis| t.statements.is_empty() && !t.body.to_ascii_uppercase().contains("SIGNAL");
+            let analysis = trigger.analysis.as_ref().filter(only_assigns);
+            let analysis = analysis.ok_or_else(|| NotUndoable::Trigger(trigger.name.clone()))?;
+            known.push((trigger, analysis));
         }
         let of_event = |event: &'static str| {
             let all = || known.iter().filter(|(t, _)| t.event == event);
-            let (first, _) = all().min_by_key(|(_, of_row)| of_row.order)?;
+            let (first, _) = all().min_by_key(|(_, analysis)| analysis.order)?;
             let is_set = |c: &&Column| {
-                let mut set = all().flat_map(|(_, of_row)| &of_row.sets);
+                let mut set = all().flat_map(|(_, analysis)| &analysis.sets);
                 c.generated.is_none() && set.any(|name| name.eq_ignore_ascii_case(&c.name))
             };
             let columns: Vec<Column> = columns.iter().filter(is_set).cloned().collect();
             let first = first.name.clone();
-            (!columns.is_empty()).then_some(Assigned {
+            (!columns.is_empty()).then_some(AssignedColumns {
                 event,
                 first,
                 columns,
@@ -64,13 +65,13 @@ impl Assigned {
         Ok([INSERT, UPDATE].into_iter().filter_map(of_event).collect())
     }
 
-    /// All that the triggers around them depend on, as text.
+    /// Returns everything that the wrapper triggers depend on, as a string.
     pub(super) fn shape(&self) -> String {
         let names: Vec<&str> = self.columns.iter().map(|c| c.name.as_str()).collect();
         format!(", {} {} {}", self.event, self.first, names.join(" "))
     }
 
-    /// Names of the two triggers around them, and the statements that make these.
+    /// Returns the name and CREATE statement of both wrapper triggers.
     pub(super) fn triggers(&self, table: &TableName) -> [(String, String); 2] {
         let make = |kind: &str, place: &str, assign: fn(&str, &Column) -> String| {
             let columns = self.columns.iter().enumerate();
@@ -91,14 +92,14 @@ impl Assigned {
             quote_name(&self.first),
         );
         [
-            make(AROUND[at], &format!("PRECEDES {in_front}"), save),
-            make(AROUND[at + 1], "", restore),
+            make(WRAPPER_KINDS[at], &format!("PRECEDES {in_front}"), save),
+            make(WRAPPER_KINDS[at + 1], "", restore),
         ]
     }
 }
 
-/// An ENUM is saved by its number, which is 0 for a value that was none of the list. A strict trigger cannot
-/// assign that, so the table's own get the first of the list instead.
+/// SQL that saves a value. An ENUM is saved by index, which is 0 for an invalid value. A strict trigger
+/// cannot assign 0, so the user triggers see the first member instead.
 fn save(saved: &str, column: &Column) -> String {
     let new = format!("NEW.{}", quote_name(&column.name));
     match column.base_type() {
@@ -109,7 +110,7 @@ fn save(saved: &str, column: &Column) -> String {
     }
 }
 
-/// A server takes the sql_mode back when the trigger ends.
+/// SQL that restores a saved value. The server resets `sql_mode` when the trigger ends.
 fn restore(saved: &str, column: &Column) -> String {
     let assign = format!("SET NEW.{} = {saved}; ", quote_name(&column.name));
     match column.base_type() {

@@ -1,20 +1,22 @@
-//! Keeps InnoDB from inserting in bulk where the triggers run (decision 41).
+//! Prevents InnoDB bulk inserts where the undo triggers run (decision 41).
 //!
-//! Without unique_checks and foreign_key_checks, as dumps are restored, MariaDB fills an empty table without
-//! a log of its rows, and locks it. Any error then takes back all since, also a duplicate mark that a trigger
-//! handles; and a trigger that does more than insert makes the first row of a failed statement stay. So the
-//! proxies send writes with unique_checks, and the triggers refuse inserts that come without both.
+//! With `unique_checks` and `foreign_key_checks` off, as when a dump is restored, MariaDB locks an empty
+//! table and fills it without row-level undo. Any error then rolls back everything since, even a duplicate
+//! lock record that a trigger handles. And with a trigger that does more than insert, the first row of a
+//! failed statement remains. So the proxies send writes with `unique_checks` on, and the triggers reject
+//! inserts with both settings off.
 
 use errors::{ClientError, TransactionError};
 use sql::ident::quote_string;
 
-/// A condition: the session lets InnoDB insert in bulk.
+/// SQL condition: the session allows InnoDB bulk inserts.
 pub(super) const MAY_BULK: &str = "NOT (@@unique_checks OR @@foreign_key_checks)";
-/// A server takes it back when the trigger ends, but reports a change, which the proxy then reads: so it is
-/// for such sessions alone.
+/// The server resets the variable when the trigger ends, but reports a session state change that the proxy
+/// must then read. So only sessions that allow bulk inserts run this.
 pub(super) const CHECKS_ON: &str = "SET unique_checks = 1; ";
 
-/// What a trigger behind an event begins with. Once it has used a table, the row cannot be taken back.
+/// The opening SQL of an AFTER trigger, which rejects bulk inserts. Once the trigger has used a table, the
+/// row can no longer be rolled back.
 pub(super) fn refusal(event: &str) -> String {
     if event != "insert" {
         return String::new();

@@ -1,10 +1,10 @@
-//! How a column of each type is kept and compared.
+//! How columns of each data type are stored in the undo log and compared.
 
 use catalog::definition::Column;
 use sql::ident::quote_name;
 
-/// Columns whose values are equal exactly if the server says so.
-const COMPARED: [&str; 14] = [
+/// Types for which the server's equality comparison is exact.
+const EXACT_TYPES: [&str; 14] = [
     "tinyint",
     "smallint",
     "mediumint",
@@ -21,8 +21,8 @@ const COMPARED: [&str; 14] = [
     "inet6",
 ];
 
-/// Whole numbers among them.
-const WHOLE: [&str; 5] = ["tinyint", "smallint", "mediumint", "int", "bigint"];
+/// The integer types.
+const INTEGER_TYPES: [&str; 5] = ["tinyint", "smallint", "mediumint", "int", "bigint"];
 
 fn base(column: &Column) -> &str {
     column
@@ -32,21 +32,21 @@ fn base(column: &Column) -> &str {
         .unwrap_or_default()
 }
 
-/// True for a list of values that a server may not have shown as it is: letters beyond utf8mb3 are a `?`.
-/// Such a column is kept as its text.
-fn is_kept_as_text(column: &Column) -> bool {
+/// Returns true for an ENUM or SET whose members the server may have shown inexactly: characters outside
+/// utf8mb3 appear as `?`. Such a column is logged as a string.
+fn is_logged_as_string(column: &Column) -> bool {
     column.data_type.contains('?')
 }
 
-/// The column in the undo table: the same type and character set, nothing computed.
-pub(super) fn kept(column: &Column) -> String {
+/// The column's definition in the undo table: same type and character set, never generated.
+pub(super) fn log_definition(column: &Column) -> String {
     let collation = match column.collation.is_empty() || base(column) == "json" {
         true => String::new(),
         false => format!(" COLLATE {}", column.collation),
     };
-    // TIMESTAMP is NOT NULL unless it says otherwise.
+    // A TIMESTAMP is NOT NULL unless declared otherwise.
     let name = quote_name(&column.name);
-    let data_type = match is_kept_as_text(column) {
+    let data_type = match is_logged_as_string(column) {
         true if collation.is_empty() => "mediumblob",
         true => "mediumtext",
         false => &column.data_type,
@@ -54,40 +54,40 @@ pub(super) fn kept(column: &Column) -> String {
     format!("{name} {data_type}{collation} NULL DEFAULT NULL")
 }
 
-/// A condition: the column has the same value, to the last bit, in two rows. Collations take 'a' for 'A',
-/// and numbers -0 for 0.
+/// SQL condition: the column has bit-identical values in rows `a` and `b`. Plain equality treats 'a' as 'A',
+/// and -0 as 0.
 pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     let name = quote_name(&column.name);
     let (a, b) = (format!("{a}.{name}"), format!("{b}.{name}"));
     let as_type = |t: &str| format!("CAST({a} AS {t}) <=> CAST({b} AS {t})");
     match base(column) {
-        t if COMPARED.contains(&t) => format!("{a} <=> {b}"),
+        t if EXACT_TYPES.contains(&t) => format!("{a} <=> {b}"),
         "float" | "double" => format!("({a} <=> {b} AND {})", as_type("BINARY")),
-        _ if is_kept_as_text(column) => as_type("BINARY"),
-        // By number: a value that was none of the list has the text ''.
+        _ if is_logged_as_string(column) => as_type("BINARY"),
+        // Compare by number: an invalid ENUM value reads as the empty string.
         "enum" | "set" | "bit" => as_type("UNSIGNED"),
         _ => as_type("BINARY"),
     }
 }
 
-/// The first `chars` characters of the column in a row, as bytes that are the same where a key takes two
-/// values for the same, whatever the session's time zone is.
+/// SQL expression for the first `chars` characters of the column in `row`, as bytes that are equal whenever
+/// an index treats the values as equal, in any session time zone.
 pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
     let value = format!("{row}.{}", quote_name(&column.name));
     match base(column) {
-        // That of a zero date is NULL.
+        // UNIX_TIMESTAMP of a zero date is NULL.
         "timestamp" => {
             format!(
                 "CAST(IF({value} IS NULL, NULL, COALESCE(UNIX_TIMESTAMP({value}), 0)) AS BINARY)"
             )
         }
-        // Its own text has six digits.
+        // A FLOAT prints with only six digits.
         "float" => format!("CAST(CAST({value} AS DOUBLE) AS BINARY)"),
-        // The other end of a foreign key may have no zeros in front.
+        // The other side of a foreign key may not be zero-filled.
         _ if column.data_type.ends_with("zerofill") => format!("CAST({value} + 0 AS BINARY)"),
         _ if column.collation.is_empty() => format!("LEFT(CAST({value} AS BINARY), {chars})"),
         _ if column.collation.contains("nopad") => format!("WEIGHT_STRING(LEFT({value}, {chars}))"),
-        // Other characters may weigh as much as a space.
+        // Other characters may have the same weight as a space.
         _ => format!(
             "TRIM(TRAILING WEIGHT_STRING(CONCAT(LEFT({value}, 0), ' ')) \
              FROM WEIGHT_STRING(RTRIM(LEFT({value}, {chars}))))"
@@ -95,14 +95,14 @@ pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
     }
 }
 
-/// The column's value without what a transaction added: `now` - (`after` - `before`). `None` if the type does
-/// not allow it exactly.
-pub(super) fn without_change(column: &Column, rows: [&str; 3]) -> Option<String> {
+/// SQL expression for the column's value minus a transaction's delta: `now` - (`after` - `before`). Returns
+/// `None` if the type has no exact arithmetic.
+pub(super) fn subtract_delta(column: &Column, rows: [&str; 3]) -> Option<String> {
     let name = quote_name(&column.name);
     let [now, before, after] = rows.map(|r| format!("{r}.{name}"));
     match base(column) {
-        // Between whole numbers of 64 bits there is no room for the sum.
-        t if WHOLE.contains(&t) => {
+        // The intermediate sum could overflow a 64-bit integer.
+        t if INTEGER_TYPES.contains(&t) => {
             let [now, before, after] =
                 [now, before, after].map(|v| format!("CAST({v} AS DECIMAL(65,0))"));
             Some(format!("{now} + {before} - {after}"))

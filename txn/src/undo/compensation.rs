@@ -1,145 +1,147 @@
-//! Undoes what one shard has committed of a transaction: which statement comes next, given the last answer.
+//! The state machine that undoes one shard's provisional commit: it returns the next statement, given the
+//! last response.
 //!
-//! All of it is one transaction of the shard. It begins by locking the row that says that the branch may be
-//! undone, and ends by deleting it: so it happens once, however often it is begun and whoever dies
-//! meanwhile. Changes are taken back latest first. A row that somebody else has changed since is not
-//! overwritten: the columns that the transaction did not touch stay as they are, amounts are subtracted,
-//! and where neither helps nothing at all is changed. What a check refuses is tried without it
-//! ([`super::unchecked`]).
+//! The whole undo is one transaction on the shard. It first locks the branch's row in
+//! `shardwright_sys.provisional` and finally deletes it, so it takes effect exactly once despite retries and
+//! crashes. Changes are reverted newest first. A row that another transaction has changed since is not
+//! overwritten: columns that this transaction did not touch are left alone, deltas are subtracted, and if
+//! neither helps nothing is changed. A statement that fails a constraint check is retried without that check.
 
-use super::entry::{Change, Entry, Fate, Restore, Standing};
+use super::entry::{Change, Entry, ColumnState, Restore, RowState};
 use super::marks::NO_SUCH_TABLE;
 use super::name::PROVISIONAL;
 use super::statements::{list, lock_branch, span};
-use super::table::{UndoTable, forget, literal};
-use super::unchecked::{OF_KEYS, OF_VALUES, Reversal};
+use super::table::{UndoTable, purge, literal};
+use super::unchecked::{FOREIGN_KEY_ERRORS, VALUE_ERRORS, Reversal};
 use catalog::TableName;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-/// Changes that are read at once.
+/// Maximum number of undo log entries read at once.
 const CHANGES_MAX: usize = 1_000;
 
-/// Refusals of a row that no setting lifts: duplicate keys, and what a trigger of the table cannot compute.
-const OF_ROWS: [u16; 4] = [1048, 1062, 1586, 1690];
+/// Row errors that no setting avoids: duplicate keys, and values that a user trigger cannot compute.
+const ROW_ERRORS: [u16; 4] = [1048, 1062, 1586, 1690];
 
-/// Refusals that pass by themselves, or with the server's trouble: locks, KILL and limits of time, a server
-/// that stops or is read-only, no room on the disk or in memory.
-const PASSING: [u16; 21] = [
+/// Transient errors: lock conflicts, KILL and time limits, a server that is shutting down or read-only, and
+/// lack of disk space or memory.
+const TRANSIENT_ERRORS: [u16; 21] = [
     1020, 1205, 1213, 1412, 3572, 1317, 1927, 1969, 1047, 1053, 1290, 1836, 3, 1021, 1026, 1030,
     1114, 1037, 1038, 1041, 1206,
 ];
 
-/// What a server said.
+/// The server's response to an undo statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum UndoAnswer {
-    /// OK.
+pub enum UndoResponse {
+    /// An OK packet.
     Done,
-    /// Rows, as text.
+    /// A result set, as strings.
     Rows(Vec<Vec<Option<String>>>),
     /// An error.
     Refused {
-        /// The server's code.
+        /// The server's error code.
         code: u16,
-        /// Its words.
+        /// The server's error message.
         message: String,
     },
 }
 
-/// What to do next.
+/// The next step of an undo attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UndoStep {
-    /// Run this, and come back with the answer. A connection that is lost meanwhile ends the attempt; the
-    /// next one begins anew.
+    /// Run this statement and pass its response to [`Compensation::next`]. A lost connection ends the
+    /// attempt; the next attempt starts over.
     Run(String),
-    /// All is as it was before, in the transaction that is open, and its rows are locked. COMMIT follows
-    /// [`UndoAnswer::Done`]; who does not want that yet waits, or rolls back.
+    /// All changes are reverted in the open transaction, and their rows are locked. Pass
+    /// [`UndoResponse::Done`] to get the COMMIT, or wait, or roll back.
     Ready,
-    /// It is over; no transaction is open.
-    End(Undone),
+    /// The attempt has ended; no transaction is open.
+    End(UndoOutcome),
 }
 
-/// How an attempt ended.
+/// The outcome of an undo attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Undone {
-    /// All is as if the transaction had never written here.
+pub enum UndoOutcome {
+    /// All of the transaction's changes on this shard are reverted.
     Complete {
-        /// Changes taken back.
+        /// Number of changes reverted.
         changes: u64,
-        /// Those of them where somebody else had changed a number since, and the amount was subtracted.
-        amounts: u64,
+        /// How many of them were reverted by subtracting a delta, because another transaction had changed the
+        /// number since.
+        deltas: u64,
     },
-    /// There was nothing to undo: the branch never committed, or is undone, or stays.
-    Settled,
-    /// Somebody else's change, or a check of the table, is in the way, and nothing was changed.
+    /// The branch never committed, is already undone, or is finally committed.
+    NothingToUndo,
+    /// A conflicting change or a constraint prevents the undo. Nothing was changed.
     Blocked {
-        /// Where.
+        /// The table of the conflicting row.
         table: TableName,
         /// The primary key of the row.
         key: String,
-        /// What is in the way.
+        /// A description of the conflict.
         cause: String,
     },
-    /// It did not work out this time, and nothing was changed.
-    Again(String),
-    /// An error that is not known to pass, and nothing was changed.
+    /// A transient error; retry later. Nothing was changed.
+    Retry(String),
+    /// An error that is not known to be transient. Nothing was changed.
     Failed(String),
 }
 
-impl Undone {
-    /// How an attempt ends at an error that is about no row.
-    pub(super) fn refused(code: u16, message: String) -> Undone {
-        match PASSING.contains(&code) {
-            true => Undone::Again(message),
-            false => Undone::Failed(format!("the undo fails with error {code}: {message}")),
+impl UndoOutcome {
+    /// Returns the outcome for a server error that does not concern a particular row.
+    pub(super) fn refused(code: u16, message: String) -> UndoOutcome {
+        match TRANSIENT_ERRORS.contains(&code) {
+            true => UndoOutcome::Retry(message),
+            false => UndoOutcome::Failed(format!("undo failed with error {code}: {message}")),
         }
     }
 }
 
-impl Display for Undone {
+impl Display for UndoOutcome {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         match self {
-            Undone::Complete { changes, .. } => write!(f, "{changes} changes are undone"),
-            Undone::Settled => f.write_str("there is nothing to undo"),
-            Undone::Blocked { table, key, cause } => write!(f, "row {key} of {table}: {cause}"),
-            Undone::Again(why) | Undone::Failed(why) => f.write_str(why),
+            UndoOutcome::Complete { changes, .. } => write!(f, "{changes} changes were undone"),
+            UndoOutcome::NothingToUndo => f.write_str("there is nothing to undo"),
+            UndoOutcome::Blocked { table, key, cause } => write!(f, "row {key} of {table}: {cause}"),
+            UndoOutcome::Retry(why) | UndoOutcome::Failed(why) => f.write_str(why),
         }
     }
 }
 
 #[derive(Debug)]
-enum At {
+enum Phase {
     Begin,
     Branch,
     List,
     Inspect,
     Apply(Reversal),
-    /// Inserted rows are to be deleted, and no others with them.
-    Referred(Reversal),
-    /// A check has refused an update in these words. It is left out if the row gets what it had before.
-    AsLeft(Reversal, String),
-    /// The foreign keys of this table are checked.
+    /// Checking that deleting the inserted rows would not cascade to other rows.
+    CheckChildren(Reversal),
+    /// An update failed a constraint check with this message. The check is skipped if the row gets exactly
+    /// its previous values.
+    AsWritten(Reversal, String),
+    /// Checking the foreign keys of this table.
     Orphans(usize),
-    Mark,
-    /// The images of this table go, then its marks.
-    Forget(usize),
-    Unmark(usize),
+    DeleteProvisional,
+    /// Deleting this table's undo log entries; its lock records follow.
+    PurgeLog(usize),
+    DeleteLockRecords(usize),
     Ready,
     Commit,
-    /// What is in the way, and in which table.
+    /// Reading the primary key of the conflicting row. Holds the table and the cause.
     Key(usize, String),
-    RollBack(Undone),
+    RollBack(UndoOutcome),
 }
 
-/// What becomes of others' changes that are in the way.
+/// How an undo treats conflicting changes by other transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Others {
-    /// They stay, and nothing is undone.
-    Stay,
-    /// They are overwritten, and no foreign key or CHECK stops the undo: a person has decided so.
-    GiveWay,
+pub enum ConflictPolicy {
+    /// Keep the conflicting changes and undo nothing.
+    Block,
+    /// Overwrite them, and ignore foreign keys and CHECK constraints. Used when an operator has decided so.
+    Overwrite,
 }
 
 /// One attempt to undo a transaction on one shard.
@@ -147,150 +149,150 @@ pub enum Others {
 pub struct Compensation {
     gid: [u8; 16],
     tables: Rc<[UndoTable]>,
-    others: Others,
-    at: At,
-    /// Changes that were read and are not undone yet, latest first.
-    due: Vec<Entry>,
-    /// The last change that was read.
+    conflicts: ConflictPolicy,
+    phase: Phase,
+    /// Changes that were read but are not reverted yet, newest first.
+    pending: Vec<Entry>,
+    /// Sequence number of the last change read.
     below: Option<u64>,
-    /// How many changes are tried at once: fewer after rows that depend on each other.
-    window: usize,
-    /// By table, where changes were taken back without foreign keys: these are checked at the end.
+    /// Batch size. It shrinks after rows that depend on each other.
+    batch_size: usize,
+    /// For each table, the range of changes reverted without foreign key checks. They are checked at the end.
     unchecked: BTreeMap<usize, RangeInclusive<u64>>,
     changes: u64,
-    amounts: u64,
+    deltas: u64,
 }
 
 impl Compensation {
-    /// Begins an attempt: what it is, and the first thing to run. `tables` are at least those in which
-    /// the transaction has images or marks.
+    /// Starts an attempt and returns it with its first step. `tables` must include every table in which the
+    /// transaction has undo log entries or lock records.
     pub fn begin(
         gid: [u8; 16],
         tables: Rc<[UndoTable]>,
-        others: Others,
+        conflicts: ConflictPolicy,
     ) -> (Compensation, UndoStep) {
         let attempt = Compensation {
             gid,
             tables,
-            others,
-            at: At::Begin,
-            due: Vec::new(),
+            conflicts,
+            phase: Phase::Begin,
+            pending: Vec::new(),
             below: None,
-            window: CHANGES_MAX,
+            batch_size: CHANGES_MAX,
             unchecked: BTreeMap::new(),
             changes: 0,
-            amounts: 0,
+            deltas: 0,
         };
         (attempt, UndoStep::Run("START TRANSACTION".into()))
     }
 
-    /// What follows an answer.
-    pub fn next(&mut self, answer: UndoAnswer) -> UndoStep {
-        let at = std::mem::replace(&mut self.at, At::Begin);
-        match (at, answer) {
-            (At::RollBack(outcome), _) => UndoStep::End(outcome),
-            (At::Unmark(i), UndoAnswer::Done) => self.forget(i + 1),
-            (At::Unmark(i), UndoAnswer::Refused { code, .. }) if code == NO_SUCH_TABLE => {
-                self.forget(i + 1)
+    /// Consumes the response to the previous step and returns the next step.
+    pub fn next(&mut self, response: UndoResponse) -> UndoStep {
+        let phase = std::mem::replace(&mut self.phase, Phase::Begin);
+        match (phase, response) {
+            (Phase::RollBack(outcome), _) => UndoStep::End(outcome),
+            (Phase::DeleteLockRecords(i), UndoResponse::Done) => self.purge(i + 1),
+            (Phase::DeleteLockRecords(i), UndoResponse::Refused { code, .. }) if code == NO_SUCH_TABLE => {
+                self.purge(i + 1)
             }
-            (at, UndoAnswer::Refused { code, message }) => self.refused(at, code, message),
-            (At::Begin, UndoAnswer::Done) => self.run(At::Branch, lock_branch(&self.gid)),
-            (At::Branch, UndoAnswer::Rows(rows)) => match rows.is_empty() {
-                true => self.give_up(Undone::Settled),
+            (phase, UndoResponse::Refused { code, message }) => self.refused(phase, code, message),
+            (Phase::Begin, UndoResponse::Done) => self.run(Phase::Branch, lock_branch(&self.gid)),
+            (Phase::Branch, UndoResponse::Rows(rows)) => match rows.is_empty() {
+                true => self.roll_back(UndoOutcome::NothingToUndo),
                 false => self.list(),
             },
-            (At::List, UndoAnswer::Rows(rows)) => self.listed(&rows),
-            (At::Inspect, UndoAnswer::Rows(rows)) => self.inspected(&rows),
-            (At::Referred(mut reversal), UndoAnswer::Rows(rows)) => {
+            (Phase::List, UndoResponse::Rows(rows)) => self.listed(&rows),
+            (Phase::Inspect, UndoResponse::Rows(rows)) => self.inspected(&rows),
+            (Phase::CheckChildren(mut reversal), UndoResponse::Rows(rows)) => {
                 reversal.without_keys = !rows.is_empty();
                 self.apply(reversal)
             }
-            (At::AsLeft(reversal, cause), UndoAnswer::Rows(rows)) => match rows.is_empty() {
-                true => self.blocked(self.due[0].table, self.due[0].seq, cause),
+            (Phase::AsWritten(reversal, cause), UndoResponse::Rows(rows)) => match rows.is_empty() {
+                true => self.blocked(self.pending[0].table, self.pending[0].seq, cause),
                 false => self.apply(reversal),
             },
-            (At::Orphans(table), UndoAnswer::Rows(rows)) => self.found_orphans(table, &rows),
-            (At::Apply(reversal), UndoAnswer::Done) => {
+            (Phase::Orphans(table), UndoResponse::Rows(rows)) => self.found_orphans(table, &rows),
+            (Phase::Apply(reversal), UndoResponse::Done) => {
                 let count = reversal.count;
-                self.amounts += if reversal.by_amount { count as u64 } else { 0 };
-                self.taken_back(count);
-                self.window = (self.window * 2).min(CHANGES_MAX);
-                self.go_on()
+                self.deltas += if reversal.by_delta { count as u64 } else { 0 };
+                self.record_reverted(count);
+                self.batch_size = (self.batch_size * 2).min(CHANGES_MAX);
+                self.advance()
             }
-            (At::Key(table, cause), UndoAnswer::Rows(rows)) => {
+            (Phase::Key(table, cause), UndoResponse::Rows(rows)) => {
                 let table = self.tables[table].table.clone();
                 let key: Vec<String> = rows.into_iter().flatten().flatten().collect();
                 let key = key.join(", ");
-                self.give_up(Undone::Blocked { table, key, cause })
+                self.roll_back(UndoOutcome::Blocked { table, key, cause })
             }
-            (At::Mark, UndoAnswer::Done) => self.forget(0),
-            (At::Forget(i), UndoAnswer::Done) => {
-                let sql = self.tables[i].unmark(&self.gid);
-                self.run(At::Unmark(i), sql)
+            (Phase::DeleteProvisional, UndoResponse::Done) => self.purge(0),
+            (Phase::PurgeLog(i), UndoResponse::Done) => {
+                let sql = self.tables[i].delete_lock_records(&self.gid);
+                self.run(Phase::DeleteLockRecords(i), sql)
             }
-            (At::Ready, UndoAnswer::Done) => self.run(At::Commit, "COMMIT".into()),
-            (At::Commit, UndoAnswer::Done) => UndoStep::End(Undone::Complete {
+            (Phase::Ready, UndoResponse::Done) => self.run(Phase::Commit, "COMMIT".into()),
+            (Phase::Commit, UndoResponse::Done) => UndoStep::End(UndoOutcome::Complete {
                 changes: self.changes,
-                amounts: self.amounts,
+                deltas: self.deltas,
             }),
-            (at, answer) => {
-                let words = format!("unexpected answer in {at:?}: {answer:?}");
-                self.give_up(Undone::Failed(words))
+            (phase, response) => {
+                let message = format!("unexpected response in state {phase:?}: {response:?}");
+                self.roll_back(UndoOutcome::Failed(message))
             }
         }
     }
 
-    fn run(&mut self, at: At, sql: String) -> UndoStep {
-        self.at = at;
+    fn run(&mut self, phase: Phase, sql: String) -> UndoStep {
+        self.phase = phase;
         UndoStep::Run(sql)
     }
 
-    fn give_up(&mut self, outcome: Undone) -> UndoStep {
-        self.run(At::RollBack(outcome), "ROLLBACK".into())
+    fn roll_back(&mut self, outcome: UndoOutcome) -> UndoStep {
+        self.run(Phase::RollBack(outcome), "ROLLBACK".into())
     }
 
-    /// Something is in the way of a change: of which row?
+    /// Reads the primary key of a change that cannot be reverted, to report the conflict.
     fn blocked(&mut self, table: usize, seq: u64, cause: String) -> UndoStep {
-        let sql = self.tables[table].show(&self.gid, seq);
-        self.run(At::Key(table, cause), sql)
+        let sql = self.tables[table].select_key(&self.gid, seq);
+        self.run(Phase::Key(table, cause), sql)
     }
 
     fn list(&mut self) -> UndoStep {
         if self.tables.is_empty() {
-            return self.mark();
+            return self.delete_provisional();
         }
         let sql = list(&self.tables, &self.gid, self.below, CHANGES_MAX);
-        self.run(At::List, sql)
+        self.run(Phase::List, sql)
     }
 
     fn listed(&mut self, rows: &[Vec<Option<String>>]) -> UndoStep {
         let entries: Option<Vec<Entry>> = rows.iter().map(|r| Entry::read(r)).collect();
         let known = |e: &Entry| e.table < self.tables.len();
         match entries {
-            Some(due) if due.is_empty() => self.check_keys(),
-            Some(due) if due.iter().all(known) => {
-                self.below = due.last().map(|e| e.seq);
-                self.due = due;
-                self.go_on()
+            Some(pending) if pending.is_empty() => self.check_keys(),
+            Some(pending) if pending.iter().all(known) => {
+                self.below = pending.last().map(|e| e.seq);
+                self.pending = pending;
+                self.advance()
             }
-            _ => self.give_up(Undone::Failed(format!(
-                "the list of changes reads {rows:?}"
+            _ => self.roll_back(UndoOutcome::Failed(format!(
+                "unexpected undo log entries: {rows:?}"
             ))),
         }
     }
 
-    /// Changes of one kind to one table, the latest of those that are due.
-    fn run_of_changes(&self) -> &[Entry] {
+    /// Returns the newest pending changes that are of the same kind and on the same table.
+    fn next_batch(&self) -> &[Entry] {
         let alike = |e: &&Entry| {
-            let first = &self.due[0];
+            let first = &self.pending[0];
             (e.table, e.change) == (first.table, first.change)
         };
-        let len = self.due.iter().take(self.window).take_while(alike).count();
-        &self.due[..len]
+        let len = self.pending.iter().take(self.batch_size).take_while(alike).count();
+        &self.pending[..len]
     }
 
-    fn go_on(&mut self) -> UndoStep {
-        let run = self.run_of_changes();
+    fn advance(&mut self) -> UndoStep {
+        let run = self.next_batch();
         let Some(first) = run.first().copied() else {
             return self.list();
         };
@@ -298,79 +300,80 @@ impl Compensation {
         let table = &self.tables[first.table];
         match first.change {
             Change::Delete => {
-                let sql = table.insert_again(&self.gid, &seqs);
+                let sql = table.reinsert_deleted(&self.gid, &seqs);
                 self.apply(Reversal::new(sql, count, false))
             }
             change => {
                 let sql = table.inspect(&self.gid, change, &seqs);
-                self.run(At::Inspect, sql)
+                self.run(Phase::Inspect, sql)
             }
         }
     }
 
-    /// Takes back as many changes at once as are alike; the rest is inspected again, as their rows may be the
-    /// same.
+    /// Reverts as many changes in one statement as share a plan. The rest are inspected again, because they
+    /// may affect the same rows.
     fn inspected(&mut self, rows: &[Vec<Option<String>>]) -> UndoStep {
-        let run = self.run_of_changes();
-        let standings: Option<Vec<Standing>> = rows.iter().map(|r| Standing::read(r)).collect();
-        let seqs = |s: &[Standing]| s.iter().map(|s| s.seq).eq(run.iter().map(|e| e.seq));
-        let Some(standings) = standings.filter(|s| seqs(s)) else {
-            return self.give_up(Undone::Failed(format!("the changed rows read {rows:?}")));
+        let run = self.next_batch();
+        let row_states: Option<Vec<RowState>> = rows.iter().map(|r| RowState::read(r)).collect();
+        let seqs = |s: &[RowState]| s.iter().map(|s| s.seq).eq(run.iter().map(|e| e.seq));
+        let Some(row_states) = row_states.filter(|s| seqs(s)) else {
+            return self.roll_back(UndoOutcome::Failed(format!("unexpected result when inspecting the changed rows: \
+                {rows:?}")));
         };
-        let (table, others) = (&self.tables[run[0].table], self.others);
+        let (table, conflicts) = (&self.tables[run[0].table], self.conflicts);
         let change = run[0].change;
-        let first = match table.plan(change, &standings[0], others) {
+        let first = match table.plan(change, &row_states[0], conflicts) {
             Ok(plan) => plan,
             Err(cause) => {
                 let first = run[0];
                 return self.blocked(first.table, first.seq, cause);
             }
         };
-        let alike = |s: &&Standing| table.plan(change, s, others).as_ref() == Ok(&first);
-        // One statement changes a row once, whatever amounts it has to lose.
-        let one_by_one = table.depends_on_order(change, &first) || first.contains(&Restore::Amount);
+        let alike = |s: &&RowState| table.plan(change, s, conflicts).as_ref() == Ok(&first);
+        // One statement updates a row only once, even if several deltas apply to it.
+        let one_by_one = table.depends_on_order(change, &first) || first.contains(&Restore::Delta);
         let count = match one_by_one {
             true => 1,
-            false => standings.iter().take_while(alike).count(),
+            false => row_states.iter().take_while(alike).count(),
         };
         let seqs = span(&run[..count]);
         let all = count == run.len();
         let referring = table.referring(&self.gid, &seqs);
         let sql = match change {
             Change::Update => table.restore(&self.gid, &seqs, &first),
-            Change::Insert | Change::Delete => Some(table.delete_again(&self.gid, &seqs)),
+            Change::Insert | Change::Delete => Some(table.delete_inserted(&self.gid, &seqs)),
         };
         if !all {
-            self.window = count;
+            self.batch_size = count;
         }
         let Some(sql) = sql else {
-            self.taken_back(count);
-            return self.go_on();
+            self.record_reverted(count);
+            return self.advance();
         };
-        let reversal = Reversal::new(sql, count, first.contains(&Restore::Amount));
-        match (change, others, referring) {
-            (Change::Insert, Others::Stay, Some(sql)) => self.run(At::Referred(reversal), sql),
+        let reversal = Reversal::new(sql, count, first.contains(&Restore::Delta));
+        match (change, conflicts, referring) {
+            (Change::Insert, ConflictPolicy::Block, Some(sql)) => self.run(Phase::CheckChildren(reversal), sql),
             _ => self.apply(reversal),
         }
     }
 
     fn apply(&mut self, reversal: Reversal) -> UndoStep {
-        if reversal.without_keys && self.others == Others::Stay {
-            let (table, seqs) = (self.due[0].table, span(&self.due[..reversal.count]));
+        if reversal.without_keys && self.conflicts == ConflictPolicy::Block {
+            let (table, seqs) = (self.pending[0].table, span(&self.pending[..reversal.count]));
             let all = self.unchecked.entry(table).or_insert(seqs.clone());
             *all = *seqs.start().min(all.start())..=*all.end();
         }
         let sql = reversal.statement();
-        self.run(At::Apply(reversal), sql)
+        self.run(Phase::Apply(reversal), sql)
     }
 
-    /// All is taken back: foreign keys that were left out on the way must hold now.
+    /// Once all changes are reverted, verifies the foreign keys whose checks were skipped.
     fn check_keys(&mut self) -> UndoStep {
         let Some((table, seqs)) = self.unchecked.pop_first() else {
-            return self.mark();
+            return self.delete_provisional();
         };
         let sql = self.tables[table].orphans(&self.gid, &seqs);
-        self.run(At::Orphans(table), sql)
+        self.run(Phase::Orphans(table), sql)
     }
 
     fn found_orphans(&mut self, table: usize, rows: &[Vec<Option<String>>]) -> UndoStep {
@@ -381,105 +384,105 @@ impl Compensation {
             && let Ok(seq) = seq.parse()
         {
             let cause = format!(
-                "foreign key {key} would have rows without a parent: they had none before, or somebody \
-                 else has changed either table since"
+                "foreign key {key} would have rows without a parent: they had none before, or another \
+                 transaction has since changed either table"
             );
             return self.blocked(table, seq, cause);
         }
-        self.give_up(Undone::Failed(format!(
-            "rows without a parent read {row:?}"
+        self.roll_back(UndoOutcome::Failed(format!(
+            "unexpected result of the foreign key check: {row:?}"
         )))
     }
 
-    fn taken_back(&mut self, count: usize) {
-        self.due.drain(..count);
+    fn record_reverted(&mut self, count: usize) {
+        self.pending.drain(..count);
         self.changes += count as u64;
     }
 
-    fn mark(&mut self) -> UndoStep {
+    fn delete_provisional(&mut self) -> UndoStep {
         let gid = literal(&self.gid);
         let sql = format!("DELETE FROM {PROVISIONAL} WHERE gid = {gid}");
-        self.run(At::Mark, sql)
+        self.run(Phase::DeleteProvisional, sql)
     }
 
-    fn forget(&mut self, table: usize) -> UndoStep {
+    fn purge(&mut self, table: usize) -> UndoStep {
         match self.tables.get(table) {
             Some(t) => {
-                let sql = forget(&t.name(), &[self.gid]);
-                self.run(At::Forget(table), sql)
+                let sql = purge(&t.name(), &[self.gid]);
+                self.run(Phase::PurgeLog(table), sql)
             }
             None => {
-                self.at = At::Ready;
+                self.phase = Phase::Ready;
                 UndoStep::Ready
             }
         }
     }
 
-    /// A statement for several rows may fail where one for each would not: rows of a tree refer to each
-    /// other, and values of a unique key change places.
-    fn refused(&mut self, at: At, code: u16, message: String) -> UndoStep {
-        let (of_keys, of_values) = (OF_KEYS.contains(&code), OF_VALUES.contains(&code));
-        let mut reversal = match at {
-            At::Apply(reversal) if of_keys || of_values || OF_ROWS.contains(&code) => reversal,
-            At::Commit => return self.give_up(Undone::Again(message)),
-            _ => return self.give_up(Undone::refused(code, message)),
+    /// Handles a server error. A multi-row statement may fail where single-row statements succeed: rows of a
+    /// tree refer to each other, and unique values can be swapped.
+    fn refused(&mut self, phase: Phase, code: u16, message: String) -> UndoStep {
+        let (is_key_error, is_value_error) = (FOREIGN_KEY_ERRORS.contains(&code), VALUE_ERRORS.contains(&code));
+        let mut reversal = match phase {
+            Phase::Apply(reversal) if is_key_error || is_value_error || ROW_ERRORS.contains(&code) => reversal,
+            Phase::Commit => return self.roll_back(UndoOutcome::Retry(message)),
+            _ => return self.roll_back(UndoOutcome::refused(code, message)),
         };
-        let first = self.due[0];
+        let first = self.pending[0];
         if reversal.count > 1 {
-            self.window = 1;
-            return self.go_on();
+            self.batch_size = 1;
+            return self.advance();
         }
-        if of_keys && !reversal.without_keys {
+        if is_key_error && !reversal.without_keys {
             reversal.without_keys = true;
-        } else if of_values && !reversal.without_values {
+        } else if is_value_error && !reversal.without_values {
             reversal.without_values = true;
         } else {
             return self.blocked(first.table, first.seq, message);
         }
-        if (first.change, self.others) == (Change::Update, Others::Stay) {
-            let sql = self.tables[first.table].is_as_left(&self.gid, first.seq);
-            return self.run(At::AsLeft(reversal, message), sql);
+        if (first.change, self.conflicts) == (Change::Update, ConflictPolicy::Block) {
+            let sql = self.tables[first.table].is_as_written(&self.gid, first.seq);
+            return self.run(Phase::AsWritten(reversal, message), sql);
         }
         self.apply(reversal)
     }
 }
 
 impl UndoTable {
-    /// How each column gets rid of a change, or what is in the way.
-    fn plan(&self, change: Change, s: &Standing, others: Others) -> Result<Vec<Restore>, String> {
-        let overwrite = others == Others::GiveWay;
-        let Some(fates) = &s.columns else {
+    /// Returns how to revert each column of a change, or a description of the conflict.
+    fn plan(&self, change: Change, s: &RowState, conflicts: ConflictPolicy) -> Result<Vec<Restore>, String> {
+        let overwrite = conflicts == ConflictPolicy::Overwrite;
+        let Some(column_states) = &s.columns else {
             return match overwrite {
-                // There is nothing to give its values back to.
+                // The row is gone, so there is nothing to restore.
                 true => Ok(vec![Restore::Keep; self.columns.len()]),
-                false => Err("somebody else has deleted the row, or changed its key, since".into()),
+                false => Err("another transaction has since deleted the row or changed its key".into()),
             };
         };
-        let of_column = |(i, fate): (usize, &Fate)| {
+        let of_column = |(i, state): (usize, &ColumnState)| {
             let column = &self.columns[i];
-            let by_amount = s.relative && super::column::without_change(column, ["t"; 3]).is_some();
-            match fate {
-                Fate::Untouched => Ok(Restore::Keep),
-                Fate::AsLeft => Ok(Restore::Before),
-                // The server set it with the later change, which stays.
-                Fate::Changed | Fate::ChangedFromNull | Fate::ChangedBeside
+            let by_delta = s.relative && super::column::subtract_delta(column, ["t"; 3]).is_some();
+            match state {
+                ColumnState::Untouched => Ok(Restore::Keep),
+                ColumnState::AsWritten => Ok(Restore::Before),
+                // ON UPDATE set the column with the later change, which is preserved.
+                ColumnState::Changed | ColumnState::ChangedWithoutDelta | ColumnState::ChangedByOthersOnly
                     if change == Change::Update && column.on_update.is_some() =>
                 {
                     Ok(Restore::Keep)
                 }
-                Fate::Changed if change == Change::Update && by_amount => Ok(Restore::Amount),
-                Fate::Changed | Fate::ChangedFromNull if overwrite => Ok(Restore::Before),
-                Fate::ChangedBeside if overwrite => Ok(Restore::Keep),
-                Fate::Changed | Fate::ChangedFromNull | Fate::ChangedBeside => {
-                    Err(format!("somebody else has changed {} since", column.name))
+                ColumnState::Changed if change == Change::Update && by_delta => Ok(Restore::Delta),
+                ColumnState::Changed | ColumnState::ChangedWithoutDelta if overwrite => Ok(Restore::Before),
+                ColumnState::ChangedByOthersOnly if overwrite => Ok(Restore::Keep),
+                ColumnState::Changed | ColumnState::ChangedWithoutDelta | ColumnState::ChangedByOthersOnly => {
+                    Err(format!("another transaction has since changed column {}", column.name))
                 }
             }
         };
-        let columns = fates.iter().take(self.columns.len());
+        let columns = column_states.iter().take(self.columns.len());
         columns.enumerate().map(of_column).collect()
     }
 
-    /// True if another order of the same changes may fail: values of unique keys move between rows.
+    /// Returns true if reordering the changes could fail, because unique values move between rows.
     fn depends_on_order(&self, change: Change, plan: &[Restore]) -> bool {
         let moves = |i: &usize| plan.get(*i) != Some(&Restore::Keep);
         change == Change::Update && self.unique.iter().any(moves)

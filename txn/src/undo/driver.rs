@@ -1,28 +1,29 @@
-//! Undoes and forgets on a shard, over a connection of the management account.
+//! Applies and purges the undo log on a shard, over a connection of the management account.
 
 use super::marks::{self, NO_SUCH_TABLE, UNDONE};
 use super::name::{PROVISIONAL, undo_table};
 use super::setup::undo_tables;
 use super::statements::lock_branch;
-use super::table::{forget, literal};
-use super::{Compensation, Imaged, Others, SESSION, UndoAnswer, UndoStep, UndoTable, Undone};
+use super::table::{purge, literal};
+use super::{Compensation, LoggedTables, ConflictPolicy, SESSION, UndoResponse, UndoStep, UndoTable, UndoOutcome};
 use catalog::TableName;
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ident::quote_string;
 use std::rc::Rc;
 
-/// Decisions on transactions.
+/// The table of decision records.
 const DECISIONS: &str = "shardwright_sys.branch";
-/// How long a statement waits for the transactions that use its table. All who come later wait with it.
+/// Metadata lock timeout: how long a statement waits for the transactions that use its table. All later
+/// statements queue behind it.
 const TABLE_WAIT_S: u32 = 1;
-/// Longest text about what is in the way of an undo, in characters.
+/// Maximum length of a stored conflict description, in characters.
 const OBSTACLE_CHARS_MAX: usize = 500;
-/// Attempts that fail one after the other before a person is asked. One alone may have met a table that was
-/// just losing its triggers.
+/// Consecutive failed attempts before a branch needs manual resolution. A single attempt may have hit a table
+/// whose triggers were being dropped.
 const FAILURES_MAX: usize = 3;
 
-/// Settles the session of a connection that is used for undo alone.
-pub async fn settle(conn: &mut ServerConn) -> Result<(), ShardError> {
+/// Applies the session settings to a connection that is used only for undo.
+pub async fn init_session(conn: &mut ServerConn) -> Result<(), ShardError> {
     for sql in SESSION {
         conn.run(sql).await?;
     }
@@ -30,23 +31,23 @@ pub async fn settle(conn: &mut ServerConn) -> Result<(), ShardError> {
     conn.run(&wait).await.map(drop)
 }
 
-/// A connection that undoes and forgets.
+/// Opens a connection for applying and purging the undo log.
 pub async fn connect(login: &Login) -> Result<ServerConn, ShardError> {
     let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-    settle(&mut conn).await?;
+    init_session(&mut conn).await?;
     Ok(conn)
 }
 
-async fn run(conn: &mut ServerConn, sql: &str) -> Result<UndoAnswer, ShardError> {
+async fn run(conn: &mut ServerConn, sql: &str) -> Result<UndoResponse, ShardError> {
     match conn.run(sql).await {
-        Ok(answer) if answer.ok.is_some() => Ok(UndoAnswer::Done),
-        Ok(answer) => {
-            let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
+        Ok(result) if result.ok.is_some() => Ok(UndoResponse::Done),
+        Ok(result) => {
+            let (_, rows) = result.rows().map_err(|e| conn.broken(e))?;
             let text = |v: Option<Vec<u8>>| v.map(|b| String::from_utf8_lossy(&b).into_owned());
             let row = |r: Vec<Option<Vec<u8>>>| r.into_iter().map(text).collect();
-            Ok(UndoAnswer::Rows(rows.into_iter().map(row).collect()))
+            Ok(UndoResponse::Rows(rows.into_iter().map(row).collect()))
         }
-        Err(ShardError::Server { err, .. }) => Ok(UndoAnswer::Refused {
+        Err(ShardError::Server { err, .. }) => Ok(UndoResponse::Refused {
             code: err.code,
             message: err.message,
         }),
@@ -54,12 +55,12 @@ async fn run(conn: &mut ServerConn, sql: &str) -> Result<UndoAnswer, ShardError>
     }
 }
 
-/// Goes on with an attempt until it is over, or ready (`None`).
-async fn go_on(
+/// Runs an attempt until it ends, or until it is ready to commit (`None`).
+async fn advance(
     conn: &mut ServerConn,
     attempt: &mut Compensation,
     mut step: UndoStep,
-) -> Result<Option<Undone>, ShardError> {
+) -> Result<Option<UndoOutcome>, ShardError> {
     loop {
         step = match step {
             UndoStep::Run(sql) => attempt.next(run(conn, &sql).await?),
@@ -69,47 +70,47 @@ async fn go_on(
     }
 }
 
-async fn commit(conn: &mut ServerConn, attempt: &mut Compensation) -> Result<Undone, ShardError> {
-    let step = attempt.next(UndoAnswer::Done);
-    let ended = go_on(conn, attempt, step).await?;
-    ended.ok_or_else(|| conn.broken("an undo that has no end"))
+async fn commit(conn: &mut ServerConn, attempt: &mut Compensation) -> Result<UndoOutcome, ShardError> {
+    let step = attempt.next(UndoResponse::Done);
+    let ended = advance(conn, attempt, step).await?;
+    ended.ok_or_else(|| conn.broken("the undo did not finish after COMMIT"))
 }
 
-/// Makes one attempt to undo a transaction. A connection that fails meanwhile changes nothing.
+/// Makes one attempt to undo a transaction. If the connection fails meanwhile, nothing is changed.
 pub async fn undo(
     conn: &mut ServerConn,
     gid: [u8; 16],
     tables: Rc<[UndoTable]>,
-    others: Others,
-) -> Result<Undone, ShardError> {
-    // Writers that wait at the guard give way; else a queue of them could keep the rows from it for ever.
-    marks::give_word(conn, UNDONE, (&[gid], &[])).await?;
-    let (mut attempt, step) = Compensation::begin(gid, tables, others);
-    let outcome = match go_on(conn, &mut attempt, step).await? {
+    conflicts: ConflictPolicy,
+) -> Result<UndoOutcome, ShardError> {
+    // Make writers that wait for the global row locks abort, or a queue of them could starve the undo.
+    marks::signal_outcome(conn, UNDONE, (&[gid], &[])).await?;
+    let (mut attempt, step) = Compensation::begin(gid, tables, conflicts);
+    let outcome = match advance(conn, &mut attempt, step).await? {
         Some(outcome) => outcome,
         None => commit(conn, &mut attempt).await?,
     };
-    // What is done is done; a connection that fails here takes the word with it.
-    let _ = marks::give_word(conn, UNDONE, (&[], &[gid])).await;
+    // Ignore errors: the outcome is final, and a failed connection releases the signal anyway.
+    let _ = marks::signal_outcome(conn, UNDONE, (&[], &[gid])).await;
     Ok(outcome)
 }
 
-/// A transaction that is undone but for the COMMIT: while nobody knows whether it stays, nobody else can
-/// change its rows. Who drops it leaves all as it was.
-pub(crate) struct Held {
+/// An undo that is applied but not committed. It keeps the rows locked while the transaction's outcome is
+/// unknown. Dropping it rolls the undo back.
+pub(crate) struct PendingUndo {
     conn: ServerConn,
     gid: [u8; 16],
     attempt: Compensation,
 }
 
-/// True if a person has decided the transaction on this shard, which is not its home.
+/// Returns true if an operator has recorded a decision for the transaction on this participant.
 async fn is_decided(conn: &mut ServerConn, gid: &[u8; 16]) -> Result<bool, ShardError> {
     let gid = literal(gid);
     let sql = format!("SELECT COUNT(*) FROM {DECISIONS} WHERE gid = {gid}");
     Ok(conn.run(&sql).await?.number() != Some(0))
 }
 
-/// Notes a person's decision, so that no proxy holds the branch any longer.
+/// Records an operator's decision on a participant, so that proxies release their pending undo of the branch.
 pub(crate) async fn decide(
     conn: &mut ServerConn,
     gid: &[u8; 16],
@@ -120,40 +121,42 @@ pub(crate) async fn decide(
     conn.run(&sql).await.map(drop)
 }
 
-impl Held {
-    /// False if there is no more use in it: its connection is lost, and the rows are free, or a person has
-    /// decided. A server ends connections that are silent for long, so that a frozen proxy holds nothing.
+impl PendingUndo {
+    /// Returns false if the connection is lost, which has released the rows, or if an operator has decided.
+    /// The query doubles as a keepalive: the server closes idle connections, so that a frozen proxy holds
+    /// nothing.
     pub(crate) async fn is_needed(&mut self) -> bool {
         matches!(is_decided(&mut self.conn, &self.gid).await, Ok(false))
     }
 
-    /// It does not stay.
-    pub(crate) async fn undo(mut self) -> Result<Undone, ShardError> {
+    /// Commits the undo, once the transaction is known to be aborted.
+    pub(crate) async fn undo(mut self) -> Result<UndoOutcome, ShardError> {
         commit(&mut self.conn, &mut self.attempt).await
     }
 }
 
-/// A connection that ends provisional branches.
-pub struct Undoing {
+/// A connection that undoes provisional branches.
+pub struct UndoConnection {
     conn: ServerConn,
 }
 
-impl Undoing {
+impl UndoConnection {
     /// Connects to a shard.
     pub async fn open(login: &Login) -> Result<Self, ShardError> {
         let conn = connect(login).await?;
         Ok(Self { conn })
     }
 
-    /// Undoes a transaction; what is in the way is noted with it.
-    pub async fn undo(&mut self, gid: [u8; 16], others: Others) -> Result<Undone, ShardError> {
-        let mut outcome = self.attempt(gid, others).await?;
+    /// Undoes a transaction. If the undo is blocked or keeps failing, stores the reason in the branch's
+    /// provisional record.
+    pub async fn undo(&mut self, gid: [u8; 16], conflicts: ConflictPolicy) -> Result<UndoOutcome, ShardError> {
+        let mut outcome = self.attempt(gid, conflicts).await?;
         for _ in 1..FAILURES_MAX {
-            if let Undone::Failed(_) = outcome {
-                outcome = self.attempt(gid, others).await?;
+            if let UndoOutcome::Failed(_) = outcome {
+                outcome = self.attempt(gid, conflicts).await?;
             }
         }
-        if let Undone::Blocked { .. } | Undone::Failed(_) = &outcome {
+        if let UndoOutcome::Blocked { .. } | UndoOutcome::Failed(_) = &outcome {
             let why = outcome.to_string();
             let why: String = why.chars().take(OBSTACLE_CHARS_MAX).collect();
             let sql = format!(
@@ -166,42 +169,42 @@ impl Undoing {
         Ok(outcome)
     }
 
-    async fn attempt(&mut self, gid: [u8; 16], others: Others) -> Result<Undone, ShardError> {
+    async fn attempt(&mut self, gid: [u8; 16], conflicts: ConflictPolicy) -> Result<UndoOutcome, ShardError> {
         match self.tables_of(&gid).await? {
-            Ok(tables) => undo(&mut self.conn, gid, tables, others).await,
+            Ok(tables) => undo(&mut self.conn, gid, tables, conflicts).await,
             Err(outcome) => Ok(outcome),
         }
     }
 
-    /// Undoes a transaction, but leaves the last step until it is known whether it stays.
-    pub(crate) async fn hold(mut self, gid: [u8; 16]) -> Result<Option<Held>, ShardError> {
+    /// Applies the undo, but delays its COMMIT until the transaction's outcome is known.
+    pub(crate) async fn hold(mut self, gid: [u8; 16]) -> Result<Option<PendingUndo>, ShardError> {
         if is_decided(&mut self.conn, &gid).await? {
             return Ok(None);
         }
         let Ok(tables) = self.tables_of(&gid).await? else {
             return Ok(None);
         };
-        marks::give_word(&mut self.conn, UNDONE, (&[gid], &[])).await?;
-        let (mut attempt, step) = Compensation::begin(gid, tables, Others::Stay);
-        let ended = go_on(&mut self.conn, &mut attempt, step).await?;
+        marks::signal_outcome(&mut self.conn, UNDONE, (&[gid], &[])).await?;
+        let (mut attempt, step) = Compensation::begin(gid, tables, ConflictPolicy::Block);
+        let ended = advance(&mut self.conn, &mut attempt, step).await?;
         let conn = self.conn;
-        Ok(ended.is_none().then_some(Held { conn, gid, attempt }))
+        Ok(ended.is_none().then_some(PendingUndo { conn, gid, attempt }))
     }
 
-    /// The tables in which a transaction is to be undone, or how the attempt ends without beginning.
+    /// Returns the tables to undo the transaction in, or the outcome if the attempt cannot start.
     async fn tables_of(
         &mut self,
         gid: &[u8; 16],
-    ) -> Result<Result<Rc<[UndoTable]>, Undone>, ShardError> {
-        // First: of a COMMIT that is still on its way no image would be seen, and nothing be undone.
+    ) -> Result<Result<Rc<[UndoTable]>, UndoOutcome>, ShardError> {
+        // Lock first: the undo log of a COMMIT in flight is not visible, so nothing would be undone.
         match run(&mut self.conn, &lock_branch(gid)).await? {
-            UndoAnswer::Rows(rows) if rows.is_empty() => return Ok(Err(Undone::Settled)),
-            UndoAnswer::Refused { message, .. } => return Ok(Err(Undone::Again(message))),
-            UndoAnswer::Rows(_) | UndoAnswer::Done => {}
+            UndoResponse::Rows(rows) if rows.is_empty() => return Ok(Err(UndoOutcome::NothingToUndo)),
+            UndoResponse::Refused { message, .. } => return Ok(Err(UndoOutcome::Retry(message))),
+            UndoResponse::Rows(_) | UndoResponse::Done => {}
         }
-        let Imaged { tables, changed } = match Imaged::of(&mut self.conn, gid).await {
+        let LoggedTables { tables, changed } = match LoggedTables::of(&mut self.conn, gid).await {
             Err(ShardError::Server { err, .. }) => {
-                return Ok(Err(Undone::refused(err.code, err.message)));
+                return Ok(Err(UndoOutcome::refused(err.code, err.message)));
             }
             found => found?,
         };
@@ -209,27 +212,27 @@ impl Undoing {
         Ok(blocked.map_or(Ok(tables.into()), Err))
     }
 
-    /// A table that the transaction changed, and that has another structure by now.
+    /// Returns a blocked outcome if the transaction wrote to a table whose schema has changed since.
     async fn changed_since(
         &mut self,
         gid: &[u8; 16],
         changed: &[(String, TableName)],
-    ) -> Result<Option<Undone>, ShardError> {
-        for (images, table) in changed {
+    ) -> Result<Option<UndoOutcome>, ShardError> {
+        for (log_table, table) in changed {
             let sql = format!(
-                "SELECT COUNT(*) FROM {images} WHERE undo_gid = {}",
+                "SELECT COUNT(*) FROM {log_table} WHERE undo_gid = {}",
                 literal(gid)
             );
             match self.conn.run(&sql).await {
-                Ok(answer) if answer.number() == Some(0) => {}
-                // It went with its table.
+                Ok(result) if result.number() == Some(0) => {}
+                // The undo table was dropped with its table.
                 Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => {}
                 Err(e) => return Err(e),
                 Ok(_) => {
-                    return Ok(Some(Undone::Blocked {
+                    return Ok(Some(UndoOutcome::Blocked {
                         table: table.clone(),
                         key: "?".to_string(),
-                        cause: "the table was changed since, not through the proxies".to_string(),
+                        cause: "the table has since been altered outside the proxies".to_string(),
                     }));
                 }
             }
@@ -238,20 +241,21 @@ impl Undoing {
     }
 }
 
-/// Forgets what was kept of transactions that stay as they are. It may be interrupted anywhere.
-pub async fn forget_images<'t>(
+/// Deletes the undo log and the provisional records of committed transactions. Safe to interrupt at any
+/// point.
+pub async fn purge_undo_log<'t>(
     conn: &mut ServerConn,
     gids: &[[u8; 16]],
     tables: impl IntoIterator<Item = &'t TableName>,
 ) -> Result<(), ShardError> {
     for table in tables {
-        match conn.run(&forget(&undo_table(table), gids)).await {
-            // It went with its table.
+        match conn.run(&purge(&undo_table(table), gids)).await {
+            // The undo table was dropped with its table.
             Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => {}
             other => drop(other?),
         }
     }
-    // Last: as long as this row is there, somebody looks.
+    // Delete the provisional record last: while it exists, recovery finds the branch.
     let gids: Vec<String> = gids.iter().map(literal).collect();
     let sql = format!(
         "DELETE FROM {PROVISIONAL} WHERE gid IN ({})",
@@ -260,44 +264,45 @@ pub async fn forget_images<'t>(
     conn.run(&sql).await.map(drop)
 }
 
-/// The same for one transaction, whichever tables it changed: all at once, or an undo that comes in between
-/// would find a part of them.
-pub(crate) async fn keep_changes(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
-    let images = undo_tables(conn).await?;
-    marks::remove_with_word(conn, &images, &[gid]).await?;
+/// Makes one provisional commit final by purging it from all undo tables. This is atomic, because a
+/// concurrent undo would otherwise find a partial log.
+pub(crate) async fn finalize_commit(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
+    let log_tables = undo_tables(conn).await?;
+    marks::signal_and_remove(conn, &log_tables, &[gid]).await?;
     conn.run("START TRANSACTION").await?;
     let mut done = async || -> Result<(), ShardError> {
         let gid_text = literal(&gid);
         let sql = format!("DELETE FROM {PROVISIONAL} WHERE gid = {gid_text}");
         conn.run(&sql).await?;
-        for (images, _) in &images {
-            conn.run(&forget(images, &[gid])).await?;
+        for (log_table, _) in &log_tables {
+            conn.run(&purge(log_table, &[gid])).await?;
         }
         conn.run("COMMIT").await.map(drop)
     };
     let done = done().await;
     if done.is_err() {
-        // The connection may be tried again with.
+        // The connection may be reused for a retry.
         let _ = conn.run("ROLLBACK").await;
     }
     done
 }
 
-/// Forgets images of transactions with a smaller number that have committed without waiting for others.
-pub async fn forget_abandoned(conn: &mut ServerConn, before: [u8; 16]) -> Result<(), ShardError> {
-    for (images, _) in undo_tables(conn).await? {
-        // What is not committed is not seen.
+/// Deletes the undo log of transactions with a gid below `before` that committed without a provisional
+/// record.
+pub async fn purge_abandoned(conn: &mut ServerConn, before: [u8; 16]) -> Result<(), ShardError> {
+    for (log_table, _) in undo_tables(conn).await? {
+        // Uncommitted entries are not visible.
         let sql = format!(
-            "SELECT DISTINCT HEX(undo_gid) FROM {images} LEFT JOIN {PROVISIONAL} ON gid = undo_gid \
+            "SELECT DISTINCT HEX(undo_gid) FROM {log_table} LEFT JOIN {PROVISIONAL} ON gid = undo_gid \
              WHERE undo_gid < {} AND gid IS NULL LIMIT 1000",
             literal(&before)
         );
-        let answer = conn.run(&sql).await?;
-        let gids = answer.text_rows().map_err(|e| conn.broken(e))?;
+        let result = conn.run(&sql).await?;
+        let gids = result.text_rows().map_err(|e| conn.broken(e))?;
         let gids: Vec<String> = gids.iter().flatten().map(|g| format!("x'{g}'")).collect();
         if !gids.is_empty() {
             let sql = format!(
-                "DELETE FROM {images} WHERE undo_gid IN ({})",
+                "DELETE FROM {log_table} WHERE undo_gid IN ({})",
                 gids.join(", ")
             );
             conn.run(&sql).await?;

@@ -1,6 +1,6 @@
-//! One change of a row, as it is found in an undo table.
+//! Undo log entries, and the current state of the rows that they refer to.
 
-/// What happened to the row.
+/// The kind of a row change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
     Insert,
@@ -9,7 +9,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// The image that is compared with what the row is now.
+    /// The `undo_op` of the image that is compared with the current row.
     pub(super) fn image(self) -> &'static str {
         match self {
             Change::Insert => "insert",
@@ -24,18 +24,18 @@ impl Change {
     }
 }
 
-/// A change that is to be undone.
+/// An undo log entry: one row change to revert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// Its place in the order of changes.
+    /// Sequence number of the change.
     pub(super) seq: u64,
-    /// Which of the undo tables has it.
+    /// Index of the undo table that holds the entry.
     pub(super) table: usize,
     pub(super) change: Change,
 }
 
 impl Entry {
-    /// From a row of [`super::statements::list`].
+    /// Parses a row returned by [`super::statements::list`].
     pub(super) fn read(row: &[Option<String>]) -> Option<Entry> {
         let [Some(seq), Some(table), Some(image)] = row else {
             return None;
@@ -48,50 +48,51 @@ impl Entry {
     }
 }
 
-/// What became of a column since the transaction wrote its row.
+/// The state of a column since the transaction wrote its row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
-    /// The transaction did not change it.
+pub(super) enum ColumnState {
+    /// The transaction did not change the column.
     Untouched,
-    /// It is as the transaction left it.
-    AsLeft,
-    /// Somebody else has changed it after the transaction.
+    /// The column still has the value that the transaction wrote.
+    AsWritten,
+    /// Another transaction has since changed the column.
     Changed,
-    /// The same, and there is no amount between the values: one of them is NULL, or triggers compute columns.
-    ChangedFromNull,
-    /// Somebody else alone has changed it, and what triggers computed then may depend on the transaction.
-    ChangedBeside,
+    /// Like `Changed`, but no delta can be computed: one of the values is NULL, or triggers assign columns.
+    ChangedWithoutDelta,
+    /// Only another transaction has changed the column, but what triggers computed then may depend on this
+    /// transaction.
+    ChangedByOthersOnly,
 }
 
-/// How a row stands now.
+/// The current state of a changed row.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct RowState {
     pub(super) seq: u64,
-    /// Its statement changed numbers by an amount only.
+    /// True if the statement only added deltas to numbers (`n = n + 5`).
     pub(super) relative: bool,
-    /// One for each kept column; `None` if the row is gone.
-    pub(super) columns: Option<Vec<Fate>>,
+    /// One state per logged column, or `None` if the row is gone.
+    pub(super) columns: Option<Vec<ColumnState>>,
 }
 
-impl Standing {
-    /// From a row of [`super::statements::inspect`].
-    pub(super) fn read(row: &[Option<String>]) -> Option<Standing> {
+impl RowState {
+    /// Parses a row returned by `UndoTable::inspect`.
+    pub(super) fn read(row: &[Option<String>]) -> Option<RowState> {
         let [Some(seq), Some(relative), columns] = row else {
             return None;
         };
-        let fate = |c| match c {
-            '=' => Some(Fate::Untouched),
-            'l' => Some(Fate::AsLeft),
-            'c' => Some(Fate::Changed),
-            'n' => Some(Fate::ChangedFromNull),
-            'b' => Some(Fate::ChangedBeside),
+        let parse_state = |c| match c {
+            '=' => Some(ColumnState::Untouched),
+            'l' => Some(ColumnState::AsWritten),
+            'c' => Some(ColumnState::Changed),
+            'n' => Some(ColumnState::ChangedWithoutDelta),
+            'b' => Some(ColumnState::ChangedByOthersOnly),
             _ => None,
         };
         let columns = match columns {
-            Some(text) => Some(text.chars().map(fate).collect::<Option<Vec<Fate>>>()?),
+            Some(text) => Some(text.chars().map(parse_state).collect::<Option<Vec<ColumnState>>>()?),
             None => None,
         };
-        Some(Standing {
+        Some(RowState {
             seq: seq.parse().ok()?,
             relative: relative == "1",
             columns,
@@ -99,13 +100,13 @@ impl Standing {
     }
 }
 
-/// How an updated column gets rid of the transaction's change.
+/// How to revert one column of an updated row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restore {
-    /// It stays as it is.
+    /// Keep the current value.
     Keep,
-    /// It gets the value from before.
+    /// Restore the before image.
     Before,
-    /// It loses the amount that the transaction added.
-    Amount,
+    /// Subtract the delta that the transaction added.
+    Delta,
 }

@@ -1,5 +1,6 @@
-//! What follows a commit without XA: the shards get word of it at once, for writers that wait at the guard,
-//! and a little later forget its marks and images, for many transactions together.
+//! Cleanup after a commit in mode `compensating`. The commit is signalled on each participant at once, for
+//! writers that wait for its global row locks. Its lock records and undo log are purged shortly afterwards,
+//! in batches.
 
 use super::driver::{self, connect};
 use super::name::undo_table;
@@ -18,34 +19,36 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
 
-/// Between two times that a shard gets word, so that under load one statement is for many transactions.
-const WORD_EVERY: Duration = Duration::from_millis(1);
-/// How often marks and images are forgotten.
-const FORGET_EVERY: Duration = Duration::from_millis(100);
-/// For how long a shard may fail before the marks there are left to the sweep.
+/// Minimum interval between signal statements on a shard, so that under load one statement covers many
+/// transactions.
+const SIGNAL_INTERVAL: Duration = Duration::from_millis(1);
+/// Interval between purges of lock records and undo log entries.
+const PURGE_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a shard may keep failing before its lock records are left to the sweep.
 const FAILING_MAX: Duration = Duration::from_secs(5);
-/// How often marks and images without a provisional branch are looked for (their transaction was on one shard
-/// alone, and its proxy died before it forgot them), and tables that need none any more.
-const SWEEP_EVERY: Duration = Duration::from_secs(60);
-/// Where images are kept for a short time it is more often: so many times within that time.
-const SWEEPS_WHILE_KEPT: u32 = 4;
-/// Between two sweeps that writers ask for.
-const SWEEP_AGAIN: Duration = Duration::from_millis(500);
-/// How old a transaction is whose images are swept.
+/// Interval of the sweep. It removes lock records and undo log entries without a provisional branch (the
+/// transaction wrote only one shard, and its proxy died before purging them), and undo tables that are no
+/// longer needed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum number of sweeps per undo log retention period.
+const SWEEPS_PER_RETENTION: u32 = 4;
+/// Minimum interval between sweeps that writers request.
+const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// Age of a transaction at which the sweep deletes its undo log.
 const ABANDONED: Duration = Duration::from_secs(600);
-/// Transactions of one statement.
-const AT_ONCE: usize = 200;
-/// Transactions that wait for it; recovery finds those beyond.
+/// Maximum number of transactions per statement.
+const BATCH_SIZE: usize = 200;
+/// Maximum number of queued transactions. Recovery finds the rest.
 const WAITING_MAX: usize = 100_000;
 
-/// A branch that has committed, and stays.
+/// A provisional branch whose transaction has committed.
 #[derive(Debug, Clone)]
-pub struct Finished {
-    /// Its transaction.
+pub struct CommittedBranch {
+    /// The branch's transaction.
     pub gid: Gid,
-    /// Where it is.
+    /// The branch's shard.
     pub shard: ShardId,
-    /// Tables of which images may have been kept.
+    /// Tables that may have undo log entries of the branch.
     pub tables: Vec<TableName>,
 }
 
@@ -56,22 +59,22 @@ struct Batch {
     tables: BTreeSet<TableName>,
 }
 
-/// What sessions hand over for one shard. Each has its own, so that one that is frozen holds up no other.
+/// The purge queue of one shard. Queues are separate, so that a frozen shard does not delay the others.
 #[derive(Debug, Default)]
-struct Lane {
+struct ShardQueue {
     new: Mutex<Batch>,
     has_work: Notify,
     /// Transactions whose undo log has not been purged yet.
     pending: AtomicUsize,
-    /// The shard has tables with images.
-    has_images: Notify,
+    /// Signals that the shard has undo tables.
+    has_undo_log: Notify,
 }
 
-/// Branches whose images are not needed any more.
+/// Queues committed branches, whose lock records and undo log are purged in the background.
 #[derive(Debug, Default)]
-pub struct FinishedBranches {
-    lanes: Mutex<BTreeMap<ShardId, Arc<Lane>>>,
-    has_new_lane: Notify,
+pub struct PurgeQueue {
+    queues: Mutex<BTreeMap<ShardId, Arc<ShardQueue>>>,
+    has_new_queue: Notify,
     sweep_is_wanted: Notify,
 }
 
@@ -79,65 +82,66 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl FinishedBranches {
-    fn lane(&self, shard: ShardId) -> Arc<Lane> {
-        let mut lanes = locked(&self.lanes);
-        let lane = lanes.entry(shard).or_insert_with(|| {
-            self.has_new_lane.notify_one();
+impl PurgeQueue {
+    fn queue(&self, shard: ShardId) -> Arc<ShardQueue> {
+        let mut queues = locked(&self.queues);
+        let queue = queues.entry(shard).or_insert_with(|| {
+            self.has_new_queue.notify_one();
             Arc::default()
         });
-        lane.clone()
+        queue.clone()
     }
 
-    /// Adds one.
-    pub fn add(&self, branch: Finished) {
-        let lane = self.lane(branch.shard);
-        let mut new = locked(&lane.new);
+    /// Queues a branch. If the shard's queue is full, the branch is left to recovery.
+    pub fn add(&self, branch: CommittedBranch) {
+        let queue = self.queue(branch.shard);
+        let mut new = locked(&queue.new);
         if new.gids.len() < WAITING_MAX {
             new.gids.push(branch.gid.bytes());
-            lane.pending.fetch_add(1, Ordering::Relaxed);
+            queue.pending.fetch_add(1, Ordering::Relaxed);
             new.tables.extend(branch.tables);
-            lane.has_work.notify_one();
+            queue.has_work.notify_one();
         }
     }
 
     /// True if no committed branch waits for its global row locks to be released.
     pub fn is_idle(&self) -> bool {
-        locked(&self.lanes)
+        locked(&self.queues)
             .values()
-            .all(|lane| lane.pending.load(Ordering::Relaxed) == 0)
+            .all(|queue| queue.pending.load(Ordering::Relaxed) == 0)
     }
 
-    /// A writer has waited at the guard in vain: the mark may be one that nobody looks after.
+    /// Requests a sweep after a writer's wait for a global row lock has failed, since the lock record may be
+    /// abandoned.
     pub fn sweep_soon(&self) {
         self.sweep_is_wanted.notify_one();
     }
 
-    /// Runs for as long as the proxy does. What fails is left to recovery.
+    /// Runs for the lifetime of the proxy. Failed purges are left to recovery.
     pub async fn run(
         &self,
         shards: &ShardDirectory,
         meta: &dyn MetaService,
-        images_kept: Duration,
+        undo_log_retention: Duration,
     ) {
         let (mut served, mut serving) = (BTreeSet::new(), FuturesUnordered::new());
         let serve = async {
             loop {
-                let lanes = locked(&self.lanes).clone();
-                for (shard, lane) in lanes.into_iter().filter(|(s, _)| served.insert(*s)) {
+                let queues = locked(&self.queues).clone();
+                for (shard, queue) in queues.into_iter().filter(|(s, _)| served.insert(*s)) {
                     let login = move || {
                         let name = meta.watch().borrow().shard_name(shard).to_string();
-                        Some(shards.all().get(&name)?.strongest().clone())
+                        Some(shards.all().get(&name)?.privileged_login().clone())
                     };
-                    serving.push(async move { Finisher::new(&lane, &login).run().await });
+                    serving.push(async move { Purger::new(&queue, &login).run().await });
                 }
                 tokio::select! {
-                    () = self.has_new_lane.notified() => {}
+                    () = self.has_new_queue.notified() => {}
                     Some(()) = serving.next() => {}
                 }
             }
         };
-        let every = SWEEP_EVERY.min(images_kept / SWEEPS_WHILE_KEPT);
+        let every = SWEEP_INTERVAL.min(undo_log_retention / SWEEPS_PER_RETENTION);
         tokio::join!(serve, self.sweep(shards, meta, every));
     }
 
@@ -149,164 +153,166 @@ impl FinishedBranches {
             let is_due = swept.elapsed() >= every;
             for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
-                match (sweep(handle.strongest(), is_due).await, shard) {
-                    // The proxy that has made them may be gone.
-                    (Ok(true), Some(shard)) => self.lane(shard).has_images.notify_one(),
+                match (sweep(handle.privileged_login(), is_due).await, shard) {
+                    // The proxy that created the undo tables may be gone.
+                    (Ok(true), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
                     (Ok(_), _) => {}
-                    (Err(error), _) => tracing::debug!(%error, "abandoned marks and images stay"),
+                    (Err(error), _) => tracing::debug!(%error, "cannot sweep abandoned lock records and \
+                        undo log entries"),
                 }
             }
             if is_due {
                 swept = Instant::now();
             }
             supervisor::succeeded();
-            tokio::time::sleep(SWEEP_AGAIN).await;
+            tokio::time::sleep(SWEEP_INTERVAL_MIN).await;
         }
     }
 }
 
-/// Finishes the branches of one shard. Word has a connection of its own: it must not wait while a large
-/// transaction is forgotten.
-struct Finisher<'a> {
-    lane: &'a Lane,
+/// Signals and purges the committed branches of one shard. Signals use their own connection, so that they
+/// never wait for the purge of a large transaction.
+struct Purger<'a> {
+    queue: &'a ShardQueue,
     login: &'a dyn Fn() -> Option<Login>,
-    /// The shard has had word of these.
-    told: RefCell<Batch>,
-    has_told: Notify,
-    /// No word of these is needed any more.
-    over: RefCell<Vec<[u8; 16]>>,
+    /// Transactions whose commit has been signalled on the shard.
+    signalled: RefCell<Batch>,
+    has_signalled: Notify,
+    /// Transactions whose signal can be released.
+    releasable: RefCell<Vec<[u8; 16]>>,
 }
 
-impl<'a> Finisher<'a> {
-    fn new(lane: &'a Lane, login: &'a dyn Fn() -> Option<Login>) -> Self {
+impl<'a> Purger<'a> {
+    fn new(queue: &'a ShardQueue, login: &'a dyn Fn() -> Option<Login>) -> Self {
         Self {
-            lane,
+            queue,
             login,
-            told: RefCell::default(),
-            has_told: Notify::new(),
-            over: RefCell::default(),
+            signalled: RefCell::default(),
+            has_signalled: Notify::new(),
+            releasable: RefCell::default(),
         }
     }
 
     async fn run(&self) {
-        let all_clear = all_clear::driver::run(self.login, &self.lane.has_images);
-        tokio::join!(self.give_word(), self.forget(), all_clear);
+        let bypass = all_clear::driver::run(self.login, &self.queue.has_undo_log);
+        tokio::join!(self.signal_outcome(), self.purge(), bypass);
     }
 
-    /// Does something over a connection that stays until it fails.
-    async fn over_conn<T>(
+    /// Runs `work` on a cached connection, which is reused until it fails.
+    async fn with_conn<T>(
         &self,
-        kept: &mut Option<ServerConn>,
+        cached: &mut Option<ServerConn>,
         work: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
     ) -> Option<T> {
-        let conn = match kept.take().filter(|c| !c.dirty && !c.is_stale()) {
+        let conn = match cached.take().filter(|c| !c.dirty && !c.is_stale()) {
             Some(conn) => Ok(conn),
             None => connect(&(self.login)()?).await,
         };
         let done = match conn {
-            Ok(conn) => work(kept.insert(conn)).await,
+            Ok(conn) => work(cached.insert(conn)).await,
             Err(e) => Err(e),
         };
-        let failed = |error| tracing::debug!(%error, "finished branches are left to recovery");
+        let failed = |error| tracing::debug!(%error, "cannot purge committed branches; leaving them to \
+            recovery");
         done.map_err(failed).ok()
     }
 
-    async fn give_word(&self) {
+    async fn signal_outcome(&self) {
         let mut conn = None;
         loop {
-            self.lane.has_work.notified().await;
-            let (new, over) = (
-                std::mem::take(&mut *locked(&self.lane.new)),
-                self.over.take(),
+            self.queue.has_work.notified().await;
+            let (new, releasable) = (
+                std::mem::take(&mut *locked(&self.queue.new)),
+                self.releasable.take(),
             );
-            let gids = (&new.gids[..], &over[..]);
-            let give = async |c: &mut ServerConn| marks::give_word(c, marks::STAYS, gids).await;
-            // The server may have closed an idle connection just then.
-            if self.over_conn(&mut conn, give).await.is_none() {
+            let gids = (&new.gids[..], &releasable[..]);
+            let give = async |c: &mut ServerConn| marks::signal_outcome(c, marks::COMMITTED, gids).await;
+            // Retry once: the server may have just closed the idle connection.
+            if self.with_conn(&mut conn, give).await.is_none() {
                 conn = None;
-                self.over_conn(&mut conn, give).await;
+                self.with_conn(&mut conn, give).await;
             }
-            self.note_told(new);
-            tokio::time::sleep(WORD_EVERY).await;
+            self.record_signalled(new);
+            tokio::time::sleep(SIGNAL_INTERVAL).await;
         }
     }
 
-    fn note_told(&self, new: Batch) {
-        let mut told = self.told.borrow_mut();
-        if told.gids.len() >= WAITING_MAX {
-            self.lane
+    fn record_signalled(&self, new: Batch) {
+        let mut signalled = self.signalled.borrow_mut();
+        if signalled.gids.len() >= WAITING_MAX {
+            self.queue
                 .pending
                 .fetch_sub(new.gids.len(), Ordering::Relaxed);
-            self.over.borrow_mut().extend(new.gids);
+            self.releasable.borrow_mut().extend(new.gids);
         } else if !new.gids.is_empty() {
-            told.gids.extend(new.gids);
-            told.tables.extend(new.tables);
-            self.has_told.notify_one();
-            self.lane.has_images.notify_one();
+            signalled.gids.extend(new.gids);
+            signalled.tables.extend(new.tables);
+            self.has_signalled.notify_one();
+            self.queue.has_undo_log.notify_one();
         }
     }
 
-    async fn forget(&self) {
-        // A writer that has taken a mark over can bring it back by a ROLLBACK, however late.
-        let (mut marked, mut tables) = (BTreeSet::new(), BTreeSet::new());
+    async fn purge(&self) {
+        // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
+        let (mut with_locks, mut tables) = (BTreeSet::new(), BTreeSet::new());
         let (mut conn, mut worked) = (None, Instant::now());
         loop {
-            if marked.is_empty() {
+            if with_locks.is_empty() {
                 tables.clear();
-                self.has_told.notified().await;
+                self.has_signalled.notified().await;
                 worked = Instant::now();
             }
-            tokio::time::sleep(FORGET_EVERY).await;
-            let new = self.told.take();
-            marked.extend(&new.gids);
+            tokio::time::sleep(PURGE_INTERVAL).await;
+            let new = self.signalled.take();
+            with_locks.extend(&new.gids);
             tables.extend(new.tables.iter().map(undo_table));
-            let gids: Vec<[u8; 16]> = marked.iter().copied().collect();
-            let work = async |c: &mut ServerConn| forget(c, (&gids, &tables), &new).await;
-            if let Some(left) = self.over_conn(&mut conn, work).await {
-                (marked, worked) = (left, Instant::now());
+            let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
+            let work = async |c: &mut ServerConn| purge(c, (&gids, &tables), &new).await;
+            if let Some(left) = self.with_conn(&mut conn, work).await {
+                (with_locks, worked) = (left, Instant::now());
             }
-            self.lane
+            self.queue
                 .pending
                 .fetch_sub(new.gids.len(), Ordering::Relaxed);
-            if worked.elapsed() > FAILING_MAX || marked.len() > WAITING_MAX {
-                marked.clear();
+            if worked.elapsed() > FAILING_MAX || with_locks.len() > WAITING_MAX {
+                with_locks.clear();
             }
-            let over = gids.into_iter().filter(|gid| !marked.contains(gid));
-            self.over.borrow_mut().extend(over);
-            self.lane.has_work.notify_one();
+            let releasable = gids.into_iter().filter(|gid| !with_locks.contains(gid));
+            self.releasable.borrow_mut().extend(releasable);
+            self.queue.has_work.notify_one();
         }
     }
 }
 
-/// Takes away the marks of some transactions beside some undo tables, and the images of the `new` ones among
-/// them. Returns those that still have marks.
-async fn forget(
+/// Deletes the lock records of the given transactions from the given tables, and the undo log of those in
+/// `new`. Returns the transactions that still have lock records.
+async fn purge(
     conn: &mut ServerConn,
-    (marked, tables): (&[[u8; 16]], &BTreeSet<String>),
+    (with_locks, tables): (&[[u8; 16]], &BTreeSet<String>),
     new: &Batch,
 ) -> Result<BTreeSet<[u8; 16]>, ShardError> {
     conn.require_writable().await?;
     let mut left = BTreeSet::new();
-    for gids in marked.chunks(AT_ONCE) {
-        for images in tables {
-            left.extend(marks::remove(conn, images, gids).await?);
+    for gids in with_locks.chunks(BATCH_SIZE) {
+        for log_table in tables {
+            left.extend(marks::remove(conn, log_table, gids).await?);
         }
     }
-    for gids in new.gids.chunks(AT_ONCE) {
-        driver::forget_images(conn, gids, &new.tables).await?;
+    for gids in new.gids.chunks(BATCH_SIZE) {
+        driver::purge_undo_log(conn, gids, &new.tables).await?;
     }
     Ok(left)
 }
 
-/// True if the shard has tables with images afterwards.
-async fn sweep(login: &Login, images_too: bool) -> Result<bool, ShardError> {
+/// Sweeps one shard. Returns true if it still has undo tables afterwards.
+async fn sweep(login: &Login, purge_undo_tables: bool) -> Result<bool, ShardError> {
     let mut conn = connect(login).await?;
     conn.require_writable().await?;
     marks::sweep(&mut conn).await?;
-    if images_too {
+    if purge_undo_tables {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
-        driver::forget_abandoned(&mut conn, before.bytes()).await?;
+        driver::purge_abandoned(&mut conn, before.bytes()).await?;
         needed::remove_unneeded(&mut conn).await?;
     }
     has_undo_tables(&mut conn).await

@@ -1,18 +1,18 @@
-//! Generated columns that an undo cannot put back (decision 53). No statement can assign them, so the server
-//! computes them anew, with the settings of the undo's connection; those of the row's writer are not known.
-//! MariaDB itself refuses to store most expressions that depend on a session. These are the others.
+//! Finds generated columns that an undo cannot restore (decision 53). No statement can assign them, so the
+//! server recomputes them with the settings of the undo connection; the original writer's settings are
+//! unknown. MariaDB itself refuses to store most session-dependent expressions. This module detects the rest.
 
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, TokenKind};
 
-/// The first column that is stored, in the row or in an index, and whose value depends on the session.
-pub(super) fn of_session<'d>(
+/// Returns the first generated column that is stored or indexed and whose value depends on the session.
+pub(super) fn session_dependent<'d>(
     definition: &'d TableDefinition,
     indexed: &[String],
 ) -> Option<&'d Column> {
     let mut found: Vec<&Column> = Vec::new();
-    // One may be computed from another, in whatever order they stand.
+    // A generated column may depend on another, in any column order.
     loop {
         let mut others = definition.columns.iter().filter(|c| !found.contains(c));
         match others.find(|c| depends(c, definition, &found)) {
@@ -25,7 +25,7 @@ pub(super) fn of_session<'d>(
         .find(|c| c.generated.as_ref().is_some_and(|g| g.stored) || indexed.contains(&c.name))
 }
 
-/// `known` are columns that do.
+/// Returns true if the column depends on the session, directly or through a column in `known`.
 fn depends(column: &Column, definition: &TableDefinition, known: &[&Column]) -> bool {
     let Some(generated) = &column.generated else {
         return false;
@@ -43,7 +43,7 @@ fn depends(column: &Column, definition: &TableDefinition, known: &[&Column]) -> 
         definition.column(&name_of(text, *token)?)
     };
     let has_type = |at: usize, base: &str| column_at(at).is_some_and(|c| c.base_type() == base);
-    // The seconds of a TIMESTAMP are the same in every time zone.
+    // UNIX_TIMESTAMP of a TIMESTAMP is the same in every time zone.
     let is_seconds =
         |at: usize| is(at, "unix_timestamp") && has_type(at + 2, "timestamp") && is(at + 3, ")");
     let depends_at = |at: usize| {
@@ -54,7 +54,7 @@ fn depends(column: &Column, definition: &TableDefinition, known: &[&Column]) -> 
         let by_day = has_type(at, "time")
             && is(at + 1, "as")
             && (is(at + 2, "date") || is(at + 2, "datetime"));
-        // By div_precision_increment, and by sql_mode.
+        // These depend on `div_precision_increment` and `sql_mode`.
         let by_setting = is(at, "/") || is(at, "str_to_date");
         by_zone || by_day || by_setting || column_at(at).is_some_and(|c| known.contains(&c))
     };

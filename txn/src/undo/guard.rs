@@ -1,9 +1,10 @@
-//! The write guard: no session changes a row whose last change may be undone yet (decision 31).
+//! Global row locks: no session may change a row whose last change can still be undone (decision 31).
 //!
-//! A table with images has a *guard table* too. A transaction beside its home leaves a *mark* there for each
-//! row and unique value that it changes. Every other writer meets these in its triggers, with the row's lock
-//! in hand, and waits for word that the transaction stays. That word is a named lock, since nothing else can
-//! be read there that is neither a snapshot nor in somebody's way.
+//! Each undo table has a *lock table* (`shardwright_sys.guard_*`). A participant inserts a *lock record*
+//! (column `lock_key`) there for each row and unique value that it changes. Every other writer checks for these
+//! in its triggers, while holding the InnoDB row lock, and waits for the signal that the owner has committed.
+//! The signal is a named lock, because anything else that a trigger can read either comes from a snapshot or
+//! blocks somebody.
 
 use super::name::{self, GID, UNDOING};
 use super::table::{UndoTable, literal};
@@ -13,33 +14,34 @@ use errors::{ClientError, TransactionError};
 use sql::ident::quote_string;
 use std::fmt::Display;
 
-/// How long a writer waits for word of a transaction, a millisecond at a time. It has the row's lock
-/// meanwhile, so this is short, as against waits for a lock.
+/// How long a writer waits for a transaction's signal, polling every millisecond. It holds the InnoDB row
+/// lock meanwhile, so this is much shorter than an ordinary lock wait.
 const WAIT_MS: u32 = 1_000;
-/// Rows without a transaction, spread evenly. A statement that fails can leave InnoDB with a lock on the gap
-/// where its mark was: these keep gaps narrow.
-const POSTS: u16 = 1_024;
-/// Characters of a value that count for its mark. Longer ones that begin alike share one.
+/// Number of evenly spaced sentinel rows, which belong to no transaction. A failed statement can leave an
+/// InnoDB gap lock where its lock record was; sentinels keep the gaps narrow.
+const SENTINELS: u16 = 1_024;
+/// Number of leading characters of a value that are hashed. Longer values with the same prefix share a lock
+/// record.
 const CHARS_MAX: u32 = 3_072;
 
-/// The head of statements on marks under innodb_snapshot_isolation: marks change after a writer's snapshot
-/// although its row does not, which must be no error (1020).
+/// Prefix for statements on lock records under `innodb_snapshot_isolation`. Lock records can change after a
+/// writer's snapshot although its row has not, and that must not raise error 1020.
 pub(super) const NOT_ISOLATED: &str = "SET STATEMENT innodb_snapshot_isolation = OFF FOR ";
-/// No lock can have a name of this length.
+/// A length that is too long for a lock name.
 const NO_NAME_CHARS: u32 = 1_000;
-/// ER_TOO_LONG_IDENT, which a server says of it.
+/// ER_TOO_LONG_IDENT, the error for such a name.
 const NAME_TOO_LONG: u16 = 1059;
-/// Triggers of earlier versions do not have it.
+/// Triggers created by earlier versions lack this statement.
 pub(super) const KILL: &str = "KILL QUERY";
 
-/// A key whose values get marks: its columns, and how much of each is in it.
+/// A key whose values get lock records: its columns, each with its prefix length.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct GuardedKey(Vec<(Column, u32)>);
+pub(super) struct LockedKey(Vec<(Column, u32)>);
 
-impl GuardedKey {
-    /// The primary key, then the unique keys whose values can pass from one row to another. Keys of
-    /// expressions are left to the undo's own check.
-    pub(super) fn all(definition: &TableDefinition, primary: &UniqueKey) -> Vec<GuardedKey> {
+impl LockedKey {
+    /// Returns the primary key, then the unique keys whose values can move from one row to another.
+    /// Functional keys are left to the undo's own check.
+    pub(super) fn all(definition: &TableDefinition, primary: &UniqueKey) -> Vec<LockedKey> {
         let of_key = |key: &UniqueKey| {
             let whole = key.columns.iter().map(|c| Some((c.as_str(), CHARS_MAX)));
             let prefixes = key.partial.iter().map(|part| {
@@ -50,7 +52,7 @@ impl GuardedKey {
                 let (name, chars) = part?;
                 Some((definition.column(name)?.clone(), chars))
             });
-            parts.collect::<Option<_>>().map(GuardedKey)
+            parts.collect::<Option<_>>().map(LockedKey)
         };
         let passes = |key: &&UniqueKey| !primary.columns.iter().all(|c| key.has(c));
         let others = definition.unique_keys.iter().filter(passes);
@@ -58,15 +60,16 @@ impl GuardedKey {
         keys.filter_map(of_key).collect()
     }
 
-    /// One end of a foreign key.
-    pub(super) fn of(definition: &TableDefinition, columns: &[String]) -> Option<GuardedKey> {
+    /// Builds the key for one side of a foreign key.
+    pub(super) fn of(definition: &TableDefinition, columns: &[String]) -> Option<LockedKey> {
         let whole = |name: &String| Some((definition.column(name)?.clone(), CHARS_MAX));
         let parts: Option<_> = columns.iter().map(whole).collect();
-        parts.map(GuardedKey)
+        parts.map(LockedKey)
     }
 
-    /// The mark of its value in `row`, `OLD` or `NEW`; NULL if a part is. `n` keeps the keys apart.
-    pub(super) fn mark(&self, n: impl Display, row: &str) -> String {
+    /// SQL expression for the lock key of the value in `row` (`OLD` or `NEW`); NULL if any part is NULL. `n`
+    /// distinguishes the table's keys.
+    pub(super) fn lock_key(&self, n: impl Display, row: &str) -> String {
         let parts = self.0.iter();
         let parts =
             parts.map(|(c, chars)| format!(", ',', HEX({})", column::in_key(c, row, *chars)));
@@ -74,93 +77,94 @@ impl GuardedKey {
         format!("LEFT(UNHEX(SHA2(CONCAT('{n}'{parts}), 256)), 16)")
     }
 
-    /// A condition: an update leaves it as it is.
-    pub(super) fn stays(&self) -> String {
+    /// SQL condition: an update leaves the key unchanged.
+    pub(super) fn is_unchanged(&self) -> String {
         let same = self.0.iter().map(|(c, _)| column::same(c, "OLD", "NEW"));
         same.collect::<Vec<_>>().join(" AND ")
     }
 }
 
 impl UndoTable {
-    /// Its guard table, as statements write it.
-    pub fn guard_name(&self) -> String {
-        name::guard_table(&self.name())
+    /// Returns the qualified name of the lock table.
+    pub fn lock_table_name(&self) -> String {
+        name::lock_table_of(&self.name())
     }
 
-    /// Makes its guard table, unless that is there.
-    pub(super) fn create_guard(&self) -> [String; 2] {
-        let (guard, step) = (self.guard_name(), u16::MAX / POSTS + 1);
-        let posts = (0..POSTS).map(|n| format!("(x'{:04x}')", n * step));
-        let posts = posts.collect::<Vec<_>>().join(", ");
-        let comment = self.all_clear.as_ref().map(|clear| clear.comment());
+    /// Statements that create the lock table and its sentinel rows, unless they exist.
+    pub(super) fn create_lock_table(&self) -> [String; 2] {
+        let (lock_table, step) = (self.lock_table_name(), u16::MAX / SENTINELS + 1);
+        let sentinels = (0..SENTINELS).map(|n| format!("(x'{:04x}')", n * step));
+        let sentinels = sentinels.collect::<Vec<_>>().join(", ");
+        let comment = self.bypass.as_ref().map(|bypass| bypass.comment());
         [
             format!(
-                "CREATE TABLE IF NOT EXISTS {guard} (mark BINARY(16) NOT NULL PRIMARY KEY, \
+                "CREATE TABLE IF NOT EXISTS {lock_table} (mark BINARY(16) NOT NULL PRIMARY KEY, \
                  gid BINARY(16) NULL, KEY gid (gid)) ENGINE=InnoDB COMMENT='{}'",
                 comment.unwrap_or_default()
             ),
-            format!("INSERT IGNORE INTO {guard} (mark) VALUES {posts}"),
+            format!("INSERT IGNORE INTO {lock_table} (mark) VALUES {sentinels}"),
         ]
     }
 
-    /// Takes a transaction's marks away, as a part of its undo.
-    pub(super) fn unmark(&self, gid: &[u8; 16]) -> String {
-        let (guard, gid) = (self.guard_name(), literal(gid));
-        format!("DELETE g FROM {guard} AS g FORCE INDEX (gid) WHERE g.gid = {gid}")
+    /// A statement that deletes a transaction's lock records as part of its undo.
+    pub(super) fn delete_lock_records(&self, gid: &[u8; 16]) -> String {
+        let (lock_table, gid) = (self.lock_table_name(), literal(gid));
+        format!("DELETE g FROM {lock_table} AS g FORCE INDEX (gid) WHERE g.gid = {gid}")
     }
 
-    /// What the trigger of an event does for the guard, on a server with or without the variable
-    /// innodb_snapshot_isolation.
-    pub(super) fn guard(&self, event: &str, has_snapshot_isolation: bool) -> String {
-        let with = |head: &str| -> String {
-            let of_key = |(n, key): (usize, &GuardedKey)| {
-                let [old, new] = ["OLD", "NEW"].map(|row| self.meet(&key.mark(n, row), head));
-                let stays = key.stays();
+    /// The global row lock check in the trigger for `event`. `has_snapshot_isolation` tells whether the
+    /// server has the variable `innodb_snapshot_isolation`.
+    pub(super) fn lock_check(&self, event: &str, has_snapshot_isolation: bool) -> String {
+        let with = |prefix: &str| -> String {
+            let of_key = |(n, key): (usize, &LockedKey)| {
+                let [old, new] = ["OLD", "NEW"].map(|row| self.acquire_lock(&key.lock_key(n, row), prefix));
+                let is_unchanged = key.is_unchanged();
                 match event {
                     "insert" => new,
                     "delete" => old,
-                    _ if n == 0 => format!("{old}IF NOT ({stays}) THEN {new}END IF; "),
-                    _ => format!("IF NOT ({stays}) THEN {old}{new}END IF; "),
+                    _ if n == 0 => format!("{old}IF NOT ({is_unchanged}) THEN {new}END IF; "),
+                    _ => format!("IF NOT ({is_unchanged}) THEN {old}{new}END IF; "),
                 }
             };
-            self.guarded.iter().enumerate().map(of_key).collect()
+            self.locked_keys.iter().enumerate().map(of_key).collect()
         };
         unless_undoing(with, has_snapshot_isolation)
     }
 
-    /// What a trigger behind an event does for the guard, for writers that do not have the all-clear.
-    pub(super) fn unless_clear(&self, guard: String) -> String {
-        match &self.all_clear {
-            Some(clear) => clear.unless_given(&guard),
-            None => guard,
+    /// Wraps the lock check of an AFTER trigger, so that writers with the lock-check bypass skip it.
+    pub(super) fn unless_bypassed(&self, lock_check: String) -> String {
+        match &self.bypass {
+            Some(bypass) => bypass.unless_granted(&lock_check),
+            None => lock_check,
         }
     }
 
-    /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
-    /// read would see an old snapshot, and one that locks would lock a gap. `head` precedes each statement.
-    /// Without LIMIT, the session's sql_select_limit would count.
+    /// SQL that waits for the owner of a lock record, then takes the lock if the writer is a participant. It
+    /// probes with an INSERT, because a plain read would see an old snapshot and a locking read would lock a
+    /// gap. `prefix` precedes each statement. Without LIMIT, the session's `sql_select_limit` would apply.
     ///
-    /// Under LOCK TABLES MariaDB may refuse to write a table that several triggers name (1442). Then the read
-    /// does: nobody else is in the table, and no such transaction can be undone.
-    pub(super) fn meet(&self, mark: &str, head: &str) -> String {
-        let guard = self.guard_name();
-        let wait = wait_for_word();
+    /// Under LOCK TABLES, MariaDB may refuse to write a table that several triggers name (1442). The read
+    /// then suffices: no other session is using the table, and no such transaction can be undone.
+    pub(super) fn acquire_lock(&self, lock_key: &str, prefix: &str) -> String {
+        let lock_table = self.lock_table_name();
+        let wait = wait_for_signal();
         format!(
-            "BEGIN DECLARE this BINARY(16) DEFAULT {mark}; \
+            "BEGIN DECLARE this BINARY(16) DEFAULT {lock_key}; \
              DECLARE EXIT HANDLER FOR 1062, 1442 BEGIN \
              DECLARE holder BINARY(16); DECLARE waited_ms INT DEFAULT 0; \
              DECLARE EXIT HANDLER FOR NOT FOUND, 1442 BEGIN END; \
-             {head}SELECT gid INTO holder FROM {guard} WHERE mark = this LIMIT 1 LOCK IN SHARE MODE; \
+             {prefix}SELECT gid INTO holder FROM {lock_table} WHERE mark = this LIMIT 1 LOCK IN SHARE MODE; \
              IF NOT (holder <=> {GID}) THEN {wait}\
-             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; \
-             ELSE {head}UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END IF; END; \
-             IF this IS NOT NULL THEN {head}INSERT INTO {guard} VALUES (this, {GID}); \
-             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; END IF; END IF; END; "
+             IF {GID} IS NULL THEN {prefix}DELETE FROM {lock_table} WHERE mark = this; \
+             ELSE {prefix}UPDATE {lock_table} SET gid = {GID} WHERE mark = this; END IF; END IF; END; \
+             IF this IS NOT NULL THEN {prefix}INSERT INTO {lock_table} VALUES (this, {GID}); \
+             IF {GID} IS NULL THEN {prefix}DELETE FROM {lock_table} WHERE mark = this; END IF; END IF; END; "
         )
     }
 }
 
-/// What `with` makes of a head for each of its statements, for all connections but those that undo.
+/// Wraps the SQL that `with` builds from a statement prefix, so that it runs on all connections except undo
+/// connections.
 pub(super) fn unless_undoing(
     with: impl Fn(&str) -> String,
     has_snapshot_isolation: bool,
@@ -173,28 +177,29 @@ pub(super) fn unless_undoing(
     format!("IF {isolated}{UNDOING} IS NULL THEN {all}END IF; ")
 }
 
-/// Waits until the transaction in the variable `holder` stays, or fails. It counts in `waited_ms`.
-pub(super) fn wait_for_word() -> String {
-    let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
-    let [no_word, is_undone] = [
-        format!("IS_FREE_LOCK({stays})"),
+/// SQL that waits until the transaction in the variable `holder` has committed, or fails. It counts the time
+/// in `waited_ms`.
+pub(super) fn wait_for_signal() -> String {
+    let [committed, is_undone] = [marks::COMMITTED, marks::UNDONE].map(|w| marks::signal_name(w, "holder"));
+    let [no_signal, is_undone] = [
+        format!("IS_FREE_LOCK({committed})"),
         format!("NOT IS_FREE_LOCK({is_undone})"),
     ];
-    wait_while(&no_word, &is_undone, "SLEEP(0.001)")
+    wait_while(&no_signal, &is_undone, "SLEEP(0.001)")
 }
 
-/// Waits while a condition holds, and fails if that is `in_vain` or takes long. `pause` is an expression that
-/// takes a millisecond and is 0.
+/// SQL that waits while `condition` holds, and fails on timeout or when `abort_if` is true. `pause` is an
+/// expression that takes a millisecond and evaluates to 0.
 ///
-/// A handler in a function or trigger could swallow a SIGNAL, and the write would stay. So for clients of the
-/// proxies, whose connections track their state, and for events the statement kills itself, with an error
-/// by which the proxy knows why (decision 41).
-pub(super) fn wait_while(condition: &str, in_vain: &str, pause: &str) -> String {
+/// A handler in a function or trigger could swallow a SIGNAL, and the write would remain. So on proxy
+/// connections, recognized by session state tracking, and in events, the statement kills itself with an error
+/// that the proxy recognizes (decision 41).
+pub(super) fn wait_while(condition: &str, abort_if: &str, pause: &str) -> String {
     let error = ClientError::from(TransactionError::RowInDoubt);
     let (code, text) = (error.code(), quote_string(&error.to_string(), false));
     format!(
         "WHILE {condition} DO \
-         IF waited_ms >= {WAIT_MS} OR {in_vain} THEN \
+         IF waited_ms >= {WAIT_MS} OR {abort_if} THEN \
          IF @@session_track_state_change OR USER() LIKE 'event_scheduler@%' THEN \
          {KILL} CONNECTION_ID() + 0 * COALESCE(IS_FREE_LOCK(RPAD({text}, {NO_NAME_CHARS}, ' ')), 0); END IF; \
          SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
@@ -203,12 +208,12 @@ pub(super) fn wait_while(condition: &str, in_vain: &str, pause: &str) -> String 
     )
 }
 
-/// True for the error of a statement that the guard has killed. Its words come in the refusal of a name, cut
-/// short, in whatever language the server speaks.
-pub fn is_killed_by_guard(code: u16, message: &str) -> bool {
+/// Returns true for the error of a statement that the global row lock check has killed. The message arrives
+/// truncated inside an ER_TOO_LONG_IDENT error, in whatever language the server uses.
+pub fn is_killed_by_lock_check(code: u16, message: &str) -> bool {
     code == NAME_TOO_LONG && {
-        let words = ClientError::from(TransactionError::RowInDoubt).to_string();
-        let start = words.split(';').next();
+        let expected = ClientError::from(TransactionError::RowInDoubt).to_string();
+        let start = expected.split(';').next();
         start.is_some_and(|start| message.contains(start))
     }
 }

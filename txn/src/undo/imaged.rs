@@ -1,39 +1,39 @@
-//! Which tables an undo is about. To read a definition takes several statements, and a shard may keep images
-//! of hundreds of tables: only those are read in which the transaction has left something.
+//! Finds the tables that an undo affects. Reading a definition takes several statements, and a shard may have
+//! hundreds of undo tables, so only the tables that the transaction has used are read.
 
 use super::UndoTable;
 use super::marks::NO_SUCH_TABLE;
-use super::name::guard_table;
+use super::name::lock_table_of;
 use super::setup::{read, texts, undo_tables};
 use super::table::literal;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
 
-/// Undo tables that one statement asks.
-const TABLES_AT_ONCE: usize = 50;
+/// Maximum number of undo tables probed by one statement.
+const TABLES_PER_QUERY: usize = 50;
 
-/// Tables of a shard of which there may be images.
+/// Tables of a shard that may have undo log entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Imaged {
-    /// Those that can be undone.
+pub struct LoggedTables {
+    /// Tables whose changes can be undone.
     pub tables: Vec<UndoTable>,
-    /// Undo tables whose tables have another definition by now, or are gone. While the tables are changed
-    /// through the proxies alone, none of these has images that are needed.
+    /// Undo tables (name, base table) whose base table has since been altered or dropped. As long as all DDL
+    /// goes through the proxies, none of them has entries that are still needed.
     pub changed: Vec<(String, TableName)>,
 }
 
-impl Imaged {
-    /// Every table of the shard of which there may be images.
+impl LoggedTables {
+    /// Reads every table of the shard that has an undo table.
     pub async fn all(conn: &mut ServerConn) -> Result<Self, ShardError> {
         let all = undo_tables(conn).await?;
         Self::described(conn, all).await
     }
 
-    /// At least those in which a transaction has images or marks. What its branch has not committed yet is
-    /// not seen.
+    /// Reads at least the tables in which a transaction has undo log entries or lock records. Uncommitted
+    /// changes of its branch are not visible.
     pub async fn of(conn: &mut ServerConn, gid: &[u8; 16]) -> Result<Self, ShardError> {
         let mut used = Vec::new();
-        for some in undo_tables(conn).await?.chunks(TABLES_AT_ONCE) {
+        for some in undo_tables(conn).await?.chunks(TABLES_PER_QUERY) {
             used.extend(used_by(conn, some, gid).await?);
         }
         Self::described(conn, used).await
@@ -45,8 +45,8 @@ impl Imaged {
     ) -> Result<Self, ShardError> {
         let mut found = Self::default();
         for (name, comment) in undo_tables {
-            let Some(table) = UndoTable::noted(&comment) else {
-                // So it is with a table that the server cannot open: its images must not be passed over.
+            let Some(table) = UndoTable::from_comment(&comment) else {
+                // This happens if the server cannot open the undo table. Its entries must not be ignored.
                 let (database, table) = name.split_once('.').unwrap_or_default();
                 found
                     .changed
@@ -62,29 +62,29 @@ impl Imaged {
     }
 }
 
-/// Those of some undo tables (name, comment) that a transaction may have used.
+/// Returns those of the undo tables (name, comment) that a transaction may have used.
 async fn used_by(
     conn: &mut ServerConn,
     undo_tables: &[(String, String)],
     gid: &[u8; 16],
 ) -> Result<Vec<(String, String)>, ShardError> {
     let gid = literal(gid);
-    // Triggers along foreign keys can leave marks where there is no image.
-    let is_used = undo_tables.iter().map(|(images, _)| {
+    // Foreign key triggers can insert lock records without an undo log entry.
+    let is_used = undo_tables.iter().map(|(log_table, _)| {
         format!(
-            "EXISTS (SELECT 1 FROM {images} WHERE undo_gid = {gid}) OR \
+            "EXISTS (SELECT 1 FROM {log_table} WHERE undo_gid = {gid}) OR \
              EXISTS (SELECT 1 FROM {} WHERE gid = {gid})",
-            guard_table(images)
+            lock_table_of(log_table)
         )
     });
     let sql = format!("SELECT {}", is_used.collect::<Vec<_>>().join(", "));
-    let answers = match texts(conn, &sql).await {
+    let results = match texts(conn, &sql).await {
         Ok(rows) => rows.concat(),
-        // One of them went with its table just now, or an earlier version made no guard table.
+        // An undo table was just dropped with its table, or an earlier version created no lock table.
         Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Vec::new(),
         Err(e) => return Err(e),
     };
     let all = undo_tables.iter().enumerate();
-    let used = all.filter(|(i, _)| answers.get(*i).is_none_or(|answer| answer != "0"));
+    let used = all.filter(|(i, _)| results.get(*i).is_none_or(|result| result != "0"));
     Ok(used.map(|(_, table)| table.clone()).collect())
 }

@@ -1,19 +1,19 @@
-//! The ways by which a cascade over several foreign keys can come to the rows of a table.
+//! The foreign key graph along which a multi-level cascade can reach the rows of a table.
 
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey, TableDefinition};
 use std::collections::BTreeMap;
 
-/// A table, its parents, and all tables whose rows can take theirs along.
+/// A table, its parents, and all tables whose changes can cascade to those parents.
 #[derive(Debug)]
-pub(super) struct Lineage {
+pub(super) struct CascadeGraph {
     pub(super) table: TableName,
     pub(super) definitions: BTreeMap<TableName, TableDefinition>,
-    /// Of each table: the names of its indexes, with their columns in order.
+    /// For each table: its indexes by name, with their columns in order.
     pub(super) indexes: BTreeMap<TableName, BTreeMap<String, Vec<String>>>,
 }
 
-/// What happens to a row.
+/// The change that a statement or cascade makes to a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RowEvent<'l> {
     Deleted,
@@ -21,11 +21,11 @@ pub(super) enum RowEvent<'l> {
     Changed(&'l [String]),
 }
 
-/// Rows of a table to which the same happens.
+/// A table, and the change that a cascade makes to its rows.
 pub(super) type Reached<'l> = (&'l TableName, RowEvent<'l>);
 
 impl RowEvent<'_> {
-    /// What the server does to children of the row by a key; `None` if it refuses to have any.
+    /// Returns the change that `key` cascades to the row's children, or `None` for RESTRICT.
     pub(super) fn by(self, key: &ForeignKey) -> Option<RowEvent<'_>> {
         match (self, key.on_delete, key.on_update) {
             (RowEvent::Deleted, Action::Restrict, _) => None,
@@ -44,15 +44,15 @@ impl RowEvent<'_> {
     }
 }
 
-impl Lineage {
-    /// All foreign keys between its tables, each with the table that has it.
+impl CascadeGraph {
+    /// Returns all foreign keys within the graph, each with its child table.
     pub(super) fn keys(&self) -> impl Iterator<Item = (&TableName, &ForeignKey)> {
         let all = self.definitions.iter();
         let all = all.flat_map(|(name, d)| d.foreign_keys.iter().map(move |key| (name, key)));
         all.filter(|(_, key)| self.definitions.contains_key(&key.table))
     }
 
-    /// Those that the server checks or follows from such rows.
+    /// Returns the foreign keys that the server checks or cascades when rows of the table change this way.
     pub(super) fn keys_to<'l>(
         &'l self,
         (table, event): Reached<'l>,
@@ -61,7 +61,8 @@ impl Lineage {
         all.filter(move |(_, key)| key.table == *table && event.concerns(key))
     }
 
-    /// The rows that a cascade by `key` reaches in `child`, if they or later ones are parents of the table.
+    /// Returns the change that `key` cascades to `child`, if those rows or rows further down the cascade are
+    /// parents of the graph's table.
     pub(super) fn leads_on<'l>(
         &'l self,
         event: RowEvent<'_>,
@@ -82,7 +83,7 @@ impl Lineage {
         None
     }
 
-    /// True if any cascade comes to a parent of the table.
+    /// Returns true if any cascade reaches a parent of the graph's table.
     pub(super) fn has_cascades(&self) -> bool {
         self.keys().any(|(child, key)| {
             let mut events = [RowEvent::Deleted, RowEvent::Changed(&key.referred)].into_iter();
@@ -90,7 +91,7 @@ impl Lineage {
         })
     }
 
-    /// Names of a table's indexes that begin with these columns.
+    /// Returns the names of a table's indexes that start with `columns`.
     pub(super) fn indexes_of(&self, table: &TableName, columns: &[String]) -> Vec<&str> {
         let begins = |(_, has): &(&String, &Vec<String>)| {
             let mut pairs = has.iter().zip(columns);

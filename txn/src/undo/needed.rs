@@ -1,8 +1,8 @@
-//! For how long a shard keeps images of a table's rows: until no transaction has needed them for a while.
-//! Tables that stay within one shard pay nothing for triggers.
+//! Retention of undo tables and triggers. They are dropped once no transaction has needed them for a while,
+//! so tables that only single-shard transactions write have no trigger overhead.
 //!
-//! Who relies on the triggers of a table first notes until when, under the lock under which others take them
-//! away ([`super::setup`]), and stops to rely on them long before.
+//! Before relying on a table's triggers, a proxy records an expiry time, under the lock that also covers
+//! dropping them ([`super::setup`]). It stops relying on them well before that time.
 
 use super::name::undo_table;
 use super::setup::{absent, lock, remove, undo_tables, unlock};
@@ -11,29 +11,29 @@ use catalog::TableName;
 use shard::{ServerConn, ShardError};
 use std::time::Duration;
 
-/// Where it is noted.
-const NEEDED: &str = "shardwright_sys.imaged";
+/// The table of expiry times.
+const EXPIRY_TABLE: &str = "shardwright_sys.imaged";
 
-/// The part of the time for which a proxy relies on what it has noted without noting it again. The rest is
-/// for clocks that are set.
-const RELIED_ON: u32 = 4;
+/// A proxy renews the expiry time after this fraction (1/n) of the retention period. The rest is a margin for
+/// clock adjustments.
+const TRUST_DIVISOR: u32 = 4;
 
-/// How long a proxy relies on triggers that it has found.
-pub fn relied_on(kept: Duration) -> Duration {
-    kept / RELIED_ON
+/// Returns how long a proxy may rely on triggers that it has verified.
+pub fn trust_period(retention: Duration) -> Duration {
+    retention / TRUST_DIVISOR
 }
 
-/// Notes that images are needed. The lock is held.
+/// Extends the expiry time of a table's undo log. The caller holds the setup lock.
 pub(super) async fn note(
     conn: &mut ServerConn,
     table: &TableName,
-    kept: Duration,
+    retention: Duration,
 ) -> Result<(), ShardError> {
     let sql = format!(
-        "INSERT INTO {NEEDED} (images, needed_until) VALUES ('{}', NOW() + INTERVAL {} SECOND) \
+        "INSERT INTO {EXPIRY_TABLE} (images, needed_until) VALUES ('{}', NOW() + INTERVAL {} SECOND) \
          ON DUPLICATE KEY UPDATE needed_until = GREATEST(needed_until, VALUES(needed_until))",
         undo_table(table),
-        kept.as_secs().max(1)
+        retention.as_secs().max(1)
     );
     conn.run_write(&sql).await.map(drop)
 }
@@ -44,11 +44,11 @@ pub async fn missing_triggers(
     conn: &mut ServerConn,
 ) -> Result<Vec<(TableName, String)>, ShardError> {
     let mut missing = Vec::new();
-    for (images, comment) in undo_tables(conn).await? {
-        let Some(table) = UndoTable::noted(&comment) else {
+    for (log_table, comment) in undo_tables(conn).await? {
+        let Some(table) = UndoTable::from_comment(&comment) else {
             continue;
         };
-        let is_suspect = is_needed(conn, &images).await? && !absent(conn, &table).await?.is_empty();
+        let is_suspect = is_needed(conn, &log_table).await? && !absent(conn, &table).await?.is_empty();
         // A proxy may be creating or dropping them: confirm under its lock.
         if is_suspect && lock(conn).await? {
             let names = absent(conn, &table).await;
@@ -59,22 +59,21 @@ pub async fn missing_triggers(
     Ok(missing)
 }
 
-async fn is_needed(conn: &mut ServerConn, images: &str) -> Result<bool, ShardError> {
+async fn is_needed(conn: &mut ServerConn, log_table: &str) -> Result<bool, ShardError> {
     let sql =
-        format!("SELECT COUNT(*) FROM {NEEDED} WHERE images = '{images}' AND needed_until > NOW()");
+        format!("SELECT COUNT(*) FROM {EXPIRY_TABLE} WHERE images = '{log_table}' AND needed_until > NOW()");
     Ok(conn.run(&sql).await?.number() != Some(0))
 }
 
-/// Takes triggers and undo tables away that nobody has needed for long. A table that others use just now
-/// keeps them.
+/// Drops expired undo tables and their triggers. Tables that are in use are skipped.
 pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
-    for (images, comment) in undo_tables(conn).await? {
-        if is_needed(conn, &images).await? || !lock(conn).await? {
+    for (log_table, comment) in undo_tables(conn).await? {
+        if is_needed(conn, &log_table).await? || !lock(conn).await? {
             continue;
         }
-        // Somebody may have been faster.
-        let needed = is_needed(conn, &images).await?;
-        let removed = match UndoTable::noted(&comment).filter(|_| !needed) {
+        // Another proxy may have renewed the expiry time before we got the lock.
+        let needed = is_needed(conn, &log_table).await?;
+        let removed = match UndoTable::from_comment(&comment).filter(|_| !needed) {
             Some(table) => remove(conn, &table).await.map(drop),
             None => Ok(()),
         };
@@ -82,11 +81,12 @@ pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
         match removed {
             // A trigger's table is in use.
             Err(ShardError::Server { err, .. }) => {
-                tracing::debug!(images, why = err.message, "images are still kept");
+                tracing::debug!(log_table, why = err.message, "cannot drop an unused undo table and its \
+                    triggers yet");
             }
             other => other?,
         }
     }
-    let old = format!("DELETE FROM {NEEDED} WHERE needed_until < NOW() - INTERVAL 1 DAY");
+    let old = format!("DELETE FROM {EXPIRY_TABLE} WHERE needed_until < NOW() - INTERVAL 1 DAY");
     conn.run_write(&old).await.map(drop)
 }

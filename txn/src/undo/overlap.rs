@@ -1,12 +1,13 @@
-//! Keys into which ON UPDATE CASCADE of another key writes. No trigger sees the value that they get, and an
-//! undo may need it to be free.
+//! Detects keys that the ON UPDATE CASCADE of another key writes into. No trigger sees the new value, and an
+//! undo may need that value to be free.
 
 use super::obstacle::NotUndoable;
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey, TableDefinition, UniqueKey};
 use std::collections::BTreeMap;
 
-/// Why a table cannot be guarded, by the definitions of itself, its parents and its children.
+/// Returns why global row locks cannot protect a table, given the definitions of the table, its parents and
+/// its children.
 pub(super) fn obstacle(
     table: &TableName,
     neighbours: &BTreeMap<TableName, TableDefinition>,
@@ -14,7 +15,7 @@ pub(super) fn obstacle(
     for (name, definition) in neighbours {
         let keys = || definition.foreign_keys.iter();
         for key in keys().filter(|k| k.on_update == Action::Cascade) {
-            // A row could become the child of a new parent, which the undo takes away.
+            // A row could become the child of a new parent, which the undo deletes.
             let mut others = keys().filter(|k| k.table == *table && k.name != key.name);
             let foreign = others.find(|k| k.columns.iter().any(|c| has(&key.columns, c)));
             let mut own = definition.unique_keys.iter().filter(|_| name == table);
@@ -28,8 +29,8 @@ pub(super) fn obstacle(
     None
 }
 
-/// True if the cascade can give a row a unique value that another has given up. It cannot where that value
-/// names one parent: the guard keeps that parent, so no other gets its key.
+/// Returns true if the cascade can give a row a unique value that another row has released. It cannot if that
+/// value identifies one parent: the global row lock protects that parent, so no other row gets its key.
 fn can_take(key: &ForeignKey, parent: Option<&TableDefinition>, unique: &UniqueKey) -> bool {
     let is_prefix = |column: &String| {
         let mut names = unique.partial.iter().filter_map(|p| p.rsplit_once('('));

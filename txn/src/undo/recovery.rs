@@ -1,7 +1,7 @@
-//! Branches that committed provisionally and whose proxy is gone, or could not undo them.
+//! Recovery of provisionally committed branches whose proxy is gone or could not undo them.
 
-use super::driver::{self, Held, Undoing};
-use super::{Others, Undone};
+use super::driver::{self, PendingUndo, UndoConnection};
+use super::{ConflictPolicy, UndoOutcome};
 use crate::recovery::Decision;
 use crate::{Gid, Xid};
 use catalog::ShardId;
@@ -9,36 +9,37 @@ use shard::{Login, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How often a branch is tried again that somebody's change is in the way of, after as long a time.
-const TRY_AGAIN_MAX: Duration = Duration::from_secs(60);
-/// How long a person's decision waits for proxies that hold the rows of the branch.
-const LET_GO: Duration = Duration::from_secs(10);
-/// Between two attempts meanwhile.
-const TRY_AGAIN: Duration = Duration::from_millis(100);
-/// Branches of all shards whose rows are locked while their homes are away, each over a connection.
+/// Maximum retry interval for a branch that a conflicting change blocks.
+const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// How long a manual resolution waits for proxies to release the branch's rows.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Retry interval during that wait.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of branches, over all shards, whose rows are locked while their coordinator is unreachable.
+/// Each takes a connection.
 const HELD_MAX: usize = 100;
 
-/// Branches that are committed on their shard, and undone if home has not committed.
+/// Branches that have committed on their shard and must be undone unless the coordinator has committed.
 #[derive(Default)]
 pub(crate) struct ProvisionalBranches {
-    /// Those that the shards list; with what is in the way of undoing them, if somebody has found that.
+    /// The branches that the shards list, each with the conflict that blocks its undo, if one was recorded.
     found: BTreeMap<Xid, Option<String>>,
-    /// When this proxy first found something in the way, and last tried.
+    /// When this proxy first found each branch blocked, and when it last retried.
     blocked: BTreeMap<Xid, (Instant, Instant)>,
-    /// Undone but for the last step, while home does not answer.
-    held: BTreeMap<Xid, Held>,
-    /// One a shard, for one round.
-    undoing: BTreeMap<ShardId, Undoing>,
+    /// Uncommitted undos that lock the rows while the coordinator is unreachable.
+    held: BTreeMap<Xid, PendingUndo>,
+    /// One connection per shard, for the current round.
+    undoing: BTreeMap<ShardId, UndoConnection>,
 }
 
-/// A provisional branch, and what is in the way of undoing it.
+/// A provisional branch and the conflict that blocks its undo, if any.
 pub(crate) type Found = (Xid, Option<String>);
 
-/// Those of a shard.
+/// Lists the provisional branches of a shard.
 pub(crate) async fn list(conn: &mut ServerConn, shard: ShardId) -> Result<Vec<Found>, ShardError> {
     let sql = "SELECT HEX(gid), COALESCE(obstacle, '') FROM shardwright_sys.provisional";
-    let answer = conn.run(sql).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let result = conn.run(sql).await?;
+    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
     let read = |row: Vec<String>| {
         let [gid, obstacle] = <[String; 2]>::try_from(row).ok()?;
         let xid = Xid {
@@ -51,7 +52,7 @@ pub(crate) async fn list(conn: &mut ServerConn, shard: ShardId) -> Result<Vec<Fo
 }
 
 impl ProvisionalBranches {
-    /// Takes what a shard lists.
+    /// Replaces the known branches of a shard with those that it lists now.
     pub(crate) fn note(&mut self, shard: ShardId, listed: Vec<Found>) {
         self.found.retain(|x, _| x.shard != shard);
         self.found.extend(listed);
@@ -68,12 +69,12 @@ impl ProvisionalBranches {
         self.found.get(xid).is_some_and(Option::is_some)
     }
 
-    /// Branches that wait for a person's decision.
+    /// Returns the number of branches that need manual resolution.
     pub(crate) fn blocked(&self) -> usize {
         self.found.values().flatten().count()
     }
 
-    /// The connections of a round are not needed any more; those that hold rows must not fall silent.
+    /// Closes this round's connections, and keeps alive those that lock rows.
     pub(crate) async fn end_round(&mut self) {
         self.undoing.clear();
         let mut held = std::mem::take(&mut self.held);
@@ -84,34 +85,37 @@ impl ProvisionalBranches {
         }
     }
 
-    async fn undo(&mut self, login: &Login, xid: &Xid) -> Result<Undone, ShardError> {
+    async fn undo(&mut self, login: &Login, xid: &Xid) -> Result<UndoOutcome, ShardError> {
         let mut undoing = match self.undoing.remove(&xid.shard) {
             Some(undoing) => undoing,
-            None => Undoing::open(login).await?,
+            None => UndoConnection::open(login).await?,
         };
-        let outcome = undoing.undo(xid.gid.bytes(), Others::Stay).await?;
+        let outcome = undoing.undo(xid.gid.bytes(), ConflictPolicy::Block).await?;
         self.undoing.insert(xid.shard, undoing);
         Ok(outcome)
     }
 
-    /// Home does not answer: nobody else may change the rows of the branch until it does.
+    /// Locks the branch's rows while its coordinator is unreachable, so that nobody else changes them.
     pub(crate) async fn hold(&mut self, login: &Login, xid: Xid) {
         if self.held.contains_key(&xid) || self.held.len() >= HELD_MAX {
             return;
         }
-        let held = match Undoing::open(login).await {
+        let held = match UndoConnection::open(login).await {
             Ok(undoing) => undoing.hold(xid.gid.bytes()).await,
             Err(e) => Err(e),
         };
         match held {
             Ok(Some(held)) => drop(self.held.insert(xid, held)),
-            // Another proxy has it, or something is in the way, which is looked at once home has decided.
+            // Another proxy holds the rows, or there is a conflict, which is handled once the coordinator has
+            // decided.
             Ok(None) => {}
-            Err(error) => tracing::debug!(gid = %xid.gid, %error, "rows in doubt are not locked"),
+            Err(error) => tracing::debug!(gid = %xid.gid, %error, "cannot lock the rows of an in-doubt \
+                branch"),
         }
     }
 
-    /// Lets a branch stay, or undoes it, as home has decided; true if it is over.
+    /// Finalizes or undoes a branch according to the coordinator's decision. Returns true if the branch is
+    /// resolved.
     pub(crate) async fn end(
         &mut self,
         login: &Login,
@@ -123,7 +127,7 @@ impl ProvisionalBranches {
         if decision == Decision::Committed {
             drop(held);
             let mut conn = driver::connect(login).await?;
-            return driver::keep_changes(&mut conn, gid).await.map(|()| true);
+            return driver::finalize_commit(&mut conn, gid).await.map(|()| true);
         }
         if !self.is_due(&xid) {
             return Ok(false);
@@ -132,36 +136,36 @@ impl ProvisionalBranches {
             Some(held) => held.undo().await?,
             None => self.undo(login, &xid).await?,
         };
-        Ok(self.judge(&login.shard, xid, &outcome))
+        Ok(self.record_outcome(&login.shard, xid, &outcome))
     }
 
-    /// What is blocked is tried again after as long as it has been.
+    /// Exponential backoff: a blocked branch is retried after as long as it has been blocked.
     fn is_due(&self, xid: &Xid) -> bool {
         self.blocked.get(xid).is_none_or(|(since, tried)| {
-            let pause = tried.duration_since(*since).min(TRY_AGAIN_MAX);
+            let pause = tried.duration_since(*since).min(RETRY_INTERVAL_MAX);
             tried.elapsed() >= pause
         })
     }
 
-    fn judge(&mut self, shard: &str, xid: Xid, outcome: &Undone) -> bool {
+    fn record_outcome(&mut self, shard: &str, xid: Xid, outcome: &UndoOutcome) -> bool {
         let gid = xid.gid;
         match outcome {
-            Undone::Complete { amounts: 0, .. } | Undone::Settled => return true,
-            Undone::Complete { amounts, .. } => {
-                tracing::warn!(%gid, %shard, amounts,
-                    "undone where others had written since: the amounts were subtracted");
+            UndoOutcome::Complete { deltas: 0, .. } | UndoOutcome::NothingToUndo => return true,
+            UndoOutcome::Complete { deltas, .. } => {
+                tracing::warn!(%gid, %shard, deltas,
+                    "undid rows that other transactions had since changed, by subtracting the deltas");
                 return true;
             }
-            Undone::Again(why) => {
-                tracing::debug!(%gid, %shard, why, "a transaction is not undone yet on a shard");
+            UndoOutcome::Retry(why) => {
+                tracing::debug!(%gid, %shard, why, "cannot undo a branch yet; will retry");
             }
-            Undone::Blocked { .. } | Undone::Failed(_) => {
+            UndoOutcome::Blocked { .. } | UndoOutcome::Failed(_) => {
                 let now = Instant::now();
                 let (since, tried) = self.blocked.entry(xid).or_insert((now, now));
                 *tried = now;
                 if *since == now {
                     tracing::error!(%gid, %shard, why = %outcome,
-                        "a transaction cannot be undone on a shard: decide with RESOLVE TRANSACTION");
+                        "cannot undo a branch; resolve it with RESOLVE TRANSACTION");
                 }
             }
         }
@@ -169,7 +173,7 @@ impl ProvisionalBranches {
     }
 }
 
-/// A person's decision about a branch that has committed provisionally.
+/// Applies an operator's decision to a provisional branch. The inner error says why that failed.
 pub(crate) async fn resolve(
     login: &Login,
     gid: Gid,
@@ -178,29 +182,29 @@ pub(crate) async fn resolve(
     let (gid, commit) = (gid.bytes(), decision == Decision::Committed);
     let mut conn = driver::connect(login).await?;
     driver::decide(&mut conn, &gid, commit).await?;
-    let until = Instant::now() + LET_GO;
+    let until = Instant::now() + RELEASE_TIMEOUT;
     loop {
         let ended = match commit {
-            true => driver::keep_changes(&mut conn, gid)
+            true => driver::finalize_commit(&mut conn, gid)
                 .await
-                .map(|()| Undone::Settled),
+                .map(|()| UndoOutcome::NothingToUndo),
             false => {
-                let mut undoing = Undoing::open(login).await?;
-                undoing.undo(gid, Others::GiveWay).await
+                let mut undoing = UndoConnection::open(login).await?;
+                undoing.undo(gid, ConflictPolicy::Overwrite).await
             }
         };
         let why = match ended {
-            Ok(Undone::Complete { .. } | Undone::Settled) => return Ok(Ok(())),
-            Ok(blocked @ (Undone::Blocked { .. } | Undone::Failed(_))) => {
+            Ok(UndoOutcome::Complete { .. } | UndoOutcome::NothingToUndo) => return Ok(Ok(())),
+            Ok(blocked @ (UndoOutcome::Blocked { .. } | UndoOutcome::Failed(_))) => {
                 return Ok(Err(blocked.to_string()));
             }
-            Ok(Undone::Again(why)) => why,
+            Ok(UndoOutcome::Retry(why)) => why,
             Err(ShardError::Server { err, .. }) => err.message,
             Err(e) => return Err(e),
         };
         if Instant::now() > until {
             return Ok(Err(why));
         }
-        tokio::time::sleep(TRY_AGAIN).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

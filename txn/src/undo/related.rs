@@ -1,8 +1,8 @@
-//! Makes and drops the triggers for foreign keys ([`super::links`], [`super::walk`]) on a shard, under the
+//! Creates and drops the triggers that check global row locks along foreign keys and cascades. Runs under the
 //! lock of [`super::setup`].
 
-use super::lineage::Lineage;
-use super::links::{Link, LinkTrigger};
+use super::lineage::CascadeGraph;
+use super::links::{ForeignKeyLink, ForeignKeyTrigger};
 use super::name::{self, DEFINER};
 use super::obstacle::NotUndoable;
 use super::overlap;
@@ -13,18 +13,20 @@ use shard::{ServerConn, ShardError};
 use sql::ident::{quote_qualified, quote_string};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What REVOKE says where there is nothing to take away: no such account, privilege, table.
+/// Errors of REVOKE when there is nothing to revoke: no such account, privilege or table.
 const NO_GRANT: [u16; 6] = [1133, 1141, 1146, 1147, 1269, 3162];
 
-/// True for a table that may get triggers because of another: it is known, and not about to change.
-pub type IsAtRest<'a> = &'a dyn Fn(&TableName) -> bool;
+/// A predicate that is true if a related table may get triggers: the table is known, and no schema change is
+/// pending.
+pub type IsStable<'a> = &'a dyn Fn(&TableName) -> bool;
 
-/// The triggers for a table's foreign keys, for those that refer to it, and for cascades to its parents.
+/// Returns the triggers needed for a table's foreign keys, for foreign keys that reference it, and for
+/// cascades to its parents.
 pub(super) async fn wanted(
     conn: &mut ServerConn,
     undo: &UndoTable,
     has_snapshot_isolation: bool,
-) -> Result<Result<Vec<LinkTrigger>, NotUndoable>, ShardError> {
+) -> Result<Result<Vec<ForeignKeyTrigger>, NotUndoable>, ShardError> {
     let table = undo.table();
     let neighbours = neighbours(conn, table).await?;
     if let Some(why) = overlap::obstacle(table, &neighbours) {
@@ -39,48 +41,48 @@ pub(super) async fn wanted(
     }))
 }
 
-/// Brings them up to date.
-pub(super) async fn make(
+/// Creates the missing triggers of `wanted` and drops the outdated ones.
+pub(super) async fn create(
     conn: &mut ServerConn,
     undo: &UndoTable,
-    wanted: Vec<LinkTrigger>,
-    is_at_rest: IsAtRest<'_>,
+    wanted: Vec<ForeignKeyTrigger>,
+    is_stable: IsStable<'_>,
 ) -> Result<(), ShardError> {
-    let may_change = |on: &TableName| on == undo.table() || is_at_rest(on);
-    let mut there = because_of(conn, undo.table()).await?;
-    for LinkTrigger { on, name, create } in wanted {
-        if there.remove(&(on.clone(), name.clone())) || !may_change(&on) {
+    let may_change = |on: &TableName| on == undo.table() || is_stable(on);
+    let mut existing = triggers_serving(conn, undo.table()).await?;
+    for ForeignKeyTrigger { on, name, create } in wanted {
+        if existing.remove(&(on.clone(), name.clone())) || !may_change(&on) {
             continue;
         }
         let table = quote_qualified(&on.database, &on.table);
         let grant = format!("GRANT SELECT, TRIGGER ON {table} TO {DEFINER}");
         conn.run_write(&grant).await?;
-        // One of the name may belong to a table that had this one's name before.
-        there.retain(|(_, other)| *other != name);
+        // A trigger with this name may be on a table that previously had this table's name.
+        existing.retain(|(_, other)| *other != name);
         drop_trigger(conn, &on, &name).await?;
         conn.run_write(&create).await?;
     }
-    // Last: others rely on these until the new ones are there.
-    there.retain(|(on, _)| may_change(on));
-    drop_all(conn, there).await
+    // Drop the old triggers last: others rely on them until the new ones exist.
+    existing.retain(|(on, _)| may_change(on));
+    drop_all(conn, existing).await
 }
 
-/// Drops the triggers that are there for the undo of a table.
-pub(super) async fn drop_because_of(
+/// Drops the foreign key triggers that serve the undo of `table`, wherever they are.
+pub(super) async fn drop_serving(
     conn: &mut ServerConn,
     table: &TableName,
 ) -> Result<(), ShardError> {
-    let there = because_of(conn, table).await?;
-    drop_all(conn, there).await
+    let existing = triggers_serving(conn, table).await?;
+    drop_all(conn, existing).await
 }
 
-/// Drops the triggers that a table has for the undo of others.
+/// Drops the foreign key triggers on `table`, which may serve the undo of other tables.
 pub(super) async fn drop_from(conn: &mut ServerConn, table: &TableName) -> Result<(), ShardError> {
-    let there = find(conn, &name::link_triggers(None), &is_on(table)).await?;
-    drop_all(conn, there).await
+    let existing = find(conn, &name::link_triggers(None), &is_on(table)).await?;
+    drop_all(conn, existing).await
 }
 
-/// Takes rights away from the triggers' account, as far as it has them.
+/// Runs REVOKE statements for the triggers' definer, ignoring privileges that it does not have.
 pub(super) async fn revoke(conn: &mut ServerConn, statements: &[String]) -> Result<(), ShardError> {
     for sql in statements {
         match conn.run_write(sql).await {
@@ -91,7 +93,7 @@ pub(super) async fn revoke(conn: &mut ServerConn, statements: &[String]) -> Resu
     Ok(())
 }
 
-/// Takes away its rights on a table, unless that still has a trigger which needs them.
+/// Revokes the definer's privileges on a table, unless a remaining trigger needs them.
 pub(super) async fn revoke_on(conn: &mut ServerConn, table: &TableName) -> Result<(), ShardError> {
     let left = find(conn, &name::all_triggers(), &is_on(table)).await?;
     match left.is_empty() {
@@ -102,11 +104,11 @@ pub(super) async fn revoke_on(conn: &mut ServerConn, table: &TableName) -> Resul
 
 type Definitions = BTreeMap<TableName, TableDefinition>;
 
-/// A table with its parents and children; none if it has neither.
+/// Reads the definitions of a table, its parents and its children. Empty if it has neither.
 async fn neighbours(conn: &mut ServerConn, table: &TableName) -> Result<Definitions, ShardError> {
     let all = schema::read::references(conn).await?.into_iter();
-    let concerned = all.filter(|r| r.of == *table || r.to == *table);
-    let names: BTreeSet<TableName> = concerned.flat_map(|r| [r.of, r.to]).collect();
+    let concerned = all.filter(|r| r.child == *table || r.parent == *table);
+    let names: BTreeSet<TableName> = concerned.flat_map(|r| [r.child, r.parent]).collect();
     let mut definitions = BTreeMap::new();
     for name in names {
         if let Some(info) = schema::read::table(conn, &name).await? {
@@ -116,13 +118,13 @@ async fn neighbours(conn: &mut ServerConn, table: &TableName) -> Result<Definiti
     Ok(definitions)
 }
 
-/// The foreign keys of a table, and those that refer to it.
-fn links(table: &TableName, definitions: &Definitions) -> Vec<Link> {
+/// Returns the foreign keys of a table and those that reference it.
+fn links(table: &TableName, definitions: &Definitions) -> Vec<ForeignKeyLink> {
     let mut links = Vec::new();
     for child in definitions {
         let keys = child.1.foreign_keys.iter();
         let keys = keys.filter(|key| child.0 == table || key.table == *table);
-        links.extend(keys.filter_map(|key| Link::of(child, key, definitions.get(&key.table)?)));
+        links.extend(keys.filter_map(|key| ForeignKeyLink::of(child, key, definitions.get(&key.table)?)));
     }
     links
 }
@@ -131,8 +133,8 @@ async fn lineage(
     conn: &mut ServerConn,
     table: &TableName,
     mut known: Definitions,
-) -> Result<Lineage, ShardError> {
-    let mut lineage = Lineage {
+) -> Result<CascadeGraph, ShardError> {
+    let mut lineage = CascadeGraph {
         table: table.clone(),
         definitions: BTreeMap::new(),
         indexes: BTreeMap::new(),
@@ -163,7 +165,7 @@ async fn lineage(
     Ok(lineage)
 }
 
-/// The indexes by which whole values of a table can be looked up, with their columns.
+/// Returns the indexes that can look up whole values of a table, with their columns.
 async fn indexes(
     conn: &mut ServerConn,
     table: &TableName,
@@ -175,9 +177,9 @@ async fn indexes(
         quote_string(&table.database, false),
         quote_string(&table.table, false)
     );
-    let answer = conn.run(&sql).await?;
+    let result = conn.run(&sql).await?;
     let mut indexes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for row in answer.text_rows().map_err(|e| conn.broken(e))? {
+    for row in result.text_rows().map_err(|e| conn.broken(e))? {
         if let Ok([index, column]) = <[String; 2]>::try_from(row) {
             indexes.entry(index).or_default().push(column);
         }
@@ -185,7 +187,7 @@ async fn indexes(
     Ok(indexes)
 }
 
-/// Triggers, each with its table.
+/// Triggers, as (table, trigger name).
 type Found = BTreeSet<(TableName, String)>;
 
 fn is_on(table: &TableName) -> String {
@@ -196,7 +198,7 @@ fn is_on(table: &TableName) -> String {
     )
 }
 
-async fn because_of(conn: &mut ServerConn, table: &TableName) -> Result<Found, ShardError> {
+async fn triggers_serving(conn: &mut ServerConn, table: &TableName) -> Result<Found, ShardError> {
     find(conn, &name::link_triggers(Some(table)), "TRUE").await
 }
 
@@ -205,8 +207,8 @@ async fn find(conn: &mut ServerConn, like: &str, condition: &str) -> Result<Foun
         "SELECT EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, TRIGGER_NAME FROM information_schema.TRIGGERS \
          WHERE TRIGGER_NAME LIKE '{like}' AND {condition}"
     );
-    let answer = conn.run(&sql).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let result = conn.run(&sql).await?;
+    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
     let found = |row: Vec<String>| {
         let [database, table, name] = <[String; 3]>::try_from(row).ok()?;
         Some((TableName::new(database, table), name))

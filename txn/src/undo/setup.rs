@@ -1,70 +1,72 @@
-//! Makes and drops undo tables and their triggers on a shard. All of it may be interrupted anywhere, and
-//! begun by several proxies at once.
+//! Creates and drops undo tables and their triggers on a shard. Every operation is safe to interrupt at any
+//! point and to start from several proxies at once.
 
-use super::all_clear::AllClear;
-use super::assigned::AROUND;
+use super::all_clear::LockBypass;
+use super::assigned::WRAPPER_KINDS;
 use super::guard::KILL;
 use super::name::{
-    EVENTS, PROVISIONAL, SCHEMA, guard_table, of_table, revoke_beside, trigger, undo_table,
+    EVENTS, PROVISIONAL, SCHEMA, lock_table_of, table_hash, revoke_on_system_tables, trigger, undo_table,
 };
 use super::skipped::AS_STORED;
-use super::{IsAtRest, NotUndoable, UndoTable, needed, related, surroundings};
+use super::{IsStable, NotUndoable, UndoTable, needed, related, surroundings};
 use catalog::TableName;
 use shard::account::lock_name;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_qualified, quote_string};
 use std::time::Duration;
 
-/// The lock under which undo tables and triggers are made and dropped on a server.
+/// The named lock that serializes creating and dropping undo tables and triggers on a server.
 const LOCK: &str = "undo";
-/// How long it is waited for.
+/// Timeout for taking that lock.
 const LOCK_S: u32 = 5;
-/// How often a transaction that waits for it checks whether it is in the way of the holder.
+/// How often a transaction that waits for the lock checks whether it blocks the holder.
 const CHECKS_PER_S: u32 = 10;
-/// It gives way when the holder has waited so long for the table: well before that one gives up.
-const GIVE_WAY_MS: u32 = 200;
+/// The transaction yields once the holder has waited this long for the table, well before the holder times
+/// out.
+const YIELD_AFTER_MS: u32 = 200;
 
-/// How it ended that images of a table's rows were to be kept, or not any more.
+/// The result of enabling or disabling a table's undo log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kept {
-    /// It is so from now on.
+pub enum UndoSetup {
+    /// The change is in effect.
     Ready,
-    /// They cannot be kept.
-    Never(NotUndoable),
+    /// Changes to the table cannot be undone.
+    Unsupported(NotUndoable),
     /// The shard has no such table.
     Missing,
-    /// The server does not do it, in its words.
+    /// The server refused, with this message.
     Refused(String),
-    /// Others use the table, or make the same: it may work a moment later. What stood in the way.
+    /// The table is in use, or another proxy holds the setup lock. A retry may succeed. Holds the reason.
     Busy(String),
 }
 
-/// Makes the undo table and the triggers of a table, as far as they are not there, for `kept` from now on.
-pub async fn keep_images(
+/// Creates a table's undo table and triggers where missing, and retains them for `retention` from now.
+pub async fn enable_undo_log(
     conn: &mut ServerConn,
     table: &TableName,
-    kept: Duration,
-    is_at_rest: IsAtRest<'_>,
-) -> Result<Kept, ShardError> {
+    retention: Duration,
+    is_stable: IsStable<'_>,
+) -> Result<UndoSetup, ShardError> {
     let is_locked = lock(conn).await?;
-    keep_under_lock(conn, is_locked, table, kept, is_at_rest).await
+    enable_under_lock(conn, is_locked, table, retention, is_stable).await
 }
 
-/// The same for a transaction that may have used the table already. It does not wait for another that makes
-/// the triggers and waits for the table: with one such transaction after the other they would never be made.
-pub async fn keep_images_or_give_way(
+/// Like [`enable_undo_log`], for a transaction that may already have used the table. It does not wait for a
+/// session that is creating the triggers and waiting for the table: with a stream of such transactions, the
+/// triggers would never be created.
+pub async fn enable_undo_log_or_yield(
     conn: &mut ServerConn,
     table: &TableName,
-    kept: Duration,
-    is_at_rest: IsAtRest<'_>,
-) -> Result<Kept, ShardError> {
+    retention: Duration,
+    is_stable: IsStable<'_>,
+) -> Result<UndoSetup, ShardError> {
     let name = lock_name(LOCK);
     let try_lock = format!("SELECT GET_LOCK({name}, 1 / {CHECKS_PER_S})");
-    // The names of a table's triggers end alike.
+    // The names of a table's triggers end with the same hash.
     let holder_waits = format!(
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK({name}) \
-         AND STATE = 'Waiting for table metadata lock' AND TIME_MS > {GIVE_WAY_MS} AND INFO LIKE '%{:016x}%'",
-        of_table(table)
+         AND STATE = 'Waiting for table metadata lock' AND TIME_MS > {YIELD_AFTER_MS} AND INFO LIKE '%{:016x}%'",
+        table_hash(table)
     );
     let mut is_locked = false;
     for _ in 0..LOCK_S * CHECKS_PER_S {
@@ -73,65 +75,64 @@ pub async fn keep_images_or_give_way(
             break;
         }
     }
-    keep_under_lock(conn, is_locked, table, kept, is_at_rest).await
+    enable_under_lock(conn, is_locked, table, retention, is_stable).await
 }
 
-async fn keep_under_lock(
+async fn enable_under_lock(
     conn: &mut ServerConn,
     is_locked: bool,
     table: &TableName,
-    kept: Duration,
-    is_at_rest: IsAtRest<'_>,
-) -> Result<Kept, ShardError> {
+    retention: Duration,
+    is_stable: IsStable<'_>,
+) -> Result<UndoSetup, ShardError> {
     if !is_locked {
-        return Ok(Kept::Busy("another proxy does the same".into()));
+        return Ok(UndoSetup::Busy("another proxy is creating or dropping undo triggers".into()));
     }
-    let done = match make(conn, table, is_at_rest).await {
-        Ok(Kept::Ready) => needed::note(conn, table, kept).await.map(|()| Kept::Ready),
+    let done = match create(conn, table, is_stable).await {
+        Ok(UndoSetup::Ready) => needed::note(conn, table, retention).await.map(|()| UndoSetup::Ready),
         other => other,
     };
     unlock(conn).await?;
-    or_why(done)
+    classify_error(done)
 }
 
-async fn make(
+async fn create(
     conn: &mut ServerConn,
     table: &TableName,
-    is_at_rest: IsAtRest<'_>,
-) -> Result<Kept, ShardError> {
+    is_stable: IsStable<'_>,
+) -> Result<UndoSetup, ShardError> {
     let mut undo = match read(conn, table).await? {
-        None => return Ok(Kept::Missing),
-        Some(Err(why)) => return Ok(Kept::Never(why)),
+        None => return Ok(UndoSetup::Missing),
+        Some(Err(why)) => return Ok(UndoSetup::Unsupported(why)),
         Some(Ok(undo)) => undo,
     };
     let fits = comment(conn, table).await? == Some(undo.comment());
-    // A guard that an earlier version made stays without, until it is not needed any more.
-    let noted = noted_all_clear(conn, &undo).await?;
-    undo.all_clear = noted.or_else(|| AllClear::new().filter(|_| !fits));
-    let there = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
+    // A lock table from an earlier version has no bypass until it expires.
+    let stored = stored_bypass(conn, &undo).await?;
+    undo.bypass = stored.or_else(|| LockBypass::new().filter(|_| !fits));
+    let existing = triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
     let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'").await?;
     let wanted = undo.triggers(!isolation.is_empty());
     let for_keys = match related::wanted(conn, &undo, !isolation.is_empty()).await? {
         Ok(triggers) => triggers,
-        Err(why) => return Ok(Kept::Never(why)),
+        Err(why) => return Ok(UndoSetup::Unsupported(why)),
     };
-    // An earlier version made triggers without a guard, with one that could be passed, or with images of
-    // skipped rows.
-    let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
+    // Earlier versions' triggers had no lock check, had an evadable one, or logged skipped rows.
+    let is_current = |name: &String| existing.iter().any(|t| t.name == *name && t.is_current);
     if fits && wanted.iter().all(|(name, _)| is_current(name)) {
-        related::make(conn, &undo, for_keys, is_at_rest).await?;
-        return Ok(Kept::Ready);
+        related::create(conn, &undo, for_keys, is_stable).await?;
+        return Ok(UndoSetup::Ready);
     }
     if statement_based(conn).await? {
-        let why = "binlog_format is STATEMENT, with which replicas would keep other images; \
-                   set it to ROW or MIXED";
-        return Ok(Kept::Refused(why.into()));
+        let why = "binlog_format is STATEMENT, with which replicas would record a different undo log; set \
+            it to ROW or MIXED";
+        return Ok(UndoSetup::Refused(why.into()));
     }
-    // What is there belongs to another definition.
+    // An existing undo table belongs to a different table definition.
     if !fits && let Some(why) = remove(conn, table).await? {
-        return Ok(Kept::Busy(why));
+        return Ok(UndoSetup::Busy(why));
     }
-    let tables = undo.create_guard().into_iter().chain([undo.create()]);
+    let tables = undo.create_lock_table().into_iter().chain([undo.create()]);
     for sql in tables.chain(undo.grant()) {
         conn.run_write(&sql).await?;
     }
@@ -139,17 +140,17 @@ async fn make(
         if fits && is_current(&name) {
             continue;
         }
-        // One of the name may belong to a table that had this one's name before. One of this table is
-        // replaced in one step: others rely on it.
-        if !there.iter().any(|t| t.name == name) {
+        // A trigger with this name may be on a table that previously had this table's name. A trigger on this
+        // table is replaced atomically instead, because others rely on it.
+        if !existing.iter().any(|t| t.name == name) {
             let name = quote_qualified(&table.database, &name);
             conn.run_write(&format!("DROP TRIGGER IF EXISTS {name}"))
                 .await?;
         }
         conn.run_write(&sql).await?;
     }
-    related::make(conn, &undo, for_keys, is_at_rest).await?;
-    Ok(Kept::Ready)
+    related::create(conn, &undo, for_keys, is_stable).await?;
+    Ok(UndoSetup::Ready)
 }
 
 async fn statement_based(conn: &mut ServerConn) -> Result<bool, ShardError> {
@@ -159,52 +160,52 @@ async fn statement_based(conn: &mut ServerConn) -> Result<bool, ShardError> {
     Ok(has("STATEMENT") && has("ON"))
 }
 
-/// Drops the undo table and the triggers of a table, which is about to change, if it has any: also those
-/// that it has because of other tables.
-pub async fn keep_no_images(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardError> {
+/// Drops a table's undo table and triggers, if any, before a schema change. This includes its triggers that
+/// serve other tables.
+pub async fn disable_undo_log(conn: &mut ServerConn, table: &TableName) -> Result<UndoSetup, ShardError> {
     if !lock(conn).await? {
-        return Ok(Kept::Busy("another proxy makes an undo table".into()));
+        return Ok(UndoSetup::Busy("another proxy is creating or dropping undo triggers".into()));
     }
     let done = match remove(conn, table).await {
         Ok(None) => related::drop_from(conn, table).await.map(|()| None),
         other => other,
     };
     unlock(conn).await?;
-    or_why(done.map(|busy| busy.map_or(Kept::Ready, Kept::Busy)))
+    classify_error(done.map(|busy| busy.map_or(UndoSetup::Ready, UndoSetup::Busy)))
 }
 
-/// Triggers go first: without them there are no more images. Says what is in the way if there are some that
-/// may be needed; their rows stay guarded then.
+/// Drops a table's triggers, so that logging stops, and then its undo table and lock table. If some undo log
+/// entries may still be needed, returns the reason instead, and their rows stay locked.
 pub(super) async fn remove(
     conn: &mut ServerConn,
     table: &TableName,
 ) -> Result<Option<String>, ShardError> {
-    let images = undo_table(table);
+    let log_table = undo_table(table);
     if comment(conn, table).await?.is_none() {
-        // An earlier version leaves them.
-        drop_triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
+        // Earlier versions left these triggers behind.
+        drop_triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
         return Ok(None);
     }
     let sql = format!(
-        "SELECT COUNT(*) FROM (SELECT 1 FROM {PROVISIONAL} AS p JOIN {images} AS k ON k.undo_gid = p.gid \
+        "SELECT COUNT(*) FROM (SELECT 1 FROM {PROVISIONAL} AS p JOIN {log_table} AS k ON k.undo_gid = p.gid \
          LIMIT 1) AS needed"
     );
-    let in_doubt = || Ok(Some("a transaction that changed it is in doubt".into()));
+    let in_doubt = || Ok(Some("a transaction that changed the table is in doubt".into()));
     if conn.run(&sql).await?.number() != Some(0) {
         return in_doubt();
     }
     drop_triggers(conn, table, &EVENTS).await?;
-    // That has waited for transactions that were open.
+    // Check again: DROP TRIGGER has waited for open transactions.
     if conn.run(&sql).await?.number() != Some(0) {
         return in_doubt();
     }
-    // Only now: an undo needs them.
-    drop_triggers(conn, table, &AROUND).await?;
-    related::drop_because_of(conn, table).await?;
+    // Drop the wrapper triggers only now, because an undo needs them.
+    drop_triggers(conn, table, &WRAPPER_KINDS).await?;
+    related::drop_serving(conn, table).await?;
     related::revoke_on(conn, table).await?;
-    related::revoke(conn, &revoke_beside(table)).await?;
-    let guard = guard_table(&images);
-    let sql = format!("DROP TABLE IF EXISTS {guard}, {images}");
+    related::revoke(conn, &revoke_on_system_tables(table)).await?;
+    let lock_table = lock_table_of(&log_table);
+    let sql = format!("DROP TABLE IF EXISTS {lock_table}, {log_table}");
     conn.run_write(&sql).await?;
     Ok(None)
 }
@@ -232,13 +233,13 @@ pub(super) async fn unlock(conn: &mut ServerConn) -> Result<(), ShardError> {
     conn.run(&sql).await.map(drop)
 }
 
-/// Refusals of a server: a lock that was waited for in vain and a deadlock pass, others stay.
-fn or_why(done: Result<Kept, ShardError>) -> Result<Kept, ShardError> {
+/// Converts server errors: lock wait timeouts and deadlocks are transient, all others are permanent.
+fn classify_error(done: Result<UndoSetup, ShardError>) -> Result<UndoSetup, ShardError> {
     match done {
         Err(ShardError::Server { err, .. }) if [1205, 1213].contains(&err.code) => {
-            Ok(Kept::Busy(err.message))
+            Ok(UndoSetup::Busy(err.message))
         }
-        Err(ShardError::Server { err, .. }) => Ok(Kept::Refused(err.message)),
+        Err(ShardError::Server { err, .. }) => Ok(UndoSetup::Refused(err.message)),
         other => other,
     }
 }
@@ -247,18 +248,18 @@ pub(super) async fn texts(
     conn: &mut ServerConn,
     sql: &str,
 ) -> Result<Vec<Vec<String>>, ShardError> {
-    let answer = conn.run(sql).await?;
-    answer.text_rows().map_err(|e| conn.broken(e))
+    let result = conn.run(sql).await?;
+    result.text_rows().map_err(|e| conn.broken(e))
 }
 
-/// One of undo's triggers on a server.
+/// An undo trigger that exists on a server.
 struct FoundTrigger {
     name: String,
-    /// It does all that this version needs of it.
+    /// True if the trigger does everything that this version requires.
     is_current: bool,
 }
 
-/// Undo's triggers of these kinds that a table has.
+/// Returns the table's undo triggers of these kinds.
 async fn triggers(
     conn: &mut ServerConn,
     table: &TableName,
@@ -286,7 +287,7 @@ async fn triggers(
     Ok(rows.into_iter().filter_map(found).collect())
 }
 
-/// Names of the triggers that a table lacks although it has an undo table.
+/// Returns the names of the triggers that a table lacks although it has an undo table.
 pub(super) async fn absent(
     conn: &mut ServerConn,
     table: &TableName,
@@ -294,14 +295,15 @@ pub(super) async fn absent(
     let (Some(_), Some(Ok(undo))) = (comment(conn, table).await?, read(conn, table).await?) else {
         return Ok(Vec::new());
     };
-    let present = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
+    let present = triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
     let expected = undo.triggers(false).into_iter().map(|(name, _)| name);
     Ok(expected
         .filter(|name| present.iter().all(|t| t.name != *name))
         .collect())
 }
 
-/// A table as the server has it, to be undone.
+/// Reads a table's definition from the server and derives its undo table. Returns `None` if the table does
+/// not exist.
 pub(super) async fn read(
     conn: &mut ServerConn,
     table: &TableName,
@@ -309,12 +311,13 @@ pub(super) async fn read(
     let Some(info) = schema::read::table(conn, table).await? else {
         return Ok(None);
     };
-    let around = surroundings::read(conn, table).await?;
-    Ok(Some(UndoTable::of(table, &info.definition, &around)))
+    let metadata = surroundings::read(conn, table).await?;
+    Ok(Some(UndoTable::of(table, &info.definition, &metadata)))
 }
 
-/// The average length of a table's rows, as the server estimates it. Of an empty table, which a load is about
-/// to fill, it has no estimate: then texts count with their declared length up to 255, the rest with 8.
+/// Returns the server's estimate of a table's average row length in bytes. An empty table, which a load is
+/// about to fill, has no estimate: strings then count as their declared length, up to 255, and other columns
+/// as 8.
 pub async fn row_bytes(conn: &mut ServerConn, table: &TableName) -> Result<u64, ShardError> {
     let is_it = format!(
         "TABLE_SCHEMA = {} AND TABLE_NAME = {}",
@@ -329,7 +332,7 @@ pub async fn row_bytes(conn: &mut ServerConn, table: &TableName) -> Result<u64, 
     Ok(conn.run(&sql).await?.number().unwrap_or(0))
 }
 
-/// What is noted at the undo table of a table, if it is there.
+/// Returns the comment of a table's undo table, if that exists.
 async fn comment(conn: &mut ServerConn, table: &TableName) -> Result<Option<String>, ShardError> {
     let all = undo_tables(conn).await?;
     let name = undo_table(table);
@@ -337,23 +340,23 @@ async fn comment(conn: &mut ServerConn, table: &TableName) -> Result<Option<Stri
     Ok(found.map(|(_, comment)| comment))
 }
 
-async fn noted_all_clear(
+async fn stored_bypass(
     conn: &mut ServerConn,
     undo: &UndoTable,
-) -> Result<Option<AllClear>, ShardError> {
-    let (all, name) = (sys_tables(conn, "guard").await?, undo.guard_name());
+) -> Result<Option<LockBypass>, ShardError> {
+    let (all, name) = (sys_tables(conn, "guard").await?, undo.lock_table_name());
     let found = all.into_iter().find(|(t, _)| *t == name);
-    Ok(found.and_then(|(_, comment)| AllClear::noted(&comment)))
+    Ok(found.and_then(|(_, comment)| LockBypass::from_comment(&comment)))
 }
 
-/// All undo tables of a shard, and what is noted at them.
+/// Returns the qualified name and the comment of every undo table on a shard.
 pub(super) async fn undo_tables(
     conn: &mut ServerConn,
 ) -> Result<Vec<(String, String)>, ShardError> {
     sys_tables(conn, "undo").await
 }
 
-/// The same for the tables of a kind, `undo` or `guard`.
+/// Returns the qualified name and the comment of every system table of a kind, `undo` or `guard`.
 pub(super) async fn sys_tables(
     conn: &mut ServerConn,
     kind: &str,
@@ -367,7 +370,7 @@ pub(super) async fn sys_tables(
     Ok(rows.filter_map(pair).collect())
 }
 
-/// True if images are kept of any table of the shard.
+/// Returns true if the shard has any undo table.
 pub async fn has_undo_tables(conn: &mut ServerConn) -> Result<bool, ShardError> {
     Ok(!undo_tables(conn).await?.is_empty())
 }

@@ -1,16 +1,16 @@
-//! Rows that UPDATE IGNORE leaves as they are (decision 53). Where a unique key, a foreign key or the
-//! partitions refuse a change, MariaDB still runs the triggers behind it, with values that were never stored.
+//! Keeps rows that UPDATE IGNORE skips out of the undo log (decision 53). When a unique key, a foreign key or
+//! partitioning rejects a change, MariaDB still fires the AFTER triggers, with values that were never stored.
 
 use super::column;
 use super::table::UndoTable;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 
-/// The alias under which the trigger reads its own table. Triggers of earlier versions do not have it.
+/// The alias under which the trigger reads its own table. Triggers created by earlier versions lack it.
 pub(super) const AS_STORED: &str = "shardwright_as_stored";
 
-/// Places of the `columns` whose change can be refused: all of these keys have an index. That of a generated
-/// column may follow from any.
+/// Returns the positions in `columns` whose change can be rejected. Every key that can reject a change has an
+/// index, and an indexed generated column may depend on any column.
 pub(super) fn refusable(
     definition: &TableDefinition,
     columns: &[Column],
@@ -29,8 +29,8 @@ pub(super) fn refusable(
 }
 
 impl UndoTable {
-    /// `then`, in the trigger behind an update, unless the row is still as it was. The read locks what the
-    /// writer has locked already: a plain one would see an old snapshot, or begin one.
+    /// Wraps `then`, for an AFTER UPDATE trigger, so that it runs only if the update was stored. The read
+    /// locks only what the writer has already locked; a plain read would see an old snapshot, or start one.
     pub(super) fn unless_skipped(&self, then: &str) -> String {
         let as_before = |row: &str| {
             let columns = self.refusable.iter().map(|i| &self.columns[*i]);
@@ -47,7 +47,7 @@ impl UndoTable {
              LIMIT 1 LOCK IN SHARE MODE); END IF; IF is_skipped IS NOT TRUE THEN {then}END IF; END; ",
             as_before("NEW"),
             as_before(AS_STORED),
-            self.real(),
+            self.base_table(),
             key.collect::<Vec<_>>().join(" AND ")
         )
     }

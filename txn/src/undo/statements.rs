@@ -1,4 +1,4 @@
-//! The statements that undo.
+//! The SQL statements that read and apply the undo log.
 
 use super::column;
 use super::entry::{Change, Entry, Restore};
@@ -7,14 +7,15 @@ use super::table::{UndoTable, literal};
 use sql::ident::{quote_name, quote_qualified};
 use std::ops::RangeInclusive;
 
-/// Locks the row that says that a branch may be undone, if it is there. It does not wait: another proxy may
-/// hold it until home answers.
+/// Locks the branch's provisional record, if it exists. Uses NOWAIT, because another proxy may hold the
+/// record until the coordinator responds.
 pub(super) fn lock_branch(gid: &[u8; 16]) -> String {
     let gid = literal(gid);
     format!("SELECT 1 FROM {PROVISIONAL} WHERE gid = {gid} FOR UPDATE NOWAIT")
 }
 
-/// The latest changes of a transaction below `below`, in whatever tables, latest first.
+/// Selects a transaction's newest changes with a sequence number under `below`, across all tables, newest
+/// first.
 pub(super) fn list(tables: &[UndoTable], gid: &[u8; 16], below: Option<u64>, max: usize) -> String {
     let gid = literal(gid);
     let of_table = |(i, t): (usize, &UndoTable)| {
@@ -33,7 +34,7 @@ pub(super) fn list(tables: &[UndoTable], gid: &[u8; 16], below: Option<u64>, max
 }
 
 impl UndoTable {
-    /// `kept` is the alias of the undo table, `t` that of the table.
+    /// Join condition on the primary key. `kept` is the alias of the undo table, `t` that of the base table.
     pub(super) fn same_row(&self) -> String {
         let same = |i: &usize| {
             let name = quote_name(&self.columns[*i].name);
@@ -43,11 +44,11 @@ impl UndoTable {
         all.join(" AND ")
     }
 
-    pub(super) fn real(&self) -> String {
+    pub(super) fn base_table(&self) -> String {
         quote_qualified(&self.table.database, &self.table.table)
     }
 
-    pub(super) fn images(&self, gid: &[u8; 16], image: &str, seqs: &RangeInclusive<u64>) -> String {
+    pub(super) fn image_filter(&self, gid: &[u8; 16], image: &str, seqs: &RangeInclusive<u64>) -> String {
         let (from, to) = (seqs.start(), seqs.end());
         format!(
             "kept.undo_gid = {} AND kept.undo_op = '{image}' AND kept.undo_seq BETWEEN {from} AND {to}",
@@ -55,7 +56,7 @@ impl UndoTable {
         )
     }
 
-    /// The image from before of the row that `kept` has after an update.
+    /// Joins the before image (`old`) to the after image (`kept`) of an update.
     fn join_before(&self) -> String {
         format!(
             "{} AS old ON old.undo_gid = kept.undo_gid AND old.undo_seq = kept.undo_seq \
@@ -64,15 +65,15 @@ impl UndoTable {
         )
     }
 
-    /// How the rows of some changes stand, latest first; they are locked from then on.
+    /// Selects and locks the current state of the rows of some changes, newest first.
     pub(super) fn inspect(
         &self,
         gid: &[u8; 16],
         change: Change,
         seqs: &RangeInclusive<u64>,
     ) -> String {
-        let fate = |c| {
-            let as_left = column::same(c, "t", "kept");
+        let column_state = |c| {
+            let as_written = column::same(c, "t", "kept");
             let name = quote_name(&c.name);
             let null = ["t", "old", "kept"].map(|row| format!("{row}.{name} IS NULL"));
             let null = null.join(" OR ");
@@ -80,17 +81,17 @@ impl UndoTable {
                 // What a trigger has assigned since may follow from any column, the transaction's too: every
                 // later change of the row is in the way, and none is an amount.
                 Change::Update if self.is_assigned_by_updates() => format!(
-                    "IF({}, IF({as_left}, '=', 'b'), IF({as_left}, 'l', 'n'))",
+                    "IF({}, IF({as_written}, '=', 'b'), IF({as_written}, 'l', 'n'))",
                     column::same(c, "old", "kept")
                 ),
                 Change::Update => format!(
-                    "IF({}, '=', IF({as_left}, 'l', IF({null}, 'n', 'c')))",
+                    "IF({}, '=', IF({as_written}, 'l', IF({null}, 'n', 'c')))",
                     column::same(c, "old", "kept")
                 ),
-                Change::Insert | Change::Delete => format!("IF({as_left}, 'l', 'c')"),
+                Change::Insert | Change::Delete => format!("IF({as_written}, 'l', 'c')"),
             }
         };
-        let fates: Vec<String> = self.columns.iter().map(fate).collect();
+        let column_states: Vec<String> = self.columns.iter().map(column_state).collect();
         let before = match change {
             Change::Update => format!(" JOIN {}", self.join_before()),
             Change::Insert | Change::Delete => String::new(),
@@ -100,16 +101,16 @@ impl UndoTable {
             "SELECT kept.undo_seq, kept.undo_relative, IF(t.{} IS NULL, NULL, CONCAT({})) \
              FROM {} AS kept{before} LEFT JOIN {} AS t ON {} WHERE {} ORDER BY kept.undo_seq DESC FOR UPDATE",
             quote_name(first.unwrap_or_default()),
-            fates.join(", "),
+            column_states.join(", "),
             self.name(),
-            self.real(),
+            self.base_table(),
             self.same_row(),
-            self.images(gid, change.image(), seqs)
+            self.image_filter(gid, change.image(), seqs)
         )
     }
 
-    /// Rows that would go or change with rows that were inserted; `None` if there can be none. These are
-    /// locked by then: no more can come.
+    /// A query for rows to which deleting the inserted rows would cascade, or `None` if there can be none.
+    /// The inserted rows are locked by then, so no new children can appear.
     pub(super) fn referring(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> Option<String> {
         let keys = self.cascades.iter().filter(|c| c.on_delete);
         let refers = keys.map(|c| {
@@ -129,39 +130,39 @@ impl UndoTable {
             format!(
                 "SELECT 1 FROM {} AS kept WHERE {} AND ({}) LIMIT 1",
                 self.name(),
-                self.images(gid, "insert", seqs),
+                self.image_filter(gid, "insert", seqs),
                 refers.join(" OR ")
             )
         })
     }
 
-    /// Deletes rows that were inserted.
-    pub(super) fn delete_again(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
+    /// Deletes the rows that the transaction inserted.
+    pub(super) fn delete_inserted(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
         format!(
             "DELETE t FROM {} AS kept STRAIGHT_JOIN {} AS t ON {} WHERE {}",
             self.name(),
-            self.real(),
+            self.base_table(),
             self.same_row(),
-            self.images(gid, "insert", seqs)
+            self.image_filter(gid, "insert", seqs)
         )
     }
 
-    /// Inserts rows that were deleted.
-    pub(super) fn insert_again(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
+    /// Reinserts the rows that the transaction deleted.
+    pub(super) fn reinsert_deleted(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
         let stored = self.columns.iter().filter(|c| c.generated.is_none());
         let names: Vec<String> = stored.map(|c| quote_name(&c.name)).collect();
         let values: Vec<String> = names.iter().map(|n| format!("kept.{n}")).collect();
         format!(
             "INSERT INTO {} ({}) SELECT {} FROM {} AS kept WHERE {} ORDER BY kept.undo_seq DESC",
-            self.real(),
+            self.base_table(),
             names.join(", "),
             values.join(", "),
             self.name(),
-            self.images(gid, "delete", seqs)
+            self.image_filter(gid, "delete", seqs)
         )
     }
 
-    /// Takes changes of some columns back; `None` if there are none.
+    /// Reverts updated columns. Returns `None` if no column needs reverting.
     pub(super) fn restore(
         &self,
         gid: &[u8; 16],
@@ -172,11 +173,11 @@ impl UndoTable {
             let name = quote_name(&c.name);
             let value = match how {
                 _ if c.generated.is_some() => return None,
-                // Named, or the server would set it to now.
+                // Assign the column explicitly, or ON UPDATE would set it to the current time.
                 Restore::Keep if c.on_update.is_some() => format!("t.{name}"),
                 Restore::Keep => return None,
                 Restore::Before => format!("old.{name}"),
-                Restore::Amount => column::without_change(c, ["t", "old", "kept"])?,
+                Restore::Delta => column::subtract_delta(c, ["t", "old", "kept"])?,
             };
             Some(format!("t.{name} = {value}"))
         };
@@ -188,15 +189,15 @@ impl UndoTable {
             "UPDATE {} AS kept STRAIGHT_JOIN {} STRAIGHT_JOIN {} AS t ON {} SET {} WHERE {}",
             self.name(),
             self.join_before(),
-            self.real(),
+            self.base_table(),
             self.same_row(),
             set.join(", "),
-            self.images(gid, "after", seqs)
+            self.image_filter(gid, "after", seqs)
         ))
     }
 
-    /// The primary key of a changed row.
-    pub(super) fn show(&self, gid: &[u8; 16], seq: u64) -> String {
+    /// Selects the primary key of a changed row.
+    pub(super) fn select_key(&self, gid: &[u8; 16], seq: u64) -> String {
         let names = self.key.iter().map(|i| quote_name(&self.columns[*i].name));
         let names: Vec<String> = names.collect();
         format!(
@@ -208,7 +209,7 @@ impl UndoTable {
     }
 }
 
-/// The seqs from the last of some entries to the first: latest come first.
+/// Returns the range of sequence numbers of `entries`, which are sorted newest first.
 pub(super) fn span(entries: &[Entry]) -> RangeInclusive<u64> {
     let seq = |e: Option<&Entry>| e.map_or(0, |e| e.seq);
     seq(entries.last())..=seq(entries.first())

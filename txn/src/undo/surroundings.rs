@@ -1,7 +1,7 @@
-//! What a server says of a table besides its columns, unique keys and triggers.
+//! Reads the table metadata that undo needs besides columns, unique keys and triggers.
 
 use super::setup::texts;
-use super::{Cascade, Surroundings};
+use super::{Cascade, UndoMetadata};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_qualified, quote_string};
@@ -9,7 +9,7 @@ use sql::ident::{quote_qualified, quote_string};
 pub(super) async fn read(
     conn: &mut ServerConn,
     table: &TableName,
-) -> Result<Surroundings, ShardError> {
+) -> Result<UndoMetadata, ShardError> {
     let (db, name) = (
         quote_string(&table.database, false),
         quote_string(&table.table, false),
@@ -22,7 +22,7 @@ pub(super) async fn read(
     let (engine, kind) = (kind.next().unwrap_or_default(), kind.next());
     let sql =
         format!("SELECT DISTINCT COLUMN_NAME FROM information_schema.STATISTICS WHERE {is_it}");
-    Ok(Surroundings {
+    Ok(UndoMetadata {
         engine,
         is_versioned: kind.as_deref() == Some("SYSTEM VERSIONED"),
         has_period: kind.as_deref() == Some("BASE TABLE") && has_period(conn, table).await?,
@@ -31,18 +31,18 @@ pub(super) async fn read(
     })
 }
 
-/// information_schema has no periods before MariaDB 11.4.
+/// Parses SHOW CREATE TABLE, because information_schema has no periods before MariaDB 11.4.
 async fn has_period(conn: &mut ServerConn, table: &TableName) -> Result<bool, ShardError> {
     let table = quote_qualified(&table.database, &table.table);
-    let answer = conn.run(&format!("SHOW CREATE TABLE {table}")).await?;
-    // Bytes: defaults of binary columns are shown as they are.
-    let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
+    let result = conn.run(&format!("SHOW CREATE TABLE {table}")).await?;
+    // Read bytes: defaults of binary columns are shown unescaped.
+    let (_, rows) = result.rows().map_err(|e| conn.broken(e))?;
     let shown = rows.iter().filter_map(|row| row.get(1)?.as_deref());
     let mut lines = shown.flat_map(|text| text.split(|b| *b == b'\n'));
     Ok(lines.any(|line| line.starts_with(b"  PERIOD FOR ")))
 }
 
-/// Foreign keys that refer to a table, whose name comes quoted.
+/// Reads the foreign keys that reference a table. `db` and `table` are quoted string literals.
 async fn referring(
     conn: &mut ServerConn,
     db: &str,

@@ -1,13 +1,13 @@
-//! The triggers that keep images, and guard the rows of these.
+//! The triggers that write the undo log and take global row locks on the changed rows.
 
 use super::bulk::{self, CHECKS_ON, MAY_BULK};
 use super::column;
-use super::name::{self, DEFINER, GID, ON_GUARD, RELATIVE};
+use super::name::{self, DEFINER, GID, LOCK_TABLE_PRIVILEGES, RELATIVE};
 use super::table::UndoTable;
 use errors::{ClientError, TransactionError};
 use sql::ident::{quote_name, quote_qualified, quote_string};
 
-/// Images that the trigger of an event keeps: rows of the undo table, and where they come from.
+/// The row images that an event's trigger logs, as (`undo_op`, `OLD` or `NEW`).
 type Images = &'static [(&'static str, &'static str)];
 
 const EVENTS: [(&str, Images); 3] = [
@@ -17,30 +17,30 @@ const EVENTS: [(&str, Images); 3] = [
 ];
 
 impl UndoTable {
-    /// Names of the triggers and the statements that make them, in the order in which they are made. Those
-    /// that keep images, one for each event, run behind all others, so they see what is stored.
+    /// Returns the name and CREATE statement of each trigger, in creation order. The logging triggers, one
+    /// per event, fire after all others, so they see the stored values.
     pub fn triggers(&self, has_snapshot_isolation: bool) -> Vec<(String, String)> {
-        let keeping = EVENTS.map(|(event, images)| {
+        let logging = EVENTS.map(|(event, images)| {
             let name = name::trigger(&self.table, event);
-            let guard = self.guard(event, has_snapshot_isolation);
+            let lock_check = self.lock_check(event, has_snapshot_isolation);
             let sql = format!(
                 "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW \
                  BEGIN {}{}END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
                 bulk::refusal(event),
-                self.unless_clear(guard + &self.keep(event, images))
+                self.unless_bypassed(lock_check + &self.log_images(event, images))
             );
             (name, sql)
         });
-        let around = self.assigned.iter().flat_map(|a| a.triggers(&self.table));
-        around.chain(keeping).collect()
+        let wrappers = self.assigned.iter().flat_map(|a| a.triggers(&self.table));
+        wrappers.chain(logging).collect()
     }
 
-    /// Makes the account whose rights the triggers have, with those that they need.
+    /// Returns the statements that create the triggers' definer and grant its privileges.
     pub fn grant(&self) -> [String; 4] {
         let table = quote_qualified(&self.table.database, &self.table.table);
-        // To assign a column of NEW needs it.
+        // Assigning a column of NEW requires UPDATE.
         let update = if self.assigned.is_empty() {
             ""
         } else {
@@ -49,13 +49,14 @@ impl UndoTable {
         [
             format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
             format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
-            format!("GRANT {ON_GUARD} ON {} TO {DEFINER}", self.guard_name()),
+            format!("GRANT {LOCK_TABLE_PRIVILEGES} ON {} TO {DEFINER}", self.lock_table_name()),
             format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
         ]
     }
 
-    /// UUID_SHORT() grows with every call on a server, whatever the table: the order of changes.
-    fn keep(&self, event: &str, images: Images) -> String {
+    /// SQL that logs the row images. UUID_SHORT() increases with every call on a server, so it orders changes
+    /// across tables.
+    fn log_images(&self, event: &str, images: Images) -> String {
         let row = |(op, from): &(&str, &str)| {
             let values = self.columns.iter().map(|c| {
                 let name = quote_name(&c.name);
@@ -65,7 +66,7 @@ impl UndoTable {
             format!("({GID}, seq, '{op}', {RELATIVE} IS TRUE{values})")
         };
         let rows: Vec<String> = images.iter().map(row).collect();
-        let end_all_clear = self.all_clear.as_ref().map(|clear| clear.end());
+        let end_bypass = self.bypass.as_ref().map(|bypass| bypass.end());
         let insert = format!("INSERT INTO {} VALUES {}; ", self.name(), rows.join(", "));
         let insert = match event {
             "update" => self.unless_skipped(&insert),
@@ -75,11 +76,11 @@ impl UndoTable {
             "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}{}\
              IF {MAY_BULK} THEN {CHECKS_ON}END IF; {insert}END; END IF; ",
             self.refuse(event),
-            end_all_clear.unwrap_or_default()
+            end_bypass.unwrap_or_default()
         )
     }
 
-    /// Refuses changes with which others come that no trigger sees.
+    /// SQL that rejects changes which cascade to other rows, since no trigger sees those.
     fn refuse(&self, event: &str) -> String {
         let refused = self.cascades.iter().filter_map(|cascade| {
             let when = match event {
@@ -88,7 +89,7 @@ impl UndoTable {
                 _ => return None,
             };
             let key = cascade.key.clone();
-            let error = ClientError::from(TransactionError::Cascades { key });
+            let error = ClientError::from(TransactionError::CascadeNotUndoable { key });
             let (code, text) = (error.code(), quote_string(&error.to_string(), false));
             Some(format!(
                 "IF {when} THEN SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; ",
@@ -98,7 +99,7 @@ impl UndoTable {
         refused.collect()
     }
 
-    /// A condition: an update changes one of these columns.
+    /// SQL condition: an update changes one of these columns.
     fn changes(&self, columns: &[String]) -> String {
         let changed = columns.iter().map(|name| {
             let mut known = self.columns.iter();

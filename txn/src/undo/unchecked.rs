@@ -1,5 +1,5 @@
-//! Takes a change back without the checks that refuse it (decision 53). Rows need not have passed them before
-//! the transaction, or between its statements: sessions can switch them off.
+//! Reverts a change without the constraint checks that reject it (decision 53). Sessions can disable these
+//! checks, so rows may have violated them before the transaction or between its statements.
 
 use super::column;
 use super::table::{UndoTable, literal};
@@ -8,34 +8,34 @@ use catalog::definition::ForeignKey;
 use sql::ident::{quote_name, quote_qualified, quote_string};
 use std::ops::RangeInclusive;
 
-/// The sql_mode of connections that undo, but not strict.
+/// The `sql_mode` of undo connections, without strict mode.
 pub(super) const NOT_STRICT: &str = "'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO'";
-/// Refusals by a foreign key.
-pub(super) const OF_KEYS: [u16; 4] = [1216, 1217, 1451, 1452];
-/// Refusals by a CHECK, and by strict mode of what a generated column comes to.
-pub(super) const OF_VALUES: [u16; 8] = [1264, 1265, 1292, 1365, 1366, 1406, 3819, 4025];
+/// Foreign key errors.
+pub(super) const FOREIGN_KEY_ERRORS: [u16; 4] = [1216, 1217, 1451, 1452];
+/// Errors of CHECK constraints, and of strict mode for the value of a generated column.
+pub(super) const VALUE_ERRORS: [u16; 8] = [1264, 1265, 1292, 1365, 1366, 1406, 3819, 4025];
 
-/// A statement that takes changes back.
+/// A statement that reverts changes.
 #[derive(Debug)]
 pub(super) struct Reversal {
     sql: String,
-    /// How many, the latest of those that are due.
+    /// Number of changes reverted, counted from the newest pending one.
     pub(super) count: usize,
-    /// It subtracts an amount.
-    pub(super) by_amount: bool,
-    /// Foreign keys neither refuse it nor cascade.
+    /// True if the statement subtracts a delta.
+    pub(super) by_delta: bool,
+    /// Run without foreign key checks and cascades.
     pub(super) without_keys: bool,
-    /// Its values are not checked.
+    /// Run without value checks.
     pub(super) without_values: bool,
 }
 
 impl Reversal {
-    /// With all checks.
-    pub(super) fn new(sql: String, count: usize, by_amount: bool) -> Reversal {
+    /// Creates a reversal with all checks enabled.
+    pub(super) fn new(sql: String, count: usize, by_delta: bool) -> Reversal {
         Reversal {
             sql,
             count,
-            by_amount,
+            by_delta,
             without_keys: false,
             without_values: false,
         }
@@ -46,8 +46,8 @@ impl Reversal {
         let settings = [
             (self.without_keys, "foreign_key_checks = 0"),
             (self.without_values, "check_constraint_checks = 0"),
-            // Images fit their columns; a difference may not, and must not be cut to size.
-            (self.without_values && !self.by_amount, &not_strict),
+            // Row images fit their columns, but the result of a delta may not, and must not be clamped.
+            (self.without_values && !self.by_delta, &not_strict),
         ];
         let settings: Vec<&str> = settings.iter().filter(|s| s.0).map(|s| s.1).collect();
         match settings.is_empty() {
@@ -57,21 +57,21 @@ impl Reversal {
     }
 }
 
-/// A foreign key from or to a table with images.
+/// A foreign key from or to an undo-logged table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct KeyEnds {
+pub(super) struct ForeignKeyColumns {
     pub(super) name: String,
-    /// The two tables, as statements write them.
+    /// Quoted, qualified names of the child and parent tables.
     pub(super) child: String,
     pub(super) parent: String,
-    /// Columns of the child, and those that they refer to.
+    /// Pairs of (child column, referenced column).
     pub(super) columns: Vec<(String, String)>,
 }
 
-impl KeyEnds {
-    pub(super) fn of(child: &TableName, key: &ForeignKey) -> KeyEnds {
+impl ForeignKeyColumns {
+    pub(super) fn of(child: &TableName, key: &ForeignKey) -> ForeignKeyColumns {
         let columns = key.columns.iter().cloned();
-        KeyEnds {
+        ForeignKeyColumns {
             name: key.name.clone(),
             child: quote_qualified(&child.database, &child.table),
             parent: quote_qualified(&key.table.database, &key.table.table),
@@ -79,7 +79,7 @@ impl KeyEnds {
         }
     }
 
-    /// A condition: these columns of the image `kept` have a value with children and without a parent.
+    /// SQL condition: the value of these columns in the image `kept` has children but no parent.
     fn has_orphans(&self, values: &[&String]) -> String {
         let row = |table: &str, columns: Vec<&String>| {
             let same = columns.iter().zip(values);
@@ -104,33 +104,35 @@ impl KeyEnds {
 }
 
 impl UndoTable {
-    /// Returns a row if no column has changed since an update: its undo leaves what was there before.
-    pub(super) fn is_as_left(&self, gid: &[u8; 16], seq: u64) -> String {
+    /// A query that returns a row if no column has changed since an update, so that its undo restores exactly
+    /// the previous row.
+    pub(super) fn is_as_written(&self, gid: &[u8; 16], seq: u64) -> String {
         let same = self.columns.iter().map(|c| column::same(c, "t", "kept"));
         format!(
             "SELECT 1 FROM {} AS kept STRAIGHT_JOIN {} AS t ON {} WHERE {} AND {}",
             self.name(),
-            self.real(),
+            self.base_table(),
             self.same_row(),
-            self.images(gid, "after", &(seq..=seq)),
+            self.image_filter(gid, "after", &(seq..=seq)),
             same.collect::<Vec<_>>().join(" AND ")
         )
     }
 
-    /// When all is undone: one of these changes that has left rows without a parent, and the foreign key.
+    /// A query, run after all changes are reverted, for one change in `seqs` that has left rows without a
+    /// parent, and the violated foreign key.
     pub(super) fn orphans(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
         let is_kept = |name: &&String| {
             let mut columns = self.columns.iter();
             columns.any(|c| c.name.eq_ignore_ascii_case(name))
         };
-        let case = |key: &KeyEnds, images: &str, values: Vec<&String>| {
+        let case = |key: &ForeignKeyColumns, image_filter: &str, values: Vec<&String>| {
             let has_orphans = match values.iter().all(is_kept) {
                 true => key.has_orphans(&values),
-                // Images have no generated columns: a person has to check.
+                // Generated columns are not logged, so an operator has to check.
                 false => "TRUE".to_string(),
             };
             let name = quote_string(&key.name, false);
-            format!("WHEN kept.undo_op IN ({images}) AND {has_orphans} THEN {name} ")
+            format!("WHEN kept.undo_op IN ({image_filter}) AND {has_orphans} THEN {name} ")
         };
         let (parents, children) = (self.parents.iter(), self.children.iter());
         let put_back = parents.map(|k| case(k, "'delete', 'before'", k.referring()));

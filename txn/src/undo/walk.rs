@@ -1,12 +1,12 @@
-//! The write guard along cascades over several foreign keys (decision 41).
+//! Global row locks along multi-level foreign key cascades (decision 41).
 //!
-//! No trigger sees the rows that a cascade deletes or changes. So a trigger in front of the write *walks* the
-//! way that the cascade will take, locks the same rows, and meets the marks of each that is a parent of the
-//! table with images ([`super::links`]). Transactions beside their home do nothing for it.
+//! No trigger sees the rows that a cascade deletes or updates. So a BEFORE trigger *walks* the path that the
+//! cascade will take, locks the same rows, and checks the lock records of each row that is a parent of the
+//! undo-logged table. Participants do no extra work for this.
 
-use super::guard::{GuardedKey, NOT_ISOLATED};
-use super::lineage::{Lineage, Reached, RowEvent};
-use super::links::{Link, LinkTrigger, OUTDATED, if_changed};
+use super::guard::{LockedKey, NOT_ISOLATED};
+use super::lineage::{CascadeGraph, Reached, RowEvent};
+use super::links::{ForeignKeyLink, ForeignKeyTrigger, OUTDATED, if_changed};
 use super::name::UNDOING;
 use super::obstacle::NotUndoable;
 use super::table::UndoTable;
@@ -15,40 +15,41 @@ use catalog::definition::{Column, ForeignKey};
 use sql::ident::{quote_name, quote_qualified};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// InnoDB fails a statement whose cascade goes over more keys.
+/// InnoDB fails a statement whose cascade is deeper than this.
 const DEPTH_MAX: usize = 14;
-/// Keys that one trigger follows, over all ways and depths. A server has some 40 kB for each, in every
-/// instance of the table that it has open.
+/// Maximum number of foreign keys that one trigger follows, over all paths and depths. Each takes about 40 kB
+/// in every open instance of the table on the server.
 const STEPS_MAX: usize = 128;
-/// The alias of all tables that are read.
+/// The alias of every table that the trigger reads.
 const WALKED: &str = "walked";
-/// Its handler meets the marks of the variable `parent`: a subroutine, which keeps the trigger small.
-const MEET: &str = "SQLSTATE '45W00'";
-/// Whatever the session's sql_select_limit is.
+/// The handler of this condition checks the lock records for the variable `parent`. It acts as a subroutine,
+/// which keeps the trigger small.
+const CHECK_LOCKS: &str = "SQLSTATE '45W00'";
+/// Overrides the session's `sql_select_limit`.
 const ALL_ROWS: &str = "LIMIT 18446744073709551615";
 
-/// The text of one trigger, while it is written.
+/// Builds the body of one trigger.
 struct Walk<'l> {
-    lineage: &'l Lineage,
-    /// The table of the trigger.
+    lineage: &'l CascadeGraph,
+    /// The table that the trigger is on.
     from: &'l TableName,
     read: BTreeSet<&'l TableName>,
     steps: usize,
 }
 
 impl UndoTable {
-    /// The triggers on tables whose cascades come to parents of this one.
+    /// Returns the triggers for the tables whose cascades reach parents of this table.
     pub(super) fn walk_triggers(
         &self,
-        lineage: &Lineage,
+        lineage: &CascadeGraph,
         has_snapshot_isolation: bool,
-    ) -> Result<Vec<LinkTrigger>, NotUndoable> {
-        let head = if has_snapshot_isolation {
+    ) -> Result<Vec<ForeignKeyTrigger>, NotUndoable> {
+        let prefix = if has_snapshot_isolation {
             NOT_ISOLATED
         } else {
             ""
         };
-        let meet = self.wait_for_children("parent", head);
+        let check_locks = self.wait_for_children("parent", prefix);
         let mut triggers = Vec::new();
         for (from, definition) in &lineage.definitions {
             for event in ["delete", "update"] {
@@ -58,8 +59,8 @@ impl UndoTable {
                     read: BTreeSet::new(),
                     steps: 0,
                 };
-                let ways = walk.ways(event)?;
-                if ways.is_empty() {
+                let paths = walk.paths(event)?;
+                if paths.is_empty() {
                     continue;
                 }
                 let mut columns = definition.columns.iter().filter(|_| event == "update");
@@ -72,7 +73,7 @@ impl UndoTable {
                 let body = format!(
                     "IF {UNDOING} IS NULL AND @@foreign_key_checks THEN BEGIN \
                      DECLARE parent BINARY(8); DECLARE locked BIGINT; \
-                     DECLARE CONTINUE HANDLER FOR {MEET} {meet}{}{ways}END; END IF; ",
+                     DECLARE CONTINUE HANDLER FOR {CHECK_LOCKS} {check_locks}{}{paths}END; END IF; ",
                     walk.exclusively()
                 );
                 triggers.push(self.link_trigger(&format!("BEFORE {event}"), from, &body));
@@ -83,35 +84,38 @@ impl UndoTable {
 }
 
 impl<'l> Walk<'l> {
-    /// All ways from the row of the trigger, whose own marks are met by the trigger behind the write.
-    fn ways(&mut self, event: &str) -> Result<String, NotUndoable> {
-        // A way that has changed does not end others. A server takes the setting back when the trigger ends.
-        let apart = |way: String| {
+    /// SQL for all cascade paths from the trigger's row. That row's own lock records are checked by the AFTER
+    /// trigger.
+    fn paths(&mut self, event: &str) -> Result<String, NotUndoable> {
+        // An outdated path must not abort the others. The server resets `sql_big_selects` when the trigger
+        // ends.
+        let apart = |path: String| {
             format!(
                 "BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; \
-                 IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; {way}END; "
+                 IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; {path}END; "
             )
         };
-        let (lineage, mut ways) = (self.lineage, String::new());
+        let (lineage, mut paths) = (self.lineage, String::new());
         if event == "delete" {
             for (reached, keys) in self.onward((self.from, RowEvent::Deleted)) {
-                ways += &apart(self.descend(reached, &keys, 1)?);
+                paths += &apart(self.descend(reached, &keys, 1)?);
             }
-            return Ok(ways);
+            return Ok(paths);
         }
         for (child, key) in lineage.keys_to((self.from, RowEvent::Deleted)) {
             let reached = lineage.leads_on(RowEvent::Changed(&key.referred), (child, key));
             let definition = lineage.definitions.get(self.from);
-            let referred = definition.and_then(|d| GuardedKey::of(d, &key.referred));
+            let referred = definition.and_then(|d| LockedKey::of(d, &key.referred));
             if let Some((reached, referred)) = reached.zip(referred) {
-                ways += &if_changed(&referred, &apart(self.descend(reached, &[key], 1)?));
+                paths += &if_changed(&referred, &apart(self.descend(reached, &[key], 1)?));
             }
         }
-        Ok(ways)
+        Ok(paths)
     }
 
-    /// Where cascades from such rows go next, and by which keys. Keys that do the same to one table share a
-    /// loop: else the text would double with each level of a table that refers to itself twice.
+    /// Returns the next level of the cascade, with the foreign keys that lead there. Keys with the same
+    /// effect on one table share a loop, or the SQL would double with each level of a table that references
+    /// itself twice.
     fn onward(&self, from: Reached<'l>) -> BTreeMap<Reached<'l>, Vec<&'l ForeignKey>> {
         let mut onward: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (child, key) in self.lineage.keys_to(from) {
@@ -122,7 +126,7 @@ impl<'l> Walk<'l> {
         onward
     }
 
-    /// A loop over the children that the row of the level above has by these keys.
+    /// SQL that loops over the children of the row one level up, by these foreign keys.
     fn descend(
         &mut self,
         reached: Reached<'l>,
@@ -156,8 +160,8 @@ impl<'l> Walk<'l> {
         ))
     }
 
-    /// What is done for a row that a cascade reaches. Its marks are met when its children are locked: no
-    /// transaction can leave another then.
+    /// SQL for one row that a cascade reaches. Its lock records are checked after its children are locked,
+    /// when no transaction can add another.
     fn visit(&mut self, reached: Reached<'l>, depth: usize) -> Result<String, NotUndoable> {
         let (lineage, here, mut body) = (self.lineage, row(depth), String::new());
         let mut onward = self.onward(reached);
@@ -171,7 +175,7 @@ impl<'l> Walk<'l> {
             let [Some(child), Some(parent)] = ends else {
                 continue;
             };
-            let Some(link) = Link::of((table, child), key, parent) else {
+            let Some(link) = ForeignKeyLink::of((table, child), key, parent) else {
                 continue;
             };
             let mut followed = onward.values().flatten();
@@ -179,12 +183,13 @@ impl<'l> Walk<'l> {
                 body += &self.lock_parent(key, &here);
                 body += &lock(&self.children(table, key, &here));
             }
-            body += &format!("SET parent = {}; SIGNAL {MEET}; ", link.held(&here));
+            body += &format!("SET parent = {}; SIGNAL {CHECK_LOCKS}; ", link.child_lock_prefix(&here));
         }
         Ok(body)
     }
 
-    /// Roots often refer to themselves, and their trees would be walked again at each level.
+    /// SQL condition that excludes rows which reference themselves. Roots often do, and their trees would be
+    /// walked again at each level.
     fn not_itself(&self, (table, event): Reached<'_>, key: &ForeignKey) -> String {
         let definition = self.lineage.definitions.get(table);
         let mut unique = definition.into_iter().flat_map(|d| &d.unique_keys);
@@ -199,8 +204,8 @@ impl<'l> Walk<'l> {
         format!(" AND NOT ({})", same.join(" AND "))
     }
 
-    /// Keeps a row from getting more children. Who adds one locks it in the index that the key refers to,
-    /// and so far it is locked in the primary key alone.
+    /// SQL that prevents new children of a row. Adding a child locks the parent in the referenced index, and
+    /// so far the row is locked only in the primary key.
     fn lock_parent(&mut self, key: &'l ForeignKey, row: &str) -> String {
         let indexes = self.lineage.indexes_of(&key.table, &key.referred);
         if indexes.contains(&"PRIMARY") {
@@ -217,7 +222,8 @@ impl<'l> Walk<'l> {
         self.rows(child, indexes.first().copied(), values, row)
     }
 
-    /// FROM and WHERE for the rows whose `columns` have the `values` of `row`. A scan would lock all.
+    /// FROM and WHERE clauses for the rows whose `columns` equal the `values` of `row`. The index is forced,
+    /// because a table scan would lock every row.
     fn rows(
         &mut self,
         table: &'l TableName,
@@ -235,8 +241,9 @@ impl<'l> Walk<'l> {
         format!("FROM {}{index} WHERE {same}", aliased(table))
     }
 
-    /// FOR UPDATE fails on a table that the writer's statement uses (1442). But under an alias by which a
-    /// trigger might do so, all its locks are exclusive.
+    /// SQL that makes the walk's locks exclusive. FOR UPDATE fails on a table that the writer's statement
+    /// uses (1442), but an unreachable FOR UPDATE under an alias makes all of the trigger's locks under that
+    /// alias exclusive.
     fn exclusively(&self) -> String {
         let never = |table: &&TableName| {
             format!("SELECT 1 INTO locked FROM {} FOR UPDATE; ", aliased(table))
@@ -246,12 +253,13 @@ impl<'l> Walk<'l> {
     }
 }
 
-/// Such a column gets its first value where an insert leaves it out, but not behind a BEFORE UPDATE trigger.
+/// Returns true for a NOT NULL ENUM without DEFAULT. An insert that omits it gets the first member, except
+/// when the table has a BEFORE UPDATE trigger.
 fn has_implied_default(c: &Column) -> bool {
     c.data_type.starts_with("enum(") && !c.nullable && c.default.is_none()
 }
 
-/// The name of the row at a depth.
+/// Returns the name of the row variable at a cascade depth.
 fn row(depth: usize) -> String {
     match depth {
         0 => "OLD".to_string(),

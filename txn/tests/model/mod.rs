@@ -1,13 +1,13 @@
-//! Shards as far as COMMIT is concerned. What the model takes for granted is tried on real servers in
+//! A model of shards, as far as COMMIT is concerned. Its assumptions are tested on real servers in
 //! `tests/it/atomic/facts.rs`; no test runs the same steps on both.
 
 use catalog::ShardId;
 use std::collections::{BTreeMap, BTreeSet};
-use txn::commit::BranchAnswer;
+use txn::commit::BranchResponse;
 use txn::recovery::Decision;
 use txn::{Gid, Xid};
 
-/// Numbers that a seed repeats.
+/// A seeded, reproducible random generator.
 pub(crate) struct Random(u64);
 
 impl Random {
@@ -22,47 +22,47 @@ impl Random {
         ((self.0 >> 33) % u64::from(n)) as u32
     }
 
-    pub(crate) fn fate(&mut self) -> Fate {
+    pub(crate) fn delivery(&mut self) -> Delivery {
         match self.below(12) {
-            0 => Fate::RequestLost,
-            1 => Fate::AnswerLost,
-            2 => Fate::Late,
-            _ => Fate::Fine,
+            0 => Delivery::RequestLost,
+            1 => Delivery::ResponseLost,
+            2 => Delivery::Late,
+            _ => Delivery::Fine,
         }
     }
 }
 
-/// What becomes of a request.
+/// How the network delivers a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Delivery {
     Fine,
     RequestLost,
-    AnswerLost,
-    /// It arrives when nobody waits for it any more.
+    ResponseLost,
+    /// The request arrives after its sender has stopped waiting.
     Late,
 }
 
-/// A rule of the protocol that is left out.
+/// An injected protocol violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// Who asks reads the decision, and does not make it.
+    /// Recovery reads the decision without recording an abort.
     AsksWithoutDeciding,
-    /// The decision is not in the transaction that it decides on.
+    /// The decision record commits separately from the transaction that it decides.
     DecidesInAnotherTransaction,
-    /// A branch says that it is prepared, and is not.
+    /// A branch reports that it is prepared, but is not.
     PreparesNothing,
-    /// What has committed before home is taken back apart from the mark that says so.
-    UndoesApart,
-    /// Home commits with the decision before the others have done their part.
-    HomeCommitsFirst,
+    /// A provisional commit is undone without deleting its provisional record atomically.
+    UndoesNonAtomically,
+    /// The coordinator commits its decision before the participants have prepared.
+    CoordinatorCommitsFirst,
 }
 
-/// How branches wait for their home.
+/// How participants wait for the coordinator's decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     /// Prepared.
     Xa,
-    /// Committed, with what it takes to undo them.
+    /// Committed provisionally, with an undo log.
     Compensating,
 }
 
@@ -71,9 +71,9 @@ struct Shard {
     /// Branches with a connection, not prepared.
     open: BTreeSet<Gid>,
     prepared: BTreeSet<Gid>,
-    /// Committed before their home, and undone if that does not follow.
+    /// Provisionally committed branches, which are undone unless the coordinator commits.
     provisional: BTreeSet<Gid>,
-    /// How many times the changes are there.
+    /// How many times each transaction's changes are applied.
     committed: BTreeMap<Gid, i32>,
     decisions: BTreeMap<Gid, Decision>,
 }
@@ -86,7 +86,7 @@ pub(crate) struct Shards {
     bug: Option<Bug>,
 }
 
-/// A request that is still on its way.
+/// A request that is still in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Late {
     Prepare,
@@ -111,82 +111,82 @@ impl Shards {
         self.at(shard).open.insert(gid);
     }
 
-    /// How many times the changes of a transaction are there.
+    /// Returns how many times a transaction's changes are applied on a shard.
     pub(crate) fn times(&self, gid: Gid, shard: ShardId) -> i32 {
         let of_shard = self.all.get(&shard);
         of_shard.map_or(0, |s| s.committed.get(&gid).copied().unwrap_or(0))
     }
 
-    /// Branches that wait for their home.
+    /// Returns the in-doubt branches of a shard.
     pub(crate) fn prepared(&self, shard: ShardId) -> Vec<Xid> {
         let waits = |s: &'_ Shard| s.prepared.union(&s.provisional).copied().collect();
         let gids: Vec<Gid> = self.all.get(&shard).map_or_else(Vec::new, waits);
         gids.into_iter().map(|gid| Xid { gid, shard }).collect()
     }
 
-    /// The proxy or its connections are gone: what is not prepared is rolled back.
+    /// Closes a transaction's connections, which rolls back its unprepared branches.
     pub(crate) fn disconnect(&mut self, gid: Gid) {
         for shard in self.all.values_mut() {
             shard.open.remove(&gid);
         }
     }
 
-    /// A server dies and comes back: what it has on disk stays.
+    /// Crashes and restarts a server. Only durable state survives.
     pub(crate) fn crash(&mut self, shard: ShardId) {
         self.at(shard).open.clear();
         self.late.retain(|(_, s, _)| *s != shard);
     }
 
-    /// Nobody waits for the request any more, and its connection is closed behind it.
+    /// Delays a request until after its sender has stopped waiting and closed the connection.
     fn be_late(&mut self, gid: Gid, shard: ShardId, what: Late) {
         if self.at(shard).open.remove(&gid) {
             self.late.push((gid, shard, what));
         }
     }
 
-    fn answer(fate: Fate, done: impl FnOnce() -> BranchAnswer) -> BranchAnswer {
-        let lost = || BranchAnswer::Lost(format!("{fate:?}"));
-        match fate {
-            Fate::Fine => done(),
-            Fate::AnswerLost => {
+    fn respond(delivery: Delivery, done: impl FnOnce() -> BranchResponse) -> BranchResponse {
+        let lost = || BranchResponse::Lost(format!("{delivery:?}"));
+        match delivery {
+            Delivery::Fine => done(),
+            Delivery::ResponseLost => {
                 done();
                 lost()
             }
-            Fate::RequestLost | Fate::Late => lost(),
+            Delivery::RequestLost | Delivery::Late => lost(),
         }
     }
 
-    pub(crate) fn prepare(&mut self, xid: Xid, fate: Fate) -> BranchAnswer {
-        if fate == Fate::Late {
+    pub(crate) fn prepare(&mut self, xid: Xid, delivery: Delivery) -> BranchResponse {
+        if delivery == Delivery::Late {
             self.be_late(xid.gid, xid.shard, Late::Prepare);
         }
-        let (home, gid) = (xid.gid.home(), xid.gid);
-        if self.bug == Some(Bug::HomeCommitsFirst) && self.at(home).open.contains(&gid) {
-            self.at(home).decide(gid, false);
+        let (coordinator, gid) = (xid.gid.coordinator(), xid.gid);
+        if self.bug == Some(Bug::CoordinatorCommitsFirst) && self.at(coordinator).open.contains(&gid) {
+            self.at(coordinator).decide(gid, false);
         }
         let (lies, mode) = (self.bug == Some(Bug::PreparesNothing), self.mode);
         let shard = self.at(xid.shard);
-        Self::answer(fate, || match lies {
-            true if shard.open.contains(&xid.gid) => BranchAnswer::Done,
+        Self::respond(delivery, || match lies {
+            true if shard.open.contains(&xid.gid) => BranchResponse::Done,
             _ => shard.prepare(xid.gid, mode),
         })
     }
 
-    /// Home commits with the decision.
-    pub(crate) fn decide(&mut self, gid: Gid, shard: ShardId, fate: Fate) -> BranchAnswer {
-        if fate == Fate::Late {
+    /// Commits the coordinator's branch with the decision record.
+    pub(crate) fn decide(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
+        if delivery == Delivery::Late {
             self.be_late(gid, shard, Late::Decide);
         }
         let apart = self.bug == Some(Bug::DecidesInAnotherTransaction);
-        let was_first = self.bug == Some(Bug::HomeCommitsFirst);
-        let home = self.at(shard);
-        Self::answer(fate, || match home.decisions.get(&gid) {
-            Some(Decision::Committed) if was_first => BranchAnswer::Done,
-            _ => home.decide(gid, apart),
+        let was_first = self.bug == Some(Bug::CoordinatorCommitsFirst);
+        let coordinator = self.at(shard);
+        Self::respond(delivery, || match coordinator.decisions.get(&gid) {
+            Some(Decision::Committed) if was_first => BranchResponse::Done,
+            _ => coordinator.decide(gid, apart),
         })
     }
 
-    /// Requests arrive that nobody waits for any more.
+    /// Delivers or drops the delayed requests.
     pub(crate) fn deliver_late(&mut self, random: &mut Random) {
         let mode = self.mode;
         for (gid, shard, what) in std::mem::take(&mut self.late) {
@@ -201,50 +201,50 @@ impl Shards {
         }
     }
 
-    /// The tombstone probe.
+    /// Returns the coordinator's decision, recording an abort if there is none.
     pub(crate) fn ask(&mut self, gid: Gid) -> Decision {
         let reads = self.bug == Some(Bug::AsksWithoutDeciding);
-        let decisions = &mut self.at(gid.home()).decisions;
+        let decisions = &mut self.at(gid.coordinator()).decisions;
         match reads {
             true => decisions.get(&gid).copied().unwrap_or(Decision::Aborted),
             false => *decisions.entry(gid).or_insert(Decision::Aborted),
         }
     }
 
-    pub(crate) fn commit(&mut self, gid: Gid, shard: ShardId, fate: Fate) -> BranchAnswer {
+    pub(crate) fn commit(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
         let shard = self.at(shard);
-        Self::answer(fate, || {
+        Self::respond(delivery, || {
             if shard.open.remove(&gid) | shard.prepared.remove(&gid) {
                 shard.committed.insert(gid, 1);
-                return BranchAnswer::Done;
+                return BranchResponse::Done;
             }
-            BranchAnswer::Lost("the connection is gone".to_string())
+            BranchResponse::Lost("the connection is gone".to_string())
         })
     }
 
-    /// Takes back what a branch has committed before its home.
-    pub(crate) fn undo(&mut self, gid: Gid, shard: ShardId, fate: Fate) -> BranchAnswer {
-        let apart = self.bug == Some(Bug::UndoesApart) && fate == Fate::AnswerLost;
+    /// Undoes a provisional commit.
+    pub(crate) fn undo(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
+        let apart = self.bug == Some(Bug::UndoesNonAtomically) && delivery == Delivery::ResponseLost;
         let shard = self.at(shard);
-        Self::answer(fate, || {
+        Self::respond(delivery, || {
             shard.undo(gid);
             if apart {
                 shard.provisional.insert(gid);
             }
-            BranchAnswer::Done
+            BranchResponse::Done
         })
     }
 
-    pub(crate) fn roll_back(&mut self, gid: Gid, shard: ShardId, fate: Fate) -> BranchAnswer {
+    pub(crate) fn roll_back(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
         let shard = self.at(shard);
-        Self::answer(fate, || {
+        Self::respond(delivery, || {
             shard.open.remove(&gid);
             shard.prepared.remove(&gid);
-            BranchAnswer::Done
+            BranchResponse::Done
         })
     }
 
-    /// Recovery ends a prepared branch.
+    /// Resolves an in-doubt branch, as recovery does.
     pub(crate) fn finish(&mut self, xid: Xid, decision: Decision) {
         let shard = self.at(xid.shard);
         let commits = decision == Decision::Committed;
@@ -259,9 +259,9 @@ impl Shards {
 }
 
 impl Shard {
-    fn prepare(&mut self, gid: Gid, mode: Mode) -> BranchAnswer {
+    fn prepare(&mut self, gid: Gid, mode: Mode) -> BranchResponse {
         if !self.open.remove(&gid) {
-            return BranchAnswer::Lost("the connection is gone".to_string());
+            return BranchResponse::Lost("the connection is gone".to_string());
         }
         match mode {
             Mode::Xa => drop(self.prepared.insert(gid)),
@@ -270,7 +270,7 @@ impl Shard {
                 self.provisional.insert(gid);
             }
         }
-        BranchAnswer::Done
+        BranchResponse::Done
     }
 
     fn undo(&mut self, gid: Gid) {
@@ -279,19 +279,19 @@ impl Shard {
         }
     }
 
-    fn decide(&mut self, gid: Gid, apart: bool) -> BranchAnswer {
+    fn decide(&mut self, gid: Gid, apart: bool) -> BranchResponse {
         if !apart && !self.open.contains(&gid) {
-            return BranchAnswer::Lost("the connection is gone".to_string());
+            return BranchResponse::Lost("the connection is gone".to_string());
         }
         if self.decisions.contains_key(&gid) {
             self.open.remove(&gid);
-            return BranchAnswer::Refused("somebody aborted it".to_string());
+            return BranchResponse::Refused("somebody aborted it".to_string());
         }
         self.decisions.insert(gid, Decision::Committed);
         if self.open.remove(&gid) {
             self.committed.insert(gid, 1);
-            return BranchAnswer::Done;
+            return BranchResponse::Done;
         }
-        BranchAnswer::Lost("the connection is gone".to_string())
+        BranchResponse::Lost("the connection is gone".to_string())
     }
 }

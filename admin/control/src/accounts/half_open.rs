@@ -1,29 +1,30 @@
-//! Ends connections that a cut in the network has left on a shard. Fencing does not see to them: a proxy
-//! that reaches the metadata service is not fenced, whichever shard it has lost.
+//! Kills half-open connections that a network partition left on a shard. Fencing does not cover them: a proxy
+//! that still reaches the metadata service is not fenced, whichever shard it has lost.
 
-use super::OwnAccounts;
+use super::own_accounts::OwnAccounts;
 use crate::Cluster;
-use shard::account::{HalfOpenSearch, Manager};
+use shard::account::{HalfOpenSearch, ManagementConn};
 use shard::{Login, ShardError};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two searches; well below the least `fence_after_ms`, as others take them for signs of life.
-const SEARCH_EVERY: Duration = Duration::from_millis(1_500);
+/// Interval between scans. Must be well below the minimum `fence_after_ms`, because other proxies treat the
+/// scans as heartbeats.
+const SCAN_INTERVAL: Duration = Duration::from_millis(1_500);
 
-/// Runs for as long as the shard has this name, and this process its accounts there. A task of its own: no
-/// other shard may hold it up.
+/// Scans a shard for as long as it keeps this name and this process manages accounts on it. Each shard has
+/// its own task, so that a slow shard cannot delay the others.
 pub(super) async fn watch(cluster: Arc<Cluster>, own: Rc<OwnAccounts>, shard: String) {
-    let mut kept: Option<(Login, HalfOpenSearch)> = None;
+    let mut cached: Option<(Login, HalfOpenSearch)> = None;
     loop {
-        tokio::time::sleep(SEARCH_EVERY).await;
+        tokio::time::sleep(SCAN_INTERVAL).await;
         let handle = cluster.shards.all().get(&shard).cloned();
         let Some((login, manager)) = handle.and_then(|h| Some((h.login, h.manager?))) else {
             return;
         };
-        let way = |l: &Login| (l.user.clone(), l.host.clone(), l.port);
-        let search = match kept.take().filter(|(was, _)| way(was) == way(&login)) {
+        let endpoint = |l: &Login| (l.user.clone(), l.host.clone(), l.port);
+        let search = match cached.take().filter(|(previous, _)| endpoint(previous) == endpoint(&login)) {
             Some((_, search)) => Ok(Some(search)),
             None => HalfOpenSearch::open(&login).await,
         };
@@ -34,15 +35,16 @@ pub(super) async fn watch(cluster: Arc<Cluster>, own: Rc<OwnAccounts>, shard: St
         };
         match searched {
             Ok(search) => {
-                kept = search.map(|search| (login, search));
+                cached = search.map(|search| (login, search));
                 supervisor::succeeded();
             }
-            Err(error) => tracing::debug!(shard, %error, "half-open connections were not searched"),
+            Err(error) => tracing::debug!(shard, %error, "cannot scan for half-open connections"),
         }
     }
 }
 
-/// Gives the search back, unless it may be on another server than the one that has the address by now.
+/// Runs one scan and kills the connections found. Returns `search` for reuse, or `None` if it may be
+/// connected to a server that no longer has the shard's address.
 async fn end_found(
     cluster: &Cluster,
     own: &OwnAccounts,
@@ -54,18 +56,18 @@ async fn end_found(
     if found.is_empty() {
         return Ok(Some(search));
     }
-    let mut m = Manager::connect(manager).await?;
-    if !m.belongs_to(&cluster.catalog().cluster).await? {
+    let mut conn = ManagementConn::connect(manager).await?;
+    if !conn.belongs_to(&cluster.catalog().cluster).await? {
         return Ok(Some(search));
     }
-    let ended = m.end_threads(&found).await?;
-    if ended.is_empty() {
+    let killed = conn.kill_threads(&found).await?;
+    if killed.is_empty() {
         return Ok(None);
     }
     tracing::warn!(
         shard = &*manager.shard,
-        threads = ?ended,
-        "ended connections whose proxy was cut off from the shard"
+        threads = ?killed,
+        "killed connections of a proxy that was partitioned from the shard"
     );
     Ok(Some(search))
 }

@@ -1,13 +1,13 @@
-//! Keeps the accounts in place for as long as the proxy runs, and ends those of proxies that are gone.
+//! Background task that maintains this proxy's shard accounts and drops those of departed proxies.
 
-use super::{OwnAccounts, VISIT_TIME, half_open};
-use crate::Cluster;
+use super::half_open;
+use super::own_accounts::{OwnAccounts, SHARD_TIMEOUT};
+use crate::connection::connect;
 use crate::definers::Definers;
-use crate::owner;
-use crate::probe::connect;
+use crate::{Cluster, owner};
 use catalog::Catalog;
 use meta::Service;
-use shard::account::Manager;
+use shard::account::ManagementConn;
 use shard::{Login, ShardError, ShardHandle};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -15,19 +15,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::{JoinError, JoinHandle};
 
-/// How often the shards are searched for accounts that are missing or left over.
-const CLEAN_EVERY: Duration = Duration::from_secs(5);
-/// How often the own incarnation is compared with that of the accounts.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Interval between scans of the shards for missing or orphaned accounts.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between comparisons of the proxy's incarnation with that of its accounts.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Starts the background task.
+/// Starts the account maintenance task.
 pub fn start(cluster: Arc<Cluster>, service: Rc<Service>, own: Rc<OwnAccounts>) {
     let mut watches = HashMap::new();
-    let task = async move || keep(cluster.clone(), &service, own.clone(), &mut watches).await;
+    let task = async move || maintain(cluster.clone(), &service, own.clone(), &mut watches).await;
     supervisor::spawn_local("shard_accounts", task);
 }
 
-async fn keep(
+async fn maintain(
     cluster: Arc<Cluster>,
     service: &Service,
     own: Rc<OwnAccounts>,
@@ -38,46 +38,46 @@ async fn keep(
     loop {
         watch_new_shards(&cluster, &own, watches);
         let now = service.registered();
-        // What was changed before the registration was not held up for this proxy: no worker may use the
-        // new accounts by an older catalog.
+        // Changes made before the registration did not wait for this proxy, so no worker may use the new
+        // accounts with an older catalog.
         let is_current = cluster.proxy.epoch() >= now.epoch;
         if now.incarnation != 0 && now.incarnation != own.incarnation.get() && is_current {
             own.become_incarnation(now.incarnation);
         }
         let (catalog, sets) = (cluster.catalog(), own.book.count());
-        let visits: Vec<_> = managed(&cluster)
+        let tasks: Vec<_> = managed(&cluster)
             .into_iter()
             .filter(|(_, h)| !h.health.is_down())
             .map(|(name, handle)| {
                 let (own, cluster, catalog) = (own.clone(), cluster.clone(), catalog.clone());
                 let definers = definers.clone();
-                // One shard that is slow does not hold up the others.
+                // One task per shard, so that a slow shard does not delay the others.
                 tokio::task::spawn_local(async move {
-                    take_care(&own, &cluster, &catalog, &name, handle).await;
-                    definers.follow(&cluster, &catalog, &name).await
+                    ensure_accounts(&own, &cluster, &catalog, &name, handle).await;
+                    definers.sync(&cluster, &catalog, &name).await
                 })
             })
             .collect();
-        let mut all_follow = true;
-        for visit in visits {
-            all_follow &= match visit.await.map_err(JoinError::try_into_panic) {
+        let mut all_synced = true;
+        for task in tasks {
+            all_synced &= match task.await.map_err(JoinError::try_into_panic) {
                 Err(Ok(panic)) => std::panic::resume_unwind(panic),
-                follows => follows.unwrap_or(false),
+                synced => synced.unwrap_or(false),
             };
         }
-        own.book.note_made(sets);
-        if all_follow {
-            own.book.note_followed(catalog.epoch);
+        own.book.mark_created(sets);
+        if all_synced {
+            own.book.mark_definers_synced(catalog.epoch);
             supervisor::succeeded();
         }
-        if cleaned.elapsed() > CLEAN_EVERY {
-            // The service may have been down when this proxy started.
+        if cleaned.elapsed() > CLEANUP_INTERVAL {
+            // The metadata service may have been down when this proxy started.
             let _ = owner::name_cluster(&*cluster.meta).await;
             own.retire(&catalog);
             clean(&cluster, &own).await;
             cleaned = Instant::now();
         }
-        let _ = tokio::time::timeout(LOOK_EVERY, own.book.asked()).await;
+        let _ = tokio::time::timeout(POLL_INTERVAL, own.book.wait_requested()).await;
     }
 }
 
@@ -95,14 +95,14 @@ fn watch_new_shards(
     }
 }
 
-/// Shards where this process makes its accounts itself.
+/// Returns the shards on which this process creates its own accounts.
 fn managed(cluster: &Cluster) -> Vec<(String, ShardHandle)> {
     let shards = cluster.shards.all();
     let managed = shards.iter().filter(|(_, h)| h.manager.is_some());
     managed.map(|(n, h)| (n.clone(), h.clone())).collect()
 }
 
-async fn take_care(
+async fn ensure_accounts(
     own: &OwnAccounts,
     cluster: &Cluster,
     catalog: &Catalog,
@@ -113,69 +113,70 @@ async fn take_care(
         return;
     };
     if let Err(error) = own.ensure(&manager, catalog, &*cluster.meta).await {
-        tracing::debug!(shard = name, error, "accounts are missing");
+        tracing::debug!(shard = name, error, "cannot create the proxy's accounts");
         return;
     }
     match own.login(&manager) {
         Ok(login) if login.user == h.login.user && login.password == h.login.password => {}
         Ok(login) => {
-            tracing::info!(shard = name, account = %login.user, "the shard is used with other accounts");
+            tracing::info!(shard = name, account = %login.user, "switched to new accounts on the shard");
             cluster.shards.renew(name, ShardHandle { login, ..h });
         }
-        Err(error) => tracing::debug!(shard = name, error, "no account of its own yet"),
+        Err(error) => tracing::debug!(shard = name, error, "the proxy's own account is not available yet"),
     }
 }
 
-/// Ends accounts of incarnations that are no more, and notices if own ones are missing.
+/// Drops the accounts of past incarnations and detects missing accounts of this one.
 async fn clean(cluster: &Cluster, own: &OwnAccounts) {
     for (name, handle) in managed(cluster) {
         let Some(manager) = &handle.manager else {
             continue;
         };
-        let visit = async {
+        let task = async {
             match clean_one(cluster, own, manager).await? {
                 true => bring_globals(&cluster.catalog(), manager).await,
                 false => Ok(()),
             }
         };
-        let visit = tokio::time::timeout(VISIT_TIME, visit);
-        match visit.await {
+        let task = tokio::time::timeout(SHARD_TIMEOUT, task);
+        match task.await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::debug!(shard = name, %error, "accounts were not checked"),
-            Err(_) => tracing::debug!(shard = name, "accounts were not checked in time"),
+            Ok(Err(error)) => tracing::debug!(shard = name, %error, "account check failed"),
+            Err(_) => tracing::debug!(shard = name, "account check timed out"),
         }
     }
 }
 
-/// A server that has started again has forgotten what SET GLOBAL said, and a new one never heard of it.
+/// Reapplies the catalog's SET GLOBAL values, which a restarted or newly added server lacks.
 async fn bring_globals(catalog: &Catalog, manager: &Login) -> Result<(), ShardError> {
     if catalog.globals.is_empty() {
         return Ok(());
     }
     connect(manager)
         .await?
-        .bring_globals(&catalog.globals)
+        .sync_globals(&catalog.globals)
         .await
 }
 
-/// False if the server is another cluster's by now.
+/// Cleans up the accounts on one shard. Returns false if the server now belongs to another cluster.
 async fn clean_one(
     cluster: &Cluster,
     own: &OwnAccounts,
     manager: &Login,
 ) -> Result<bool, ShardError> {
-    let mut m = Manager::connect(manager).await?;
-    m.require_writable().await?;
-    if !m.belongs_to(&cluster.catalog().cluster).await? {
-        // What looks forgotten there is the other one's.
+    let mut conn = ManagementConn::connect(manager).await?;
+    conn.require_writable().await?;
+    if !conn.belongs_to(&cluster.catalog().cluster).await? {
+        // Accounts that look orphaned there belong to the other cluster.
         return Ok(false);
     }
-    // In this order: who has an account by now was registered before, and so is in the state.
-    let accounts = m.list().await?;
+    // List accounts before reading the state: a proxy registers before it creates accounts, so every live
+    // owner is in the state.
+    let accounts = conn.list().await?;
     own.forget_missing(&manager.shard, &accounts);
     let mine = own.incarnation.get();
     let unused = own.unused(accounts.iter().filter(|n| n.incarnation == mine));
-    m.drop_accounts(&unused).await?;
+    conn.drop_accounts(&unused).await?;
     let mut others: Vec<u64> = accounts.iter().map(|n| n.incarnation).collect();
     others.retain(|n| *n != mine);
     others.sort_unstable();
@@ -190,12 +191,12 @@ async fn clean_one(
     own.fence_after.set(ms.map(Duration::from_millis));
     for n in others {
         let is_gone = n <= state.last_incarnation && !state.incarnations.contains_key(&n);
-        if is_gone && m.end(n).await? {
+        if is_gone && conn.end(n).await? {
             let shard = &*manager.shard;
             tracing::info!(
                 shard,
                 incarnation = n,
-                "ended the accounts of a proxy that is gone"
+                "dropped the accounts of a departed proxy"
             );
         }
     }

@@ -1,30 +1,31 @@
-//! What `shardctl inspect` calls critical, found beside the looks: a server that hangs in the middle of an
-//! inspection must not keep other alerts back.
+//! Periodic inspections whose critical findings (as in `shardctl inspect`) raise alerts. They run in a
+//! separate task, so that a server that hangs during an inspection cannot delay other alerts.
 
-use super::AlertsConfig;
+use super::board::AlertsConfig;
 use crate::{Cluster, inspect};
 use admin_types::report::{Finding, Severity};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// A longer inspection is given up.
-const TIME_MAX: Duration = Duration::from_secs(60);
+/// Timeout for one inspection.
+const INSPECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The last inspections.
+/// State of the running and the most recent inspections.
 #[derive(Default)]
 pub(super) struct Inspections {
     running: Option<JoinHandle<Option<Vec<Finding>>>>,
-    /// When the last one began, in milliseconds since 1970.
+    /// Start of the latest inspection, in milliseconds since the Unix epoch.
     began_ms: u64,
-    /// What it found, by subject.
+    /// Critical findings of the latest inspection, one per subject.
     found: Vec<Finding>,
-    /// What the one before it had found too.
-    lasting: Vec<Finding>,
+    /// The findings whose subject the previous inspection also reported.
+    persistent: Vec<Finding>,
 }
 
 impl Inspections {
-    /// What two inspections in a row have found: what passes sooner is no alert. Never waits for one.
+    /// Returns the critical findings of two consecutive inspections; transient ones raise no alert. Never
+    /// waits for an inspection.
     pub(super) async fn critical(
         &mut self,
         cluster: &Arc<Cluster>,
@@ -37,24 +38,24 @@ impl Inspections {
         if let Some(ended) = self.running.take_if(|task| task.is_finished())
             && let Ok(Some(found)) = ended.await
         {
-            self.take_over(found);
+            self.record(found);
         }
         let pause_ms = match self.found.is_empty() {
             true => config.inspect_minutes * 60_000,
-            false => config.patience_s * 1_000,
+            false => config.pending_period_s * 1_000,
         };
         if self.running.is_none() && now_ms >= self.began_ms + pause_ms {
             self.began_ms = now_ms;
             let cluster = cluster.clone();
             self.running = Some(tokio::task::spawn_local(async move {
-                let inspected = tokio::time::timeout(TIME_MAX, inspect::inspect(&cluster));
+                let inspected = tokio::time::timeout(INSPECTION_TIMEOUT, inspect::inspect(&cluster));
                 inspected.await.ok().map(|report| report.findings)
             }));
         }
-        &self.lasting
+        &self.persistent
     }
 
-    fn take_over(&mut self, findings: Vec<Finding>) {
+    fn record(&mut self, findings: Vec<Finding>) {
         let mut found: Vec<Finding> = Vec::new();
         let critical = findings.into_iter();
         for f in critical.filter(|f| f.severity == Severity::Critical) {
@@ -65,7 +66,7 @@ impl Inspections {
         }
         let before = std::mem::take(&mut self.found);
         let lasts = |f: &&Finding| before.iter().any(|b| b.subject == f.subject);
-        self.lasting = found.iter().filter(lasts).cloned().collect();
+        self.persistent = found.iter().filter(lasts).cloned().collect();
         self.found = found;
     }
 }
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_found_twice_is_one_alert_for_each_subject() {
+    fn a_repeated_finding_raises_one_alert_per_subject() {
         let find = |subject: &str, text: &str| {
             Finding::new(
                 Severity::Critical,
@@ -85,17 +86,17 @@ mod tests {
             )
         };
         let mut all = Inspections::default();
-        all.take_over(vec![find("shard s1", "full"), find("shard s2", "away")]);
-        assert!(all.lasting.is_empty());
+        all.record(vec![find("shard s1", "full"), find("shard s2", "away")]);
+        assert!(all.persistent.is_empty());
         let again = vec![
             find("shard s1", "full"),
             find("shard s1", "read only"),
             Finding::ok("shard s2", "answers"),
         ];
-        all.take_over(again);
-        let texts: Vec<_> = all.lasting.iter().map(|f| &*f.text).collect();
+        all.record(again);
+        let texts: Vec<_> = all.persistent.iter().map(|f| &*f.text).collect();
         assert_eq!(texts, ["full; read only"]);
-        all.take_over(Vec::new());
-        assert!(all.lasting.is_empty());
+        all.record(Vec::new());
+        assert!(all.persistent.is_empty());
     }
 }

@@ -1,48 +1,50 @@
-//! What is not as it should be at this moment.
+//! Evaluates the alert conditions against the current state of the cluster.
 
-use super::AlertsConfig;
-use super::board::Trouble;
+use super::board::AlertsConfig;
 use super::inspections::Inspections;
 use crate::Cluster;
-use crate::traffic::now_ms;
+use crate::alert_state::AlertCondition;
+use crate::clock::now_ms;
 use admin_types::counters::CounterList;
 use peers::call::FAILING_TASK;
-use shard::Answers;
-use stats::LoadSums;
+use shard::HealthStatus;
+use stats::LoadTotals;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Begins the name of the counter of statements that wait for a connection; the shard's name follows.
-const WAITING: &str = "pool_waiting_";
-/// Rates are of the last so many seconds.
-const RATE_S: u64 = 60;
-/// Fewer statements in that time say nothing about a share of errors.
+/// Name prefix of the counter of statements waiting for a connection; the shard name follows.
+const POOL_WAITING_PREFIX: &str = "pool_waiting_";
+/// Window over which rates are computed, in seconds.
+const RATE_WINDOW_S: u64 = 60;
+/// Minimum number of statements in the window for the error rate to be meaningful.
 const STATEMENTS_MIN: u64 = 100;
-/// A proxy that fell silent is missed for so long after it was taken out of the cluster.
-const MISSED_MS: u64 = 3_600_000;
-/// A proxy that is stopped is silent for a moment, and is not missed.
-const SILENT_LOOKS_MIN: u32 = 2;
+/// How long an unresponsive proxy is still reported after its removal from the cluster.
+const REPORT_REMOVED_MS: u64 = 3_600_000;
+/// Failed polls before a proxy is reported; a proxy that is shutting down is briefly unresponsive.
+const FAILED_POLLS_MIN: u32 = 2;
 
-/// Looks at the cluster, and remembers who fell silent: a proxy that died is soon not on the list any more.
+/// Evaluates alert conditions. Remembers unresponsive proxies, because a dead proxy soon disappears from the
+/// proxy list.
 #[derive(Default)]
-pub(super) struct Look {
-    /// By name: looks at which it was silent, and the last of them in milliseconds since 1970.
+pub(super) struct Evaluator {
+    /// By proxy name: the number of failed polls, and the time of the last in milliseconds since the Unix
+    /// epoch.
     silent: BTreeMap<String, (u32, u64)>,
-    /// Incarnations that answered.
-    pub(super) answering: Vec<u64>,
+    /// Incarnations that responded to the last poll.
+    pub(super) responding: Vec<u64>,
     inspections: Inspections,
 }
 
-impl Look {
-    /// All troubles, with how long each may last before it is an alert.
-    pub(super) async fn at(
+impl Evaluator {
+    /// Returns all current conditions, each with the time it must persist before its alert fires.
+    pub(super) async fn evaluate_conditions(
         &mut self,
         cluster: &Arc<Cluster>,
         config: &AlertsConfig,
         now_ms: u64,
-    ) -> Vec<Trouble> {
+    ) -> Vec<AlertCondition> {
         let counters = cluster.proxies.counters().await;
-        self.answering = counters.proxies.iter().map(|p| p.incarnation).collect();
+        self.responding = counters.proxies.iter().map(|p| p.incarnation).collect();
         let mut out = Vec::new();
         shards(cluster, &mut out);
         load(cluster, config, &mut out).await;
@@ -50,71 +52,71 @@ impl Look {
         pools(&counters, &mut out);
         jobs(cluster, config, &mut out).await;
         for t in &mut out {
-            t.patience_ms += config.patience_s * 1_000;
+            t.pending_ms += config.pending_period_s * 1_000;
         }
         tasks(&counters, &mut out);
         let found = self.inspections.critical(cluster, config, now_ms).await;
         out.extend(found.iter().map(|f| {
             let text = format!("{}; {}", f.text, f.advice);
-            trouble("InspectionCritical", f.subject.clone(), true, text)
+            condition("InspectionCritical", f.subject.clone(), true, text)
         }));
-        // It was asked several times already, and leaves the list before long.
-        out.extend(self.silent(&counters, now_ms));
+        // No pending period: the proxy has failed several polls already and soon leaves the list.
+        out.extend(self.unresponsive_proxies(&counters, now_ms));
         out
     }
 
-    fn silent(&mut self, counters: &CounterList, now_ms: u64) -> Vec<Trouble> {
+    fn unresponsive_proxies(&mut self, counters: &CounterList, now_ms: u64) -> Vec<AlertCondition> {
         for p in &counters.proxies {
             self.silent.remove(&p.proxy);
         }
-        for s in &counters.silent {
-            let (looks, at_ms) = self.silent.entry(s.proxy.clone()).or_default();
-            (*looks, *at_ms) = (*looks + 1, now_ms);
+        for s in &counters.unreachable {
+            let (polls, at_ms) = self.silent.entry(s.proxy.clone()).or_default();
+            (*polls, *at_ms) = (*polls + 1, now_ms);
         }
         self.silent
-            .retain(|_, (_, at_ms)| now_ms.saturating_sub(*at_ms) < MISSED_MS);
+            .retain(|_, (_, at_ms)| now_ms.saturating_sub(*at_ms) < REPORT_REMOVED_MS);
         let missed = self.silent.iter();
-        let missed = missed.filter(|(_, (looks, _))| *looks >= SILENT_LOOKS_MIN);
+        let missed = missed.filter(|(_, (polls, _))| *polls >= FAILED_POLLS_MIN);
         let text = |name: &String| {
-            let why = counters.silent.iter().find(|s| s.proxy == *name);
+            let why = counters.unreachable.iter().find(|s| s.proxy == *name);
             match why {
-                Some(s) => format!("it {}", s.why),
-                None => "it did not answer, and was taken out of the cluster: start it again"
+                Some(s) => format!("the proxy {}", s.error),
+                None => "the proxy stopped responding and was removed from the cluster: restart it"
                     .to_string(),
             }
         };
         let missed = missed.map(|(name, _)| {
             let subject = format!("proxy {name}");
-            trouble("ProxySilent", subject, true, text(name))
+            condition("ProxySilent", subject, true, text(name))
         });
         missed.collect()
     }
 }
 
-fn shards(cluster: &Cluster, out: &mut Vec<Trouble>) {
+fn shards(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
     for (name, handle) in cluster.shards.all().iter() {
-        if handle.health.answers() != Answers::Yes {
+        if handle.health.status() != HealthStatus::Up {
             let why = handle.health.detail().error;
-            let text = format!("it does not answer: {why}; statements that need it fail");
-            out.push(trouble("ShardDown", format!("shard {name}"), true, text));
+            let text = format!("the shard does not respond: {why}; statements that need it fail");
+            out.push(condition("ShardDown", format!("shard {name}"), true, text));
         }
     }
 }
 
-/// Statements wait for connections to a shard, look after look.
-fn pools(counters: &CounterList, out: &mut Vec<Trouble>) {
+/// Reports shards for which statements are waiting for a pooled connection.
+fn pools(counters: &CounterList, out: &mut Vec<AlertCondition>) {
     let mut waiting: BTreeMap<&str, u64> = BTreeMap::new();
     for (name, n) in counters.proxies.iter().flat_map(|p| &p.counts) {
-        if let Some(shard) = name.strip_prefix(WAITING).filter(|_| *n > 0) {
+        if let Some(shard) = name.strip_prefix(POOL_WAITING_PREFIX).filter(|_| *n > 0) {
             *waiting.entry(shard).or_default() += n;
         }
     }
     for (shard, n) in waiting {
         let text = format!(
-            "{n} statements wait for a connection to it: long transactions hold the whole pool \
-             (see SHOW PROXY SESSIONS), or the server's max_connections is too low"
+            "{n} statements are waiting for a connection to the shard: long transactions hold the whole \
+             pool (see SHOW PROXY SESSIONS), or the server's max_connections is too low"
         );
-        out.push(trouble(
+        out.push(condition(
             "PoolExhausted",
             format!("shard {shard}"),
             false,
@@ -124,7 +126,7 @@ fn pools(counters: &CounterList, out: &mut Vec<Trouble>) {
 }
 
 /// Background tasks that have panicked recently, on any proxy.
-fn tasks(counters: &CounterList, out: &mut Vec<Trouble>) {
+fn tasks(counters: &CounterList, out: &mut Vec<AlertCondition>) {
     for proxy in &counters.proxies {
         for (name, restarts) in &proxy.counts {
             let Some(task) = name.strip_prefix(FAILING_TASK) else {
@@ -132,46 +134,47 @@ fn tasks(counters: &CounterList, out: &mut Vec<Trouble>) {
             };
             let subject = format!("task {task} of proxy {}", proxy.proxy);
             let text = format!(
-                "it panicked and was restarted (restarts: {restarts}); report the proxy's log as a bug"
+                "the task panicked and was restarted (restarts: {restarts}); report a bug with the proxy's \
+                 log"
             );
-            out.push(trouble("BackgroundTaskFailing", subject, true, text));
+            out.push(condition("BackgroundTaskFailing", subject, true, text));
         }
     }
 }
 
-fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<Trouble>) {
+fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
     let oldest = counters.proxies.iter().map(|p| p.prepared_oldest_ms).max();
     let oldest = oldest.unwrap_or_default();
     if config.in_doubt_ms > 0 && oldest > config.in_doubt_ms {
         let text = format!(
-            "one has waited for its end for {} s: the shard that decides is away, and rows stay locked \
-             until it is back",
+            "a transaction has been in doubt for {} s: its coordinator shard is unavailable, and its rows \
+             stay locked until that shard is back",
             oldest / 1_000
         );
-        out.push(trouble("TransactionsInDoubt", "transactions", false, text));
+        out.push(condition("TransactionsInDoubt", "transactions", false, text));
     }
-    // Each proxy counts those of all shards.
+    // Each proxy counts the blocked branches of all shards, so do not sum.
     let blocked = counters.proxies.iter().map(|p| p.blocked).max();
     if let Some(blocked) = blocked.filter(|n| *n > 0) {
         let text = format!(
-            "{blocked} of their branches cannot be undone, and stay partially committed: \
-             `shardctl txn list` says what is in the way, `shardctl txn resolve` decides"
+            "{blocked} transaction branches cannot be undone and stay partially committed: `shardctl txn \
+             list` shows what blocks them, `shardctl txn resolve` resolves them"
         );
-        out.push(trouble("TransactionsBlocked", "transactions", true, text));
+        out.push(condition("TransactionsBlocked", "transactions", true, text));
     }
 }
 
-async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<Trouble>) {
+async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
     if config.job_minutes == 0 {
         return;
     }
     let catalog = cluster.catalog();
     for id in catalog.jobs.keys() {
         let text =
-            "it is not done: SHOW DDL JOBS has its progress, the same statement again resumes it";
-        out.push(Trouble {
-            patience_ms: config.job_minutes * 60_000,
-            ..trouble("JobStuck", format!("job {}", id.0), false, text)
+            "the job has not finished: SHOW DDL JOBS shows its progress; repeat the statement to resume it";
+        out.push(AlertCondition {
+            pending_ms: config.job_minutes * 60_000,
+            ..condition("JobStuck", format!("job {}", id.0), false, text)
         });
     }
     if catalog.reshards.is_empty() {
@@ -179,48 +182,48 @@ async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<Trouble>) 
     }
     let state = cluster.meta.state().await;
     for (id, progress) in state.into_iter().flat_map(|s| s.reshards) {
-        if !progress.trouble.is_empty() {
-            let subject = format!("redistribution {}", id.0);
-            let text = format!("it does not get on: {}", progress.trouble);
-            out.push(trouble("RedistributionStuck", subject, false, text));
+        if !progress.last_error.is_empty() {
+            let subject = format!("resharding job {}", id.0);
+            let text = format!("the job is making no progress: {}", progress.last_error);
+            out.push(condition("RedistributionStuck", subject, false, text));
         }
     }
 }
 
-/// What the last minute's statements say.
-async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<Trouble>) {
-    let since_s = (now_ms() / 1_000).saturating_sub(RATE_S + 1);
+/// Checks the error rate and the number of slow statements over the last minute.
+async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+    let since_s = (now_ms() / 1_000).saturating_sub(RATE_WINDOW_S + 1);
     let seconds = cluster.proxies.load(since_s).await.seconds;
-    let mut sum = LoadSums::default();
+    let mut sum = LoadTotals::default();
     seconds.iter().for_each(|s| sum.merge(&s.load));
     let count = sum.latency.count();
     let failed = sum.errors * 100 / count.max(1);
     if config.error_percent > 0 && count >= STATEMENTS_MIN && failed >= config.error_percent {
         let text =
-            format!("{failed} % of them fail; the dashboard (Slow SQL by errors) says which");
-        out.push(trouble("ManyErrors", "statements", false, text));
+            format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
+        out.push(condition("ManyErrors", "statements", false, text));
     }
     if config.slow_per_minute > 0 && sum.slow >= config.slow_per_minute {
         let text = format!(
-            "{} slow ones in a minute; the dashboard (Slow SQL) says which",
+            "{} slow statements in the last minute; see the dashboard (Slow SQL)",
             sum.slow
         );
-        out.push(trouble("ManySlowStatements", "statements", false, text));
+        out.push(condition("ManySlowStatements", "statements", false, text));
     }
 }
 
-fn trouble(
+fn condition(
     name: &'static str,
     subject: impl Into<String>,
     critical: bool,
     text: impl Into<String>,
-) -> Trouble {
-    Trouble {
+) -> AlertCondition {
+    AlertCondition {
         name,
         subject: subject.into(),
         critical,
         text: text.into(),
-        patience_ms: 0,
+        pending_ms: 0,
     }
 }
 
@@ -264,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blocked_branch_and_an_absent_home_are_two_alerts() {
+    fn a_blocked_branch_and_an_unavailable_coordinator_are_two_alerts() {
         let alerts = |prepared_oldest_ms, blocked| {
             let (counters, mut out) = (counters(prepared_oldest_ms, blocked), Vec::new());
             in_doubt(&counters, &AlertsConfig::default(), &mut out);

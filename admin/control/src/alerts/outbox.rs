@@ -1,14 +1,14 @@
-//! What receivers have still to hear: pure.
+//! Decides which alert events are sent to receivers (pure).
 
 use admin_types::alert::AlertEvent;
 
-/// News that wait for a receiver that does not answer; the oldest go first.
+/// Maximum number of events queued for an unresponsive receiver; the oldest are dropped first.
 const WAITING_MAX: usize = 200;
 
-/// What is to be sent.
+/// Alert events that have not been sent yet.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
-    /// Alerts that began and have not been sent: somebody silenced them, or just now.
+    /// Firing alerts that have not been sent, because they are silenced or have only just fired.
     held: Vec<AlertEvent>,
     was_sender: bool,
 }
@@ -18,50 +18,51 @@ fn is_same(a: &AlertEvent, b: &AlertEvent) -> bool {
 }
 
 impl Outbox {
-    /// Takes the news of a look, and gives what is to be sent now. Who becomes the sender begins with all
-    /// that is `firing`, and with what has just ended: who sent before may not have come to it.
+    /// Takes the events of one evaluation and returns those to send now. A proxy that becomes the sender
+    /// starts with all `firing` alerts and those that have just resolved, because the previous sender may not
+    /// have sent them.
     pub(super) fn take(
         &mut self,
-        news: Vec<AlertEvent>,
+        events: Vec<AlertEvent>,
         firing: impl FnOnce() -> Vec<AlertEvent>,
         is_sender: bool,
-        is_silent: impl Fn(&AlertEvent) -> bool,
+        is_silenced: impl Fn(&AlertEvent) -> bool,
     ) -> Vec<AlertEvent> {
         let was_sender = std::mem::replace(&mut self.was_sender, is_sender);
         if !is_sender {
             self.held.clear();
             return Vec::new();
         }
-        let news = match was_sender {
-            true => news,
+        let events = match was_sender {
+            true => events,
             false => {
-                let ended = news.into_iter().filter(|e| e.until_ms.is_some());
+                let ended = events.into_iter().filter(|e| e.until_ms.is_some());
                 ended.chain(firing()).collect()
             }
         };
         let mut out = Vec::new();
-        for event in news {
+        for event in events {
             let held = self.held.iter().position(|h| is_same(h, &event));
             match (event.until_ms, held) {
                 (None, Some(at)) => self.held[at] = event,
                 (None, None) => self.held.push(event),
-                // Nobody has heard that it began.
+                // The firing event was never sent, so the resolution is not sent either.
                 (Some(_), Some(at)) => drop(self.held.remove(at)),
                 (Some(_), None) => out.push(event),
             }
         }
-        let (held, heard) = std::mem::take(&mut self.held)
+        let (held, unsilenced) = std::mem::take(&mut self.held)
             .into_iter()
-            .partition(&is_silent);
+            .partition(&is_silenced);
         self.held = held;
-        out.extend::<Vec<_>>(heard);
+        out.extend::<Vec<_>>(unsilenced);
         out
     }
 }
 
-/// Adds news to those that a receiver has not taken yet.
-pub(super) fn queue(waiting: &mut Vec<AlertEvent>, news: &[AlertEvent]) {
-    waiting.extend_from_slice(news);
+/// Appends events to a receiver's queue, dropping the oldest on overflow.
+pub(super) fn queue(waiting: &mut Vec<AlertEvent>, events: &[AlertEvent]) {
+    waiting.extend_from_slice(events);
     let surplus = waiting.len().saturating_sub(WAITING_MAX);
     waiting.drain(..surplus);
 }
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_silenced_is_sent_when_the_silence_ends_if_it_is_still_there() {
+    fn a_silenced_alert_is_sent_when_the_silence_expires_if_it_still_fires() {
         let mut outbox = Outbox::default();
         let firing = Vec::new;
         let s1 = |e: &AlertEvent| e.subject == "s1";
@@ -97,7 +98,7 @@ mod tests {
         assert!(outbox.take(Vec::new(), firing, true, s1).is_empty());
         let late = outbox.take(Vec::new(), firing, true, |_| false);
         assert_eq!(subjects(&late), ["s1"]);
-        // One that nobody heard of does not end for anybody.
+        // An alert that was never sent produces no resolution.
         outbox.take(
             vec![event("s1", Some(2)), event("s1", None)],
             firing,
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_sender_begins_with_what_there_is() {
+    fn a_new_sender_starts_with_the_firing_alerts() {
         let mut outbox = Outbox::default();
         let nobody = |_: &AlertEvent| false;
         let all = || vec![event("s1", None)];
@@ -122,7 +123,7 @@ mod tests {
             ["s1"]
         );
         assert!(outbox.take(Vec::new(), all, true, nobody).is_empty());
-        // An alert that ends while no proxy sends ends for the receiver too.
+        // An alert that resolves while no proxy is the sender is still reported as resolved.
         outbox.take(Vec::new(), all, false, nobody);
         let ended = vec![event("s2", Some(2))];
         let sent = outbox.take(ended, Vec::new, true, nobody);

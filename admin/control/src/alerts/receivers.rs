@@ -1,4 +1,4 @@
-//! Who hears of alerts: a webhook in Alertmanager's format, and people by e-mail.
+//! Alert receivers: a webhook in Alertmanager's format, and e-mail recipients.
 
 use super::outbox;
 use admin_types::alert::AlertEvent;
@@ -7,107 +7,108 @@ use lettre::transport::smtp::authentication::Credentials;
 use lettre::{AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use stats::Moment;
+use stats::UtcTimestamp;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How long a receiver may take to be reached.
-const CONNECT_TIME: Duration = Duration::from_secs(5);
-/// How long one may take to accept news. A mail server that accepts them and says so later gets them again.
-const SEND_TIME: Duration = Duration::from_secs(60);
+/// Timeout for connecting to a receiver.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for delivering events. A mail server that accepts a message but confirms later than this receives
+/// it again.
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// `[alerts.email]`: who gets mail.
+/// `[alerts.email]`: e-mail notification settings.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EmailConfig {
-    /// The mail server: `smtps://host`, `smtp://host:587?tls=required`, or `smtp://host` without TLS.
+    /// SMTP server: `smtps://host`, `smtp://host:587?tls=required`, or `smtp://host` without TLS.
     pub server: String,
-    /// Who logs in there, if somebody must.
+    /// SMTP user name, if the server requires authentication.
     #[serde(default)]
     pub user: String,
-    /// File with the password for it.
+    /// File that contains the SMTP password.
     pub password_file: Option<PathBuf>,
-    /// Who it is from.
+    /// Sender address.
     pub from: String,
-    /// Who it is for.
+    /// Recipient addresses.
     pub to: Vec<String>,
 }
 
-enum Way {
-    Webhook { at: String, client: reqwest::Client },
-    Email(Box<MailWay>),
+enum Channel {
+    Webhook { url: String, client: reqwest::Client },
+    Email(Box<EmailChannel>),
 }
 
-struct MailWay {
+struct EmailChannel {
     server: AsyncSmtpTransport<Tokio1Executor>,
     from: Mailbox,
     to: Mailbox,
 }
 
-/// A receiver of alerts, with a task of its own: one that does not answer delays no other.
-pub(super) struct Receiver(Arc<Post>);
+/// An alert receiver. Each has its own delivery task, so an unresponsive receiver delays no other.
+pub(super) struct Receiver(Arc<DeliveryQueue>);
 
-/// What is on its way to a receiver.
+/// The delivery queue of one receiver.
 #[derive(Default)]
-struct Post {
-    /// What it has not taken yet.
+struct DeliveryQueue {
+    /// Events that the receiver has not accepted yet.
     waiting: Mutex<Vec<AlertEvent>>,
-    /// It is time to try.
+    /// Triggers a delivery attempt.
     due: Notify,
 }
 
-impl Post {
+impl DeliveryQueue {
     fn waiting(&self) -> MutexGuard<'_, Vec<AlertEvent>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn deliver(self: Arc<Self>, way: Arc<Way>) {
+    async fn deliver(self: Arc<Self>, channel: Arc<Channel>) {
         loop {
             self.due.notified().await;
-            let news = std::mem::take(&mut *self.waiting());
-            if news.is_empty() {
+            let events = std::mem::take(&mut *self.waiting());
+            if events.is_empty() {
                 continue;
             }
-            let sent = tokio::time::timeout(SEND_TIME, way.send(&news)).await;
-            let Err(error) = sent.unwrap_or_else(|_| Err("it does not answer".to_string())) else {
+            let sent = tokio::time::timeout(SEND_TIMEOUT, channel.send(&events)).await;
+            let Err(error) = sent.unwrap_or_else(|_| Err("the receiver does not respond".to_string())) else {
                 supervisor::succeeded();
                 continue;
             };
             tracing::warn!(
                 error,
-                setting = way.setting(),
-                "a receiver of alerts takes none"
+                setting = channel.setting(),
+                "cannot deliver alerts to a receiver"
             );
             let mut waiting = self.waiting();
-            let newer = std::mem::replace(&mut *waiting, news);
+            let newer = std::mem::replace(&mut *waiting, events);
             outbox::queue(&mut waiting, &newer);
         }
     }
 }
 
 impl Receiver {
-    /// An address that takes what Alertmanager sends.
-    pub(super) fn webhook(at: &str) -> Result<Self, String> {
-        let client = reqwest::Client::builder().timeout(CONNECT_TIME).build();
-        Ok(Self::of(Way::Webhook {
-            at: at.to_string(),
+    /// Creates a receiver that posts Alertmanager webhook messages to a URL.
+    pub(super) fn webhook(url: &str) -> Result<Self, String> {
+        let client = reqwest::Client::builder().timeout(CONNECT_TIMEOUT).build();
+        Ok(Self::start(Channel::Webhook {
+            url: url.to_string(),
             client: client.map_err(|e| format!("alerts.webhook: {e}"))?,
         }))
     }
 
-    /// One receiver for each address: a mail server that refuses one still takes mail for the others.
+    /// Creates one receiver per recipient, so that a rejected address does not block mail to the others.
     pub(super) fn email(config: &EmailConfig) -> Result<Vec<Self>, String> {
         let read = |address: &String| {
             let mailbox = address.parse::<Mailbox>();
             mailbox.map_err(|e| format!("alerts.email: {address}: {e}"))
         };
-        // Its text can have a password in it: the error must not.
+        // The URL can contain a password, so the error must not include it.
         let server = AsyncSmtpTransport::<Tokio1Executor>::from_url(&config.server);
         let mut server = server
-            .map_err(|_| "alerts.email: server is written as smtps://host or smtp://host:port")?
-            .timeout(Some(CONNECT_TIME));
+            .map_err(|_| "alerts.email: server must have the form smtps://host or smtp://host:port")?
+            .timeout(Some(CONNECT_TIMEOUT));
         if let Some(file) = &config.password_file {
             let password = std::fs::read_to_string(file);
             let password = password.map_err(|e| format!("{}: {e}", file.display()))?;
@@ -117,65 +118,65 @@ impl Receiver {
         let to: Result<Vec<_>, _> = config.to.iter().map(read).collect();
         let to = to?;
         if to.is_empty() {
-            return Err("alerts.email: to names nobody".to_string());
+            return Err("alerts.email: `to` must list at least one recipient".to_string());
         }
         let (server, from) = (server.build(), read(&config.from)?);
-        let way = |to| {
+        let channel = |to| {
             let (server, from) = (server.clone(), from.clone());
-            Self::of(Way::Email(Box::new(MailWay { server, from, to })))
+            Self::start(Channel::Email(Box::new(EmailChannel { server, from, to })))
         };
-        Ok(to.into_iter().map(way).collect())
+        Ok(to.into_iter().map(channel).collect())
     }
 
-    fn of(way: Way) -> Self {
-        let post = Arc::<Post>::default();
-        let (queue, way) = (post.clone(), Arc::new(way));
-        supervisor::spawn("alert_delivery", move || queue.clone().deliver(way.clone()));
-        Self(post)
+    fn start(channel: Channel) -> Self {
+        let delivery = Arc::<DeliveryQueue>::default();
+        let (queue, channel) = (delivery.clone(), Arc::new(channel));
+        supervisor::spawn("alert_delivery", move || queue.clone().deliver(channel.clone()));
+        Self(delivery)
     }
 
-    /// Sends news, and what it has not taken before.
-    pub(super) fn tell(&self, news: &[AlertEvent]) {
-        outbox::queue(&mut self.0.waiting(), news);
+    /// Sends `events` together with any that are still undelivered.
+    pub(super) fn notify(&self, events: &[AlertEvent]) {
+        outbox::queue(&mut self.0.waiting(), events);
         self.0.due.notify_one();
     }
 
-    /// Somebody else sends now.
-    pub(super) fn forget(&self) {
+    /// Discards undelivered events, because another proxy is the sender now.
+    pub(super) fn clear_queue(&self) {
         self.0.waiting().clear();
     }
 }
 
-impl Way {
+impl Channel {
     fn setting(&self) -> &'static str {
         match self {
-            Way::Webhook { .. } => "alerts.webhook",
-            Way::Email(_) => "alerts.email",
+            Channel::Webhook { .. } => "alerts.webhook",
+            Channel::Email(_) => "alerts.email",
         }
     }
 
-    async fn send(&self, news: &[AlertEvent]) -> Result<(), String> {
+    async fn send(&self, events: &[AlertEvent]) -> Result<(), String> {
         match self {
-            Way::Webhook { at, client } => {
-                let sent = client.post(at).json(&message(news)).send().await;
-                let sent = sent.and_then(|answer| answer.error_for_status());
-                // Its address can have a password in it.
+            Channel::Webhook { url, client } => {
+                let sent = client.post(url).json(&message(events)).send().await;
+                let sent = sent.and_then(|response| response.error_for_status());
+                // The URL can contain a password.
                 sent.map(drop).map_err(|e| e.without_url().to_string())
             }
-            Way::Email(way) => {
-                let (subject, text) = mail(news);
+            Channel::Email(channel) => {
+                let (subject, text) = mail(events);
                 let message = Message::builder()
-                    .from(way.from.clone())
-                    .to(way.to.clone())
+                    .from(channel.from.clone())
+                    .to(channel.to.clone())
                     .subject(subject)
                     .header(ContentType::TEXT_PLAIN)
                     .body(text);
                 let message = message.map_err(|e| e.to_string())?;
-                match way.server.send(message).await {
-                    // The same mail would be refused for ever.
+                match channel.server.send(message).await {
+                    // Retrying cannot succeed after a permanent error.
                     Err(error) if error.is_permanent() => {
-                        let to = way.to.email.to_string();
-                        tracing::warn!(%error, to, "mail about alerts is refused");
+                        let to = channel.to.email.to_string();
+                        tracing::warn!(%error, to, "the mail server rejected an alert e-mail");
                         Ok(())
                     }
                     sent => sent.map(drop).map_err(|e| e.to_string()),
@@ -185,19 +186,19 @@ impl Way {
     }
 }
 
-/// How bad it is, or that it is over.
+/// Returns the alert's severity, or "resolved".
 fn state(e: &AlertEvent) -> &str {
     match e.until_ms {
-        Some(_) => "over",
+        Some(_) => "resolved",
         None => &e.severity,
     }
 }
 
-/// Subject and text of a mail.
-fn mail(news: &[AlertEvent]) -> (String, String) {
-    let subject = match news {
+/// Builds the subject and body of an alert e-mail.
+fn mail(events: &[AlertEvent]) -> (String, String) {
+    let subject = match events {
         [one] => format!(
-            "Shardwright, {}: {} of {}",
+            "Shardwright, {}: {} on {}",
             state(one),
             one.name,
             one.subject
@@ -205,14 +206,14 @@ fn mail(news: &[AlertEvent]) -> (String, String) {
         all => {
             let began = all.iter().filter(|e| e.until_ms.is_none()).count();
             format!(
-                "Shardwright: {began} alerts, {} are over",
+                "Shardwright: {began} alerts firing, {} resolved",
                 all.len() - began
             )
         }
     };
     let line = |e: &AlertEvent| {
-        let since = Moment(e.since_ms);
-        let until = e.until_ms.map(|until| format!(" until {}", Moment(until)));
+        let since = UtcTimestamp(e.since_ms);
+        let until = e.until_ms.map(|until| format!(" until {}", UtcTimestamp(until)));
         format!(
             "{} ({}): {}\n  {}\n  since {since}{}\n",
             e.name,
@@ -222,12 +223,12 @@ fn mail(news: &[AlertEvent]) -> (String, String) {
             until.unwrap_or_default()
         )
     };
-    let lines: Vec<_> = news.iter().map(line).collect();
+    let lines: Vec<_> = events.iter().map(line).collect();
     (subject, lines.join("\n"))
 }
 
-/// News as Alertmanager sends them to a webhook.
-fn message(news: &[AlertEvent]) -> Value {
+/// Builds the JSON message that Alertmanager would post to a webhook.
+fn message(events: &[AlertEvent]) -> Value {
     let alert = |e: &AlertEvent| {
         json!({
             "status": if e.until_ms.is_some() { "resolved" } else { "firing" },
@@ -238,11 +239,11 @@ fn message(news: &[AlertEvent]) -> Value {
                 "job": "shardwright",
             },
             "annotations": { "summary": format!("{}: {}", e.subject, e.text) },
-            "startsAt": Moment(e.since_ms).to_string(),
-            "endsAt": Moment(e.until_ms.unwrap_or_default()).to_string(),
+            "startsAt": UtcTimestamp(e.since_ms).to_string(),
+            "endsAt": UtcTimestamp(e.until_ms.unwrap_or_default()).to_string(),
         })
     };
-    let fires = news.iter().any(|e| e.until_ms.is_none());
+    let fires = events.iter().any(|e| e.until_ms.is_none());
     json!({
         "version": "4",
         "groupKey": "shardwright",
@@ -252,6 +253,6 @@ fn message(news: &[AlertEvent]) -> Value {
         "commonLabels": { "job": "shardwright" },
         "commonAnnotations": {},
         "externalURL": "",
-        "alerts": news.iter().map(alert).collect::<Vec<_>>(),
+        "alerts": events.iter().map(alert).collect::<Vec<_>>(),
     })
 }

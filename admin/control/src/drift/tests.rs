@@ -1,8 +1,8 @@
-//! Which differences are found, and what is said of each.
+//! Tests of which differences the drift check finds and how it reports them.
 
 use super::*;
 use catalog::TableId;
-use schema::TableInfo;
+use schema::{TableInfo, TableInfos};
 
 fn definition(list: &[(&str, &str)]) -> TableDefinition {
     let column = |(name, data_type): &(&str, &str)| Column {
@@ -16,7 +16,7 @@ fn definition(list: &[(&str, &str)]) -> TableDefinition {
     }
 }
 
-/// A table `d.t` on two shards.
+/// Builds a catalog with two shards and the table `d.t`.
 fn catalog(placement: Placement, definition: TableDefinition) -> Catalog {
     let mut c = Catalog::default();
     for name in ["s1", "s2"] {
@@ -37,23 +37,23 @@ fn catalog(placement: Placement, definition: TableDefinition) -> Catalog {
     c
 }
 
-fn shards(there: [Option<TableDefinition>; 2]) -> BTreeMap<ShardId, OnShard> {
+fn shards(definitions: [Option<TableDefinition>; 2]) -> BTreeMap<ShardId, ShardTables> {
     let tables = |definition: Option<TableDefinition>| {
         let info = definition.map(|definition| TableInfo {
             definition,
             ..TableInfo::default()
         });
         let tables: TableInfos = info.map(|i| ("t".to_string(), i)).into_iter().collect();
-        OnShard::from([("d".to_string(), tables)])
+        ShardTables::from([("d".to_string(), tables)])
     };
     let ids = [ShardId(1), ShardId(2)];
-    ids.into_iter().zip(there.map(tables)).collect()
+    ids.into_iter().zip(definitions.map(tables)).collect()
 }
 
-fn found(catalog: &Catalog, there: [Option<TableDefinition>; 2]) -> Vec<(String, String)> {
-    let all = compare(catalog, &shards(there));
-    let said = |f: Finding| (format!("{}: {}", f.subject, f.text), f.advice);
-    all.into_iter().map(said).collect()
+fn found(catalog: &Catalog, definitions: [Option<TableDefinition>; 2]) -> Vec<(String, String)> {
+    let all = compare(catalog, &shards(definitions));
+    let reported = |f: Finding| (format!("{}: {}", f.subject, f.text), f.advice);
+    all.into_iter().map(reported).collect()
 }
 
 fn good() -> TableDefinition {
@@ -61,41 +61,41 @@ fn good() -> TableDefinition {
 }
 
 #[test]
-fn one_shard_that_differs_is_to_be_made_like_the_others() {
+fn a_shard_that_differs_from_the_others_is_reported() {
     let c = catalog(Placement::Reference, good());
     assert!(found(&c, [Some(good()), Some(good())]).is_empty());
     let of = |other: Option<TableDefinition>| found(&c, [Some(good()), other]);
     assert_eq!(
         of(None),
         [(
-            "table d.t on s2: it is not there".to_string(),
+            "table d.t on s2: the table is missing".to_string(),
             ABSENT.to_string()
         )]
     );
     let wider = of(Some(definition(&[("a", "bigint(20)"), ("b", "text")])));
-    let said = "table d.t on s2: column a is bigint(20) not null, the catalog has int(11) not null";
-    assert_eq!(wider, [(said.to_string(), UNEQUAL.to_string())]);
-    // Which of them is right is not known yet.
+    let reported = "table d.t on s2: column a is bigint(20) not null, the catalog has int(11) not null";
+    assert_eq!(wider, [(reported.to_string(), UNEQUAL.to_string())]);
+    // The catalog has no types yet, so neither shard is authoritative.
     let c = catalog(Placement::Reference, TableDefinition::of_names(["a", "b"]));
     let other = definition(&[("a", "bigint(20)"), ("b", "text")]);
-    let said = "table d.t on s2: column a is bigint(20) not null, s1 has int(11) not null";
+    let reported = "table d.t on s2: column a is bigint(20) not null, s1 has int(11) not null";
     let of = found(&c, [Some(good()), Some(other)]);
-    assert_eq!(of, [(said.to_string(), UNEQUAL.to_string())]);
+    assert_eq!(of, [(reported.to_string(), UNEQUAL.to_string())]);
 }
 
 #[test]
-fn what_all_shards_have_and_the_catalog_has_not_can_be_taken_over() {
+fn a_change_on_all_shards_can_be_refreshed_into_the_catalog() {
     let c = catalog(Placement::Reference, good());
     let more = definition(&[("a", "int(11)"), ("b", "text"), ("c", "int(11)")]);
-    let said = found(&c, [Some(more.clone()), Some(more)]);
+    let reported = found(&c, [Some(more.clone()), Some(more)]);
     let on =
-        |shard: &str| format!("table d.t on {shard}: it has a column c, which the catalog has not");
-    assert_eq!(said, ["s1", "s2"].map(|s| (on(s), CHANGED.to_string())));
+        |shard: &str| format!("table d.t on {shard}: extra column c (not in the catalog)");
+    assert_eq!(reported, ["s1", "s2"].map(|s| (on(s), CHANGED.to_string())));
     assert!(CHANGED.contains("shardctl table refresh"));
 }
 
 #[test]
-fn of_a_view_and_of_what_an_earlier_version_made_only_names_are_compared() {
+fn views_and_legacy_tables_are_compared_by_column_names_only() {
     let names = TableDefinition::of_names(["a", "b"]);
     let view = Placement::View(ShardId(1));
     let wide = definition(&[("a", "bigint"), ("b", "text")]);
@@ -103,44 +103,44 @@ fn of_a_view_and_of_what_an_earlier_version_made_only_names_are_compared() {
     for (placement, known) in [(view, good()), (Placement::Single(ShardId(1)), names)] {
         let c = catalog(placement, known);
         let of = |here: &TableDefinition| {
-            let said = found(&c, [Some(here.clone()), None]).into_iter();
-            said.map(|(text, _)| text).collect::<Vec<_>>().join("; ")
+            let reported = found(&c, [Some(here.clone()), None]).into_iter();
+            reported.map(|(text, _)| text).collect::<Vec<_>>().join("; ")
         };
         assert_eq!(of(&wide), "");
         assert_eq!(of(&hidden), "");
         let swapped = of(&definition(&[("b", "text"), ("a", "int")]));
         assert!(
-            swapped.contains("another order than the catalog has: a, b"),
+            swapped.contains("column order differs from the catalog: a, b"),
             "{swapped}"
         );
         let less = of(&definition(&[("a", "int")]));
         assert!(
-            less.contains("no column b, which the catalog has"),
+            less.contains("column b is missing, but is in the catalog"),
             "{less}"
         );
     }
 }
 
 #[test]
-fn what_an_earlier_version_made_is_read_once_its_shards_agree() {
+fn a_legacy_definition_is_completed_once_the_shards_agree() {
     let c = catalog(Placement::Reference, TableDefinition::of_names(["a", "b"]));
-    let of = |there| refresh::unknown(&c, &shards(there));
-    let (new, said) = of([Some(good()), Some(good())]);
-    assert_eq!((new.len(), said.len()), (1, 0));
+    let of = |definitions| refresh::complete_definitions(&c, &shards(definitions));
+    let (new, reported) = of([Some(good()), Some(good())]);
+    assert_eq!((new.len(), reported.len()), (1, 0));
     assert_eq!(*new[0].definition, good());
-    let (new, said) = of([Some(good()), None]);
-    assert_eq!((new.len(), said.len()), (0, 0), "a shard is missing");
+    let (new, reported) = of([Some(good()), None]);
+    assert_eq!((new.len(), reported.len()), (0, 0), "a shard is missing");
     let other = definition(&[("a", "int(11)"), ("b", "blob")]);
-    let (new, said) = of([Some(good()), Some(other)]);
-    assert_eq!((new.len(), said.len()), (0, 1));
+    let (new, reported) = of([Some(good()), Some(other)]);
+    assert_eq!((new.len(), reported.len()), (0, 1));
     assert!(
-        said[0].text.contains("on s2: column b is blob"),
+        reported[0].text.contains("on s2: column b is blob"),
         "{}",
-        said[0].text
+        reported[0].text
     );
     let whole = catalog(Placement::Reference, good());
-    let (new, _) = refresh::unknown(&whole, &shards([Some(good()), Some(good())]));
-    assert!(new.is_empty(), "it is known");
+    let (new, _) = refresh::complete_definitions(&whole, &shards([Some(good()), Some(good())]));
+    assert!(new.is_empty(), "the definition is already complete");
 }
 
 #[test]

@@ -1,57 +1,59 @@
-//! Every table that a shard has in a database enters the catalog as it is. So a server that has served alone
-//! becomes a part of a cluster; its rows are spread afterwards, while it serves.
+//! Imports all tables of a database on one shard as unsharded tables. This is how a standalone server joins a
+//! cluster; its rows can be resharded online afterwards.
 
-use super::{Broken, Wanted, import, refused};
+use super::table::{ImportParams, import};
+use super::target::VerifyError;
 use crate::Cluster;
-use crate::probe::connect;
-use catalog::{Answer, Placement, TableName};
+use crate::connection::connect;
+use crate::refusal::refused;
+use catalog::{ChangeResult, Placement, TableName};
 use meta_client::MetaError;
 use schema::read;
 use sql::shard_by::{Rule, ShardBy};
 
-/// What is to be imported, by whom.
-pub(crate) struct WholeDatabase {
+/// A request to import a whole database.
+pub(crate) struct DatabaseImportParams {
     pub name: String,
-    /// The shard that has its tables.
+    /// The shard that holds the database's tables.
     pub shard: String,
-    /// Who asks.
+    /// The requesting user, for the audit log.
     pub who: String,
-    /// Only look.
+    /// Verify only; change nothing.
     pub dry_run: bool,
 }
 
-/// Imports what the catalog does not know yet, one table after the other. What is there when one is refused
-/// stays, and the next time begins with that one.
+/// Imports the tables that are not in the catalog yet, one at a time. If one is refused, the earlier ones
+/// stay imported, and a retry resumes with that table.
 pub(crate) async fn import_database(
     cluster: &Cluster,
-    wanted: WholeDatabase,
-) -> Result<(Answer, Vec<String>), MetaError> {
-    let (catalog, shard) = (cluster.catalog(), &wanted.shard);
-    let handle = cluster.shards.shard_or_guest(shard);
+    request: DatabaseImportParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    let (catalog, shard) = (cluster.catalog(), &request.shard);
+    let handle = cluster.shards.shard_or_external(shard);
     let handle = handle.filter(|_| catalog.server_named(shard).is_some());
     let handle = handle.ok_or_else(|| refused(format!("there is no shard {shard}")))?;
     let found = async {
-        let mut conn = connect(handle.strongest()).await?;
-        read::database(&mut conn, &wanted.name).await
+        let mut conn = connect(handle.privileged_login()).await?;
+        read::database(&mut conn, &request.name).await
     };
-    let found = found.await.map_err(Broken::from)?;
-    let mut answer = Answer::Done {
+    let found = found.await.map_err(VerifyError::from)?;
+    let mut answer = ChangeResult::Done {
         epoch: catalog.epoch,
     };
-    let (mut notes, mut taken, mut imported) = (Vec::new(), Vec::new(), 0);
+    let (mut notes, mut conflicts, mut imported) = (Vec::new(), Vec::new(), 0);
     for (table, info) in found {
-        let name = TableName::new(&wanted.name, &table);
+        let name = TableName::new(&request.name, &table);
         if let Some(known) = catalog.tables.get(&name) {
             let is_another = match &known.placement {
                 Placement::Single(id) | Placement::View(id) => catalog.shard_name(*id) != shard,
-                _ => catalog.guest_named(shard).is_some(),
+                _ => catalog.external_server_named(shard).is_some(),
             };
-            taken.extend(is_another.then_some(name.to_string()));
+            conflicts.extend(is_another.then_some(name.to_string()));
             continue;
         }
         if info.definition.view.is_some() {
             notes.push(format!(
-                "{name} is a view: CREATE OR REPLACE VIEW through a proxy makes it known"
+                "{name} is a view: run CREATE OR REPLACE VIEW through a proxy to register it"
             ));
             continue;
         }
@@ -59,33 +61,33 @@ pub(crate) async fn import_database(
             shard: Some(shard.clone()),
         };
         let rule = Rule { by, with: None };
-        let one = Wanted {
+        let one = ImportParams {
             name: name.clone(),
             clause: rule.to_string(),
             rule,
-            who: wanted.who.clone(),
-            dry_run: wanted.dry_run,
+            who: request.who.clone(),
+            dry_run: request.dry_run,
         };
         let done = import(cluster, one).await;
         answer = done
             .map_err(|e| {
                 refused(format!(
-                    "{name}: {e}; {imported} tables before it are imported"
+                    "{name}: {e}; the {imported} tables before it were imported"
                 ))
             })?
             .answer;
         notes.push(format!("{name}: on {shard}"));
         imported += 1;
     }
-    let left_out =
-        |name| format!("{name} is NOT imported: the cluster has another table of that name");
-    let taken: Vec<_> = taken.iter().map(left_out).collect();
-    notes.extend(taken.iter().cloned());
+    let skipped =
+        |name| format!("{name} was NOT imported: the cluster has another table with that name");
+    let conflicts: Vec<_> = conflicts.iter().map(skipped).collect();
+    notes.extend(conflicts.iter().cloned());
     match imported {
-        0 if !taken.is_empty() => Err(refused(taken.join("; "))),
+        0 if !conflicts.is_empty() => Err(refused(conflicts.join("; "))),
         0 => Err(refused(format!(
-            "{shard} has no table in {} that the catalog does not know",
-            wanted.name
+            "{shard} has no table in {} that is not already in the catalog",
+            request.name
         ))),
         _ => Ok((answer, notes)),
     }

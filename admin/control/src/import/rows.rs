@@ -1,21 +1,23 @@
-//! Whether the rows of a table are where its rule says, and which id comes next.
+//! Row checks for an import: placement by the sharding rule, equality of reference table copies, and the next
+//! AUTO_INCREMENT value.
 
-use super::{Broken, Looked, Part, quoted, refused};
-use catalog::{AutoIncrement, Catalog, KeyType, KeyValue, Sharding, TableName, Use};
+use super::target::{OpenShards, TargetShard, VerifyError, quoted};
+use crate::refusal::refused;
+use catalog::{AutoIncrement, Catalog, KeyType, KeyUsage, KeyValue, Sharding, TableName};
 use meta_client::MetaError;
 use shard::ServerConn;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
 
-async fn text_rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, Broken> {
-    let answer = conn.run(sql).await?;
-    answer
+async fn text_rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, VerifyError> {
+    let result = conn.run(sql).await?;
+    result
         .text_rows()
-        .map_err(|e| Broken(conn.broken(e).to_string()))
+        .map_err(|e| VerifyError(conn.broken(e).to_string()))
 }
 
-/// A reference table has the same rows everywhere.
-pub(super) async fn same_rows(name: &TableName, infos: &mut Looked<'_>) -> Result<u64, MetaError> {
+/// Verifies that a reference table has identical rows on all shards, and returns the row count.
+pub(super) async fn check_identical(name: &TableName, infos: &mut OpenShards<'_>) -> Result<u64, MetaError> {
     let mut sums: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut count = 0;
     for (p, _, conn) in infos {
@@ -46,14 +48,14 @@ pub(super) async fn same_rows(name: &TableName, infos: &mut Looked<'_>) -> Resul
     Ok(count)
 }
 
-/// Every row of a shard belongs there; gives how many there are.
-pub(super) async fn rows_in_place(
+/// Verifies that every row on a shard belongs there, and returns the row count.
+pub(super) async fn check_placement(
     catalog: &Catalog,
     name: &TableName,
     sharding: &Sharding,
-    part: &Part,
+    target: &TargetShard,
     conn: &mut ServerConn,
-) -> Result<u64, Broken> {
+) -> Result<u64, VerifyError> {
     let columns: Vec<_> = sharding.key.iter().map(|k| quote_name(&k.name)).collect();
     let sql = format!("SELECT {} FROM {}", columns.join(", "), quoted(name));
     let mut rows = 0;
@@ -71,22 +73,22 @@ pub(super) async fn rows_in_place(
             let value = key_value(value.as_deref(), &column.kind);
             key.push(
                 value.map_err(|e| {
-                    Broken(format!("{name} on {}: key {}: {e}", part.name, shown()))
+                    VerifyError(format!("{name} on {}: key {}: {e}", target.name, shown()))
                 })?,
             );
         }
         match sharding.shard(&key) {
-            Ok(shard) if shard == part.id => Ok(()),
-            Ok(shard) => Err(Broken(format!(
-                "the row of {name} with the key {} is on {}, and the rule places it on {}",
+            Ok(shard) if shard == target.id => Ok(()),
+            Ok(shard) => Err(VerifyError(format!(
+                "the row of {name} with key {} is on {}, but the rule places it on {}",
                 shown(),
-                part.name,
+                target.name,
                 catalog.shard_name(shard)
             ))),
-            Err(_) => Err(Broken(format!(
-                "the row of {name} with the key {} on {} is in no partition of the rule",
+            Err(_) => Err(VerifyError(format!(
+                "the row of {name} with key {} on {} matches no partition of the rule",
                 shown(),
-                part.name
+                target.name
             ))),
         }
     })
@@ -94,7 +96,7 @@ pub(super) async fn rows_in_place(
     Ok(rows)
 }
 
-/// A stored value, as a server writes it.
+/// Parses a stored key value from the server's text protocol representation.
 fn key_value(text: Option<&[u8]>, kind: &KeyType) -> Result<KeyValue, String> {
     let Some(text) = text else {
         return Ok(KeyValue::Null);
@@ -104,21 +106,21 @@ fn key_value(text: Option<&[u8]>, kind: &KeyType) -> Result<KeyValue, String> {
         KeyType::Integer { .. } => {
             let n = plain()?
                 .parse()
-                .map_err(|_| "it is no integer".to_string())?;
-            kind.from_int(n, Use::Store)
+                .map_err(|_| "the value is not an integer".to_string())?;
+            kind.from_int(n, KeyUsage::Store)
         }
-        KeyType::Decimal { .. } => kind.from_decimal(plain()?, Use::Store),
-        KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(text.to_vec(), Use::Store),
-        _ => kind.from_text(text, true, Use::Store),
+        KeyType::Decimal { .. } => kind.from_decimal(plain()?, KeyUsage::Store),
+        KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(text.to_vec(), KeyUsage::Store),
+        _ => kind.from_text(text, true, KeyUsage::Store),
     };
     value.map_err(|e| e.to_string())
 }
 
-/// The id behind the largest one in use.
+/// Returns the largest AUTO_INCREMENT value in use plus one, or `None` if the table has no such column.
 pub(super) async fn next_id(
     name: &TableName,
     auto: &Option<AutoIncrement>,
-    infos: &mut Looked<'_>,
+    infos: &mut OpenShards<'_>,
 ) -> Result<Option<u64>, MetaError> {
     let Some(auto) = auto else {
         return Ok(None);

@@ -1,51 +1,53 @@
-//! Tables of an order that change the kind of server: their rules are read by what they will be there.
+//! Tables of a resharding request that move between MySQL and MariaDB. Their sharding rules are evaluated
+//! against their translated definitions.
 
 use crate::Cluster;
-use admin_types::reshard::GuestChoices;
+use admin_types::reshard::ExternalServerOptions;
 use catalog::guest::Translation;
 use catalog::{Catalog, NewReshard, ShardId, Table, TableName};
 use rebalance::across::translate;
 use rebalance::moves::shards_with;
-use schema::translate::{Collations, has_other_collation};
+use schema::translate::{CollationMap, has_other_collation};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What the servers have said of them.
-pub(super) struct Across {
-    /// With each of them defined as it will be, and placed as it is.
+/// The translated definitions of tables that move between engines.
+pub(super) struct CrossEngineTables {
+    /// The catalog with each such table's translated definition and its current placement.
     pub catalog: Catalog,
     translations: BTreeMap<TableName, Arc<Translation>>,
-    /// What stands in the way, with what to do about it.
+    /// Problems that block the move, each with its remedy.
     pub obstacles: Vec<String>,
 }
 
-impl Across {
-    /// Each table comes with the guest that it goes to; without one it leaves a guest.
-    pub(super) async fn ask(
+impl CrossEngineTables {
+    /// Translates the tables' definitions. Each table is paired with the external server that it moves to, or
+    /// with `None` if it moves from one.
+    pub(super) async fn translate_tables(
         cluster: &Cluster,
         catalog: &Catalog,
         tables: Vec<(Arc<Table>, Option<ShardId>)>,
-        choices: &GuestChoices,
-    ) -> Result<Across, String> {
+        choices: &ExternalServerOptions,
+    ) -> Result<CrossEngineTables, String> {
         if tables.is_empty() && !choices.collations.is_empty() {
-            return Err("--collation is for tables that come from a guest or go to one".into());
+            return Err("--collation applies only to tables that move from or to an external server".into());
         }
-        let collations = Collations::new(&choices.collations)?;
-        let mut out = Across {
+        let collations = CollationMap::new(&choices.collations)?;
+        let mut out = CrossEngineTables {
             catalog: catalog.clone(),
             translations: BTreeMap::new(),
             obstacles: Vec::new(),
         };
-        for (table, guest) in &tables {
-            if let Some(guest) = guest {
-                out.check_leaves((table, *guest), &tables, choices.to_guest)?;
+        for (table, external) in &tables {
+            if let Some(external) = external {
+                out.check_export((table, *external), &tables, choices.to_external)?;
             }
             let from = shards_with(&table.placement, &catalog.shard_ids());
-            let to = guest.or_else(|| catalog.default_shard(Some(&table.name.database)));
-            let way = from.first().copied().zip(to).ok_or("there is no shard")?;
+            let to = external.or_else(|| catalog.default_shard(Some(&table.name.database)));
+            let route = from.first().copied().zip(to).ok_or("the cluster has no shards")?;
             let servers = (cluster.meta.clone(), cluster.shards.clone());
-            let asked = translate(servers, table, way, &collations).await;
-            match asked.map_err(|e| e.to_string())? {
+            let translated = translate(servers, table, route, &collations).await;
+            match translated.map_err(|e| e.to_string())? {
                 Ok(translation) => {
                     out.catalog.insert_table(Table {
                         definition: translation.after.clone(),
@@ -60,31 +62,31 @@ impl Across {
         Ok(out)
     }
 
-    /// Of a table that goes to a guest.
-    fn check_leaves(
+    /// Validates a table that moves to an external server.
+    fn check_export(
         &mut self,
-        (table, guest): (&Table, ShardId),
+        (table, external): (&Table, ShardId),
         all: &[(Arc<Table>, Option<ShardId>)],
         is_confirmed: bool,
     ) -> Result<(), String> {
-        let (name, to) = (&table.name, self.catalog.shard_name(guest));
-        if self.catalog.guest_of(&table.placement).is_some() {
+        let (name, to) = (&table.name, self.catalog.shard_name(external));
+        if self.catalog.external_server_of(&table.placement).is_some() {
             return Err(format!(
-                "{name} is on a guest: move it to the shards before it goes to {to}"
+                "{name} is on an external server: move it to the shards before moving it to {to}"
             ));
         }
         if !is_confirmed {
             self.obstacles.push(format!(
-                "no proxy serves {name} once it is on the guest {to}: say --to-guest if that is meant"
+                "no proxy serves {name} once it is on the external server {to}: pass --to-external to confirm"
             ));
         }
         for key in &table.definition.foreign_keys {
             if !all
                 .iter()
-                .any(|(t, g)| t.name == key.table && *g == Some(guest))
+                .any(|(t, g)| t.name == key.table && *g == Some(external))
             {
                 self.obstacles.push(format!(
-                    "{name} refers to {}, which does not go to {to} with it: move both",
+                    "{name} references {}, which is not moving to {to} with it: move both",
                     key.table
                 ));
             }
@@ -92,8 +94,9 @@ impl Across {
         Ok(())
     }
 
-    /// The jobs with their translations; why there are none, together with the other obstacles.
-    pub(super) fn entered_into(
+    /// Attaches the translations to the jobs. If planning failed, returns its error together with the other
+    /// obstacles.
+    pub(super) fn attach_to(
         &self,
         jobs: Result<Vec<NewReshard>, String>,
     ) -> Result<Vec<NewReshard>, String> {
@@ -104,7 +107,7 @@ impl Across {
         Ok(jobs)
     }
 
-    /// What will not be as it was.
+    /// Describes the column types and collations that the move changes.
     pub(super) fn notes(&self) -> Vec<String> {
         let mut out = Vec::new();
         for (name, t) in &self.translations {
@@ -112,11 +115,11 @@ impl Across {
                 let (column, was, is) = (&before.name, &before.collation, &after.collation);
                 if before.base_type() == "json" {
                     out.push(format!(
-                        "{name}.{column} becomes MariaDB's JSON, which is a text"
+                        "{name}.{column} becomes MariaDB's JSON, which is a string type"
                     ));
                 } else if has_other_collation(before, after) {
                     out.push(format!(
-                        "{name}.{column} is compared by {is} instead of {was}"
+                        "{name}.{column} will use collation {is} instead of {was}"
                     ));
                 }
             }

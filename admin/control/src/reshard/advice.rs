@@ -1,7 +1,7 @@
-//! Which partitions are used too much where they are, what would even that out, and which groups fill one
-//! shard more than others.
+//! Resharding advice: finds table groups whose load or size is skewed across shards, and partition moves that
+//! would balance the load.
 
-use super::{enabled, groups, names};
+use super::table_groups::{enabled_shards, groups, names};
 use admin_types::reshard::{AdvisedMove, ReshardAdvice, ShardShare};
 use catalog::{Catalog, Function, Partition, ShardId, Table};
 use rebalance::advice::{PartitionWeights, spread};
@@ -10,14 +10,14 @@ use stats::{PartitionKey, PartitionLoad};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What statements did to partitions, at all proxies.
+/// Statement counts per partition, summed over all proxies.
 pub(crate) type PartitionLoads = BTreeMap<PartitionKey, PartitionLoad>;
 
-/// Statements below which nothing is said of a table group: they may be anything.
+/// Minimum number of statements for advice on a table group; smaller samples are noise.
 const STATEMENTS_MIN: u64 = 1_000;
-/// The same for its bytes: estimates of a few pages are mostly empty room.
+/// Minimum size for advice on a table group; estimates of a few pages are mostly free space.
 const BYTES_MIN: u64 = 1 << 20;
-/// In percent: a shard may have so much more than the others before a move is worth it.
+/// Skew, in percent above an even share, from which a move is worthwhile.
 const UNEVEN_PERCENT: u64 = 20;
 
 fn partitions(tables: &[Arc<Table>]) -> &[Partition] {
@@ -25,7 +25,7 @@ fn partitions(tables: &[Arc<Table>]) -> &[Partition] {
     sharding.map_or(&[], |s| s.group.partitions())
 }
 
-/// Statements by partition of a table group.
+/// Returns the statement count of each partition of a table group.
 pub(super) fn weights(tables: &[Arc<Table>], loads: &PartitionLoads) -> PartitionWeights {
     let group = tables.iter().find_map(|t| t.sharding());
     let group = group.map_or(0, |s| s.group.id.0);
@@ -40,14 +40,14 @@ pub(super) fn weights(tables: &[Arc<Table>], loads: &PartitionLoads) -> Partitio
     all.map(|p| (p.name.clone(), weight(p))).collect()
 }
 
-/// What load and size of each table group are like; those whose load is most uneven come first.
+/// Returns the load and size distribution of each table group, the most skewed load first.
 pub fn advise(catalog: &Catalog, loads: &PartitionLoads, sizes: &TableSizes) -> Vec<ReshardAdvice> {
     let groups = groups(catalog, None).unwrap_or_default();
     let mut all: Vec<_> = groups
         .values()
-        .map(|t| with_sizes(of_group(catalog, t, loads), (catalog, t), sizes))
+        .map(|t| with_sizes(advise_group(catalog, t, loads), (catalog, t), sizes))
         .collect();
-    all.sort_by_key(|a| std::cmp::Reverse(spare_percent(a.shards.iter().map(|s| s.statements))));
+    all.sort_by_key(|a| std::cmp::Reverse(skew_percent(a.shards.iter().map(|s| s.statements))));
     all
 }
 
@@ -68,31 +68,31 @@ fn with_sizes(
                 .sum()
         });
     }
-    // A shard that has not answered is not an empty one.
+    // A shard that has not responded must not count as empty.
     let bytes: Option<Vec<u64>> = advice.shards.iter().map(|s| s.bytes).collect();
     advice.is_uneven_in_size = bytes.is_some_and(|bytes| {
-        bytes.iter().sum::<u64>() >= BYTES_MIN && spare_percent(bytes.into_iter()) >= UNEVEN_PERCENT
+        bytes.iter().sum::<u64>() >= BYTES_MIN && skew_percent(bytes.into_iter()) >= UNEVEN_PERCENT
     });
     advice
 }
 
-/// How far the fullest is above an even share.
-fn spare_percent(loads: impl Iterator<Item = u64> + Clone) -> u64 {
+/// Returns how far the largest value exceeds an even share, in percent.
+fn skew_percent(loads: impl Iterator<Item = u64> + Clone) -> u64 {
     let (sum, n) = (loads.clone().sum::<u64>(), loads.clone().count() as u64);
     let most = loads.max().unwrap_or_default();
     let percent = u128::from(most) * u128::from(n) * 100 / u128::from(sum.max(1));
     (percent as u64).saturating_sub(100)
 }
 
-/// Where a function puts each partition.
-pub(super) fn places(
+/// Returns the shard that a sharding function assigns to each partition.
+pub(super) fn partition_shards(
     function: Option<&Function>,
     tables: &[Arc<Table>],
 ) -> BTreeMap<String, ShardId> {
     match function {
         Some(Function::Range(parts)) => parts.iter().map(|p| (p.name.clone(), p.shard)).collect(),
         Some(Function::List(parts)) => parts.iter().map(|p| (p.name.clone(), p.shard)).collect(),
-        // Statements are not counted by key.
+        // Statements are not counted per key.
         _ => {
             let all = partitions(tables).iter();
             all.map(|p| (p.name.clone(), p.shard)).collect()
@@ -100,13 +100,13 @@ pub(super) fn places(
     }
 }
 
-/// The load of one table group, and what would even it out.
-pub(super) fn of_group(
+/// Returns the load of one table group and the moves that would balance it.
+pub(super) fn advise_group(
     catalog: &Catalog,
     tables: &[Arc<Table>],
     loads: &PartitionLoads,
 ) -> ReshardAdvice {
-    let (all, weights) = (enabled(catalog, &[]), weights(tables, loads));
+    let (all, weights) = (enabled_shards(catalog, &[]), weights(tables, loads));
     let function = tables
         .iter()
         .find_map(|t| t.sharding())
@@ -115,20 +115,20 @@ pub(super) fn of_group(
         .as_ref()
         .and_then(|f| spread(f, &all, &weights).ok());
     let (now, then) = (
-        places(function.as_ref(), tables),
-        places(after.as_ref(), tables),
+        partition_shards(function.as_ref(), tables),
+        partition_shards(after.as_ref(), tables),
     );
-    let sums = |places: &BTreeMap<String, ShardId>| {
+    let sums = |partition_shards: &BTreeMap<String, ShardId>| {
         let mut sums: BTreeMap<ShardId, u64> = all.iter().map(|s| (*s, 0)).collect();
-        for (partition, shard) in places {
+        for (partition, shard) in partition_shards {
             *sums.entry(*shard).or_default() += weights.get(partition).copied().unwrap_or_default();
         }
         sums
     };
     let (before, later) = (sums(&now), sums(&then));
     let is_known = before.values().sum::<u64>() >= STATEMENTS_MIN;
-    let is_uneven = spare_percent(before.values().copied()) >= UNEVEN_PERCENT;
-    let helps = spare_percent(later.values().copied()) < spare_percent(before.values().copied());
+    let is_uneven = skew_percent(before.values().copied()) >= UNEVEN_PERCENT;
+    let helps = skew_percent(later.values().copied()) < skew_percent(before.values().copied());
     let moved = then.iter().filter(|(p, s)| now.get(*p) != Some(s));
     let moved = moved.filter(|_| is_known && is_uneven && helps);
     let moves: Vec<_> = moved
@@ -138,21 +138,21 @@ pub(super) fn of_group(
         })
         .collect();
     let note = match (is_known, is_uneven, moves.is_empty()) {
-        (false, ..) => "too few statements to say anything",
+        (false, ..) => "too few statements for advice",
         (_, false, _) => "even",
-        (.., false) => "uneven: moving partitions evens it out",
+        (.., false) => "uneven: moving partitions balances the load",
         (.., true) if !all.iter().all(|s| now.values().any(|p| p == s)) => {
-            "uneven: it is not on every shard; `shardctl reshard start --spread` evens it out"
+            "uneven: the group is not on every shard; `shardctl reshard start --spread` balances it"
         }
         (.., true) if matches!(function, Some(Function::Hash(_))) => {
-            "uneven: some keys are used much more than others, and no move of HASH partitions helps"
+            "uneven: some keys are much hotter than others, so moving HASH partitions does not help"
         }
-        _ => "uneven: one partition has most of it; split it with another rule",
+        _ => "uneven: one partition has most of the load; split it with a new rule",
     };
     let shares = before.iter().map(|(shard, statements)| ShardShare {
         shard: catalog.shard_name(*shard).to_string(),
         statements: *statements,
-        after: match moves.is_empty() {
+        statements_after: match moves.is_empty() {
             true => *statements,
             false => later.get(shard).copied().unwrap_or_default(),
         },

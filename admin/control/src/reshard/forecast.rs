@@ -1,20 +1,20 @@
-//! What the redistributions of one order take together: room on the disks of their targets, and time.
+//! Estimates the disk space and time that the jobs of one resharding request need in total.
 
 use catalog::past::ReshardRecord;
 use catalog::reshard::ReshardLimits;
-use rebalance::examine::Examined;
+use rebalance::examine::PreflightReport;
 use std::collections::BTreeMap;
 
-/// A new copy is on a disk twice for a while: as a table, and in the binary log.
+/// Copied data is temporarily on disk twice: in the shadow table and in the binary log.
 const TIMES_ON_DISK: u64 = 2;
-/// Rows and bytes copied and compared in a second on a small machine (docs/performance.md).
+/// Rows and bytes copied and verified per second on a small machine (docs/performance.md).
 const USUAL_ROWS_PER_S: u64 = 30_000;
 const USUAL_BYTES_PER_S: u64 = 8 << 20;
-/// The time of a redistribution with fewer rows says nothing about copying.
+/// Past jobs with fewer rows are too small to indicate the copy rate.
 const MEASURED_ROWS_MIN: u64 = 100_000;
 
-/// Notes on the targets' disks, and obstacles for those that are too full.
-pub(super) fn room(found: &[Examined]) -> (Vec<String>, Vec<String>) {
+/// Returns notes on the targets' disk space, and obstacles for targets that have too little.
+pub(super) fn disk_space(found: &[PreflightReport]) -> (Vec<String>, Vec<String>) {
     let mut needed: BTreeMap<&String, u64> = BTreeMap::new();
     for estimate in found.iter().flat_map(|f| &f.estimates) {
         for (shard, bytes) in &estimate.shares {
@@ -24,24 +24,25 @@ pub(super) fn room(found: &[Examined]) -> (Vec<String>, Vec<String>) {
     let (mut notes, mut obstacles) = (Vec::new(), Vec::new());
     for (shard, bytes) in needed {
         let needs = format!(
-            "{shard} needs about {} MiB for new copies and their binary log",
+            "{shard} needs about {} MiB for shadow tables and their binary log",
             bytes.div_ceil(1 << 20)
         );
         match found.iter().find_map(|f| f.free_bytes.get(shard)) {
             Some(free) if *free < bytes => obstacles.push(format!(
-                "{needs}, and has {} MiB free: make room, or move less at a time",
+                "{needs}, but has {} MiB free: free up space, or move less at a time",
                 free >> 20
             )),
             Some(free) => notes.push(format!("{needs}, and has {} MiB free", free >> 20)),
-            None => notes.push(format!("{needs}; its free space is not visible from here")),
+            None => notes.push(format!("{needs}; its free space is unknown")),
         }
     }
     (notes, obstacles)
 }
 
-/// A note on how long copying and comparing take, and obstacles for logs that are not kept for so long.
-pub(super) fn time<'r>(
-    found: &[Examined],
+/// Returns a note on the estimated time for backfill and verification, and obstacles for shards whose binlog
+/// retention is shorter.
+pub(super) fn duration<'r>(
+    found: &[PreflightReport],
     limits: &ReshardLimits,
     past: impl IntoIterator<Item = &'r ReshardRecord>,
 ) -> (Option<String>, Vec<String>) {
@@ -49,22 +50,22 @@ pub(super) fn time<'r>(
         return (None, Vec::new());
     };
     let time = duration_text(seconds);
-    let kept = found.iter().flat_map(|f| &f.log_retention_s);
-    let too_short = kept.filter(|(_, s)| **s < seconds).map(|(shard, s)| {
+    let retention = found.iter().flat_map(|f| &f.log_retention_s);
+    let too_short = retention.filter(|(_, s)| **s < seconds).map(|(shard, s)| {
         format!(
-            "{shard} keeps its binary log for {}, and copying takes about {time}, so that an interruption \
-             could make it start over: raise binlog_expire_logs_seconds",
+            "{shard} retains its binary log for {}, but the backfill takes about {time}, so an interruption \
+             could force a restart: raise binlog_expire_logs_seconds",
             duration_text(*s)
         )
     });
     let obstacles = too_short.collect();
-    let note = format!("copying and comparing take about {time} at {by}");
+    let note = format!("backfill and verification take about {time} at {by}");
     (Some(note), obstacles)
 }
 
-/// With what the figure rests on; `None` if nothing is copied.
+/// Returns the estimated seconds and the basis of the estimate; `None` if nothing is copied.
 fn seconds<'r>(
-    found: &[Examined],
+    found: &[PreflightReport],
     limits: &ReshardLimits,
     past: impl IntoIterator<Item = &'r ReshardRecord>,
 ) -> Option<(u64, &'static str)> {
@@ -76,8 +77,8 @@ fn seconds<'r>(
         .map(|e| (e.rows, e.bytes))
         .reduce(|a, b| (a.0 + b.0, a.1 + b.1))?;
     let rate =
-        |r: &ReshardRecord| (r.rows * 1000).checked_div(r.switched_ms?.checked_sub(r.began_ms)?);
-    // The others may have waited for a person.
+        |r: &ReshardRecord| (r.rows * 1000).checked_div(r.cutover_at_ms?.checked_sub(r.started_at_ms)?);
+    // Use the fastest job: slower ones may have waited for an operator.
     let fastest = past
         .into_iter()
         .filter(|r| r.rows >= MEASURED_ROWS_MIN)
@@ -87,13 +88,13 @@ fn seconds<'r>(
     let (seconds, by) = match fastest.filter(|rate| *rate > USUAL_ROWS_PER_S) {
         Some(rate) => (
             usual * USUAL_ROWS_PER_S / rate,
-            "the speed of this cluster's fastest redistribution",
+            "the speed of this cluster's fastest resharding job",
         ),
         None => (usual, "the speed of a small machine"),
     };
     let seconds = seconds * 100 / u64::from(limits.work_percent_max.max(1));
     Some(match rows.checked_div(limits.rows_per_second) {
-        Some(limited) if limited > seconds => (limited, "the limit of rows per second"),
+        Some(limited) if limited > seconds => (limited, "the configured rate limit"),
         _ => (seconds, by),
     })
 }

@@ -1,14 +1,14 @@
-//! A part of a table group that goes to another shard: a partition, or one key.
+//! Helpers for moving one partition or one key of a table group to another shard.
 
-use catalog::{Function, KeyType, ShardId, Sharding, Upper};
+use catalog::{Function, KeyType, ShardId, Sharding, BoundLiteral};
 
-/// What a person wrote as the values of a sharding key.
-pub(super) fn key_values(sharding: &Sharding, key: &str) -> Vec<Upper> {
+/// Parses user input as the values of a sharding key (comma-separated for a composite key).
+pub(super) fn key_values(sharding: &Sharding, key: &str) -> Vec<BoundLiteral> {
     let values: Vec<&str> = match sharding.key.len() {
         1 => vec![key],
         _ => key.split(',').map(str::trim).collect(),
     };
-    // Another number of values is refused with the function's own words.
+    // A wrong number of values is reported later, by the sharding function.
     let is_number = |n: usize| {
         let kind = sharding.key.get(n).map(|column| &column.kind);
         matches!(
@@ -19,8 +19,8 @@ pub(super) fn key_values(sharding: &Sharding, key: &str) -> Vec<Upper> {
     let values = values.into_iter().enumerate();
     values
         .map(|(n, value)| match is_number(n) {
-            true => Upper::Number(value.to_string()),
-            false => Upper::Text(value.to_string()),
+            true => BoundLiteral::Number(value.to_string()),
+            false => BoundLiteral::Text(value.to_string()),
         })
         .collect()
 }
@@ -57,7 +57,7 @@ pub(super) fn with_partition_on(
     match found {
         true => Ok(f),
         false => Err(format!(
-            "there is no partition {partition}; there are {}",
+            "partition {partition} does not exist; the partitions are {}",
             names.join(", ")
         )),
     }

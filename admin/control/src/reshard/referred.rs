@@ -1,32 +1,34 @@
-//! Tables that stay, to which tables that move refer: statements on them wait while foreign keys change.
+//! Adds to a job the reference tables that its tables' foreign keys point to. They do not move, but
+//! statements on them are buffered while the foreign keys change.
 
-use catalog::reshard::Moved;
+use catalog::reshard::TableMove;
 use catalog::{Catalog, Placement, TableName};
 
-/// What one redistribution moves, and its text.
-type Job = (String, Vec<Moved>);
+/// The description of a resharding job and the tables that it moves.
+type Job = (String, Vec<TableMove>);
 
-/// The jobs with these tables. Two that share one become one: they could not go on beside each other.
+/// Adds the referenced tables to the jobs. Jobs that share a table are merged, because they could not run
+/// concurrently.
 pub(super) fn with_referred(catalog: &Catalog, jobs: Vec<Job>) -> Vec<Job> {
     let mut out: Vec<Job> = Vec::new();
     for (mut text, mut moved) in jobs {
         let names: Vec<_> = moved.iter().map(|m| m.name.clone()).collect();
-        let mut stay: Vec<TableName> = names
+        let mut parents: Vec<TableName> = names
             .iter()
             .filter_map(|n| catalog.tables.get(n))
             .flat_map(|t| t.definition.foreign_keys.iter().map(|k| k.table.clone()))
             .filter(|parent| !names.contains(parent))
             .collect();
-        stay.sort();
-        stay.dedup();
-        // Any other one is in the way, and named.
-        let stay = stay.iter().filter_map(|name| catalog.tables.get(name));
-        let stay = stay.filter(|t| t.placement == Placement::Reference);
-        moved.extend(stay.map(|t| Moved::new(t, Placement::Reference, t.auto_increment.clone())));
-        while let Some(at) = out.iter().position(|(_, other)| share_one(other, &moved)) {
+        parents.sort();
+        parents.dedup();
+        // Any other kind of parent table blocks the job and is reported by the preflight checks.
+        let parents = parents.iter().filter_map(|name| catalog.tables.get(name));
+        let parents = parents.filter(|t| t.placement == Placement::Reference);
+        moved.extend(parents.map(|t| TableMove::new(t, Placement::Reference, t.auto_increment.clone())));
+        while let Some(at) = out.iter().position(|(_, other)| overlap(other, &moved)) {
             let (other, more) = out.remove(at);
             text = format!("{other}; {text}");
-            let is_new = |m: &Moved| !moved.iter().any(|b| b.name == m.name);
+            let is_new = |m: &TableMove| !moved.iter().any(|b| b.name == m.name);
             let more: Vec<_> = more.into_iter().filter(is_new).collect();
             moved.extend(more);
         }
@@ -35,7 +37,7 @@ pub(super) fn with_referred(catalog: &Catalog, jobs: Vec<Job>) -> Vec<Job> {
     out
 }
 
-fn share_one(some: &[Moved], others: &[Moved]) -> bool {
+fn overlap(some: &[TableMove], others: &[TableMove]) -> bool {
     let mut some = some.iter();
     some.any(|a| others.iter().any(|b| a.name == b.name))
 }
@@ -62,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn jobs_that_need_the_same_table_are_one() {
+    fn jobs_that_share_a_table_are_merged() {
         let single = |s| Placement::Single(ShardId(s));
         let (mut catalog, mut moves) = (Catalog::default(), Vec::new());
         for (id, (table, parent, placement)) in [
@@ -86,7 +88,7 @@ mod tests {
                 .into(),
                 auto_increment: None,
             };
-            moves.push(Moved::new(&table, single(2), None));
+            moves.push(TableMove::new(&table, single(2), None));
             catalog.insert_table(table);
         }
         let jobs = ["a", "b", "c", "d"].iter().zip(moves.into_iter().skip(1));
@@ -99,7 +101,7 @@ mod tests {
                 (text.as_str(), names.collect::<Vec<_>>())
             })
             .collect();
-        // `a` does not stay on every shard: whoever looks at the job of `d` says so.
+        // `a` is not a reference table; the preflight checks of the job for `d` report that.
         let expected = [
             ("b", vec!["b"]),
             ("a; c", vec!["c", "country", "a"]),

@@ -1,18 +1,19 @@
-//! Views over tables that are placed otherwise: where each shard shows its part, the parts are others then.
+//! Recomputes the placement of views over resharded tables: a view that each shard evaluates on its own rows
+//! must follow its tables.
 
-use catalog::reshard::Moved;
+use catalog::reshard::TableMove;
 use catalog::{Catalog, Placement, Table, TableName};
 use router::PlanContext;
 use router::views::{ViewRows, Views, sharding};
 use sql::{Flavor, LexMode};
 
-/// The tables with the views that go with them, or which view is in the way. A view that is defined on one
-/// shard only is computed from whatever its tables are, and stays.
+/// Adds the views that must move with the tables, or fails with the view that blocks the move. A view defined
+/// on only one shard stays, because it is computed from its tables wherever they are.
 pub(super) fn with_views(
     catalog: &Catalog,
     flavor: Flavor,
-    mut moved: Vec<Moved>,
-) -> Result<Vec<Moved>, String> {
+    mut moved: Vec<TableMove>,
+) -> Result<Vec<TableMove>, String> {
     let names: Vec<TableName> = moved.iter().map(|m| m.name.clone()).collect();
     for name in Views::of(catalog).over(&names) {
         let Some(view) = catalog.tables.get(&name) else {
@@ -21,10 +22,10 @@ pub(super) fn with_views(
         if names.contains(&name) || matches!(view.placement, Placement::View(_)) {
             continue;
         }
-        let afterwards = catalog.rearranged(&moved)?;
+        let afterwards = catalog.after_moves(&moved)?;
         let placement = placement(&afterwards, flavor, view)?;
         if placement != view.placement {
-            moved.push(Moved::new(view, placement, None));
+            moved.push(TableMove::new(view, placement, None));
         }
     }
     Ok(moved)
@@ -32,7 +33,7 @@ pub(super) fn with_views(
 
 fn placement(afterwards: &Catalog, flavor: Flavor, view: &Table) -> Result<Placement, String> {
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: afterwards,
         database: None,
         mode: LexMode::default(),
@@ -40,19 +41,19 @@ fn placement(afterwards: &Catalog, flavor: Flavor, view: &Table) -> Result<Place
     };
     let query = view.definition.view.as_deref().unwrap_or_default();
     let rows = ViewRows::of(ctx, query.as_bytes());
-    let together = || {
+    let not_shardable = || {
         format!(
-            "the view {} could not show the rows of each shard on that shard any more: drop it, and make it \
-             again afterwards",
+            "view {} could no longer be evaluated on each shard separately: drop it, and recreate it after \
+             resharding",
             view.name
         )
     };
-    match rows.map_err(|_| together())? {
-        ViewRows::Anywhere => Ok(Placement::Reference),
-        ViewRows::Parts(like) => {
-            let sharding = sharding(ctx, &view.definition, &like).ok_or_else(together)?;
+    match rows.map_err(|_| not_shardable())? {
+        ViewRows::Reference => Ok(Placement::Reference),
+        ViewRows::Sharded(like) => {
+            let sharding = sharding(ctx, &view.definition, &like).ok_or_else(not_shardable)?;
             Ok(Placement::Sharded(Box::new(sharding)))
         }
-        ViewRows::Together => Err(together()),
+        ViewRows::Gathered => Err(not_shardable()),
     }
 }

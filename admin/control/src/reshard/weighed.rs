@@ -1,38 +1,39 @@
-//! Table groups that are to be spread, and what their partitions count for: each as one, by load or by size.
+//! Spreads table groups over the shards, weighting their partitions equally, by load or by size.
 
-use super::advice::{of_group, places, weights};
-use super::{by_function, enabled, groups, names, refused};
+use super::advice::{advise_group, partition_shards, weights};
+use super::table_groups::{enabled_shards, groups, moves_for_function, names};
 use crate::Cluster;
-use admin_types::reshard::ReshardWhat;
-use catalog::reshard::Moved;
+use crate::refusal::refused;
+use admin_types::reshard::ReshardOperation;
+use catalog::reshard::TableMove;
 use catalog::{Catalog, Table};
 use meta_client::MetaError;
 use rebalance::advice::{PartitionWeights, spread};
 use rebalance::sizes::partition_bytes;
 use std::sync::Arc;
 
-/// The tables of a group.
-pub(super) struct Weighed {
+/// The tables of a group and the weights of its partitions.
+pub(super) struct WeightedGroup {
     tables: Vec<Arc<Table>>,
     weights: PartitionWeights,
 }
 
-/// Nothing for an order that does not spread.
-pub(super) async fn weighed(
+/// Weights the partitions of the groups to spread. Returns nothing for other kinds of request.
+pub(super) async fn weigh_groups(
     cluster: &Cluster,
     catalog: &Catalog,
-    what: &ReshardWhat,
-) -> Result<Vec<Weighed>, MetaError> {
-    let ReshardWhat::Spread {
+    operation: &ReshardOperation,
+) -> Result<Vec<WeightedGroup>, MetaError> {
+    let ReshardOperation::Spread {
         table,
         by_load,
         by_size,
-    } = what
+    } = operation
     else {
         return Ok(Vec::new());
     };
     let loads = match (by_load, by_size) {
-        (true, true) => return Err(refused("partitions count by load or by size: choose one")),
+        (true, true) => return Err(refused("partitions can be weighted by load or by size, not both")),
         (true, false) => Some(cluster.proxies.partitions().await),
         (false, _) => None,
     };
@@ -42,7 +43,7 @@ pub(super) async fn weighed(
         .into_values()
     {
         let weights = match &loads {
-            Some(loads) if of_group(catalog, &tables, loads).moves.is_empty() => continue,
+            Some(loads) if advise_group(catalog, &tables, loads).moves.is_empty() => continue,
             Some(loads) => weights(&tables, loads),
             None if *by_size => {
                 let bytes = partition_bytes(cluster.meta.clone(), cluster.shards.clone(), &tables);
@@ -50,42 +51,42 @@ pub(super) async fn weighed(
             }
             None => PartitionWeights::new(),
         };
-        out.push(Weighed { tables, weights });
+        out.push(WeightedGroup { tables, weights });
     }
     Ok(out)
 }
 
-/// Each group on all shards that are enabled.
-pub(super) fn evened_out(
+/// Plans spreading each group over all enabled shards.
+pub(super) fn plan_spread(
     catalog: &Catalog,
-    groups: &[Weighed],
-) -> Result<Vec<(String, Vec<Moved>)>, String> {
-    let all = enabled(catalog, &[]);
-    let evened = |group: &Weighed| {
-        let moved = by_function(&group.tables, |f| spread(f, &all, &group.weights))?;
+    groups: &[WeightedGroup],
+) -> Result<Vec<(String, Vec<TableMove>)>, String> {
+    let all = enabled_shards(catalog, &[]);
+    let plan = |group: &WeightedGroup| {
+        let moved = moves_for_function(&group.tables, |f| spread(f, &all, &group.weights))?;
         Ok((format!("spread {}", names(&group.tables)), moved))
     };
-    groups.iter().map(evened).collect()
+    groups.iter().map(plan).collect()
 }
 
-/// The partitions that move, where their weights are bytes.
-pub(super) fn size_notes(catalog: &Catalog, groups: &[Weighed]) -> Vec<String> {
-    let (all, mut notes) = (enabled(catalog, &[]), Vec::new());
-    for Weighed { tables, weights } in groups {
+/// Describes the partitions that move; the weights must be sizes in bytes.
+pub(super) fn size_notes(catalog: &Catalog, groups: &[WeightedGroup]) -> Vec<String> {
+    let (all, mut notes) = (enabled_shards(catalog, &[]), Vec::new());
+    for WeightedGroup { tables, weights } in groups {
         let now = tables
             .iter()
             .find_map(|t| t.sharding())
             .map(|s| s.group.function());
         let after = now.as_ref().and_then(|f| spread(f, &all, weights).ok());
-        let now = places(now.as_ref(), tables);
-        for (partition, shard) in places(after.as_ref(), tables) {
+        let now = partition_shards(now.as_ref(), tables);
+        for (partition, shard) in partition_shards(after.as_ref(), tables) {
             if now.get(&partition) != Some(&shard) {
                 let mib = weights
                     .get(&partition)
                     .map_or(0, |bytes| bytes.div_ceil(1 << 20));
                 let (tables, shard) = (names(tables), catalog.shard_name(shard));
                 notes.push(format!(
-                    "partition {partition} of {tables}, about {mib} MiB, goes to {shard}"
+                    "partition {partition} of {tables}, about {mib} MiB, moves to {shard}"
                 ));
             }
         }

@@ -1,69 +1,69 @@
-//! `shardctl alert`: what is not as it should be, and who hears of it.
+//! `shardctl alert`: lists and silences alerts.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::output::{json, table, time};
-use admin_types::alert::{AlertEvent, AlertView, SilenceOrder, SilenceView};
-use admin_types::order::Order;
+use admin_types::alert::{AlertEvent, AlertView, SilenceCommand, SilenceView};
+use admin_types::order::AdminCommand;
 use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Alerts that there are, and silences.
+    /// List firing alerts and active silences.
     List,
-    /// Send some alerts to nobody for a while: planned work.
+    /// Suppress notifications for matching alerts, for example during maintenance.
     #[command(after_help = "Examples:\n  \
         shardctl alert silence --subject 'shard s2' --minutes 30 --reason upgrade\n  \
         shardctl alert silence --alert JobStuck --minutes 600")]
-    Silence(Wanted),
-    /// End a silence. What is still wrong is sent then.
-    Hear {
-        /// Its number.
+    Silence(SilenceArgs),
+    /// Remove a silence; notifications are sent for alerts that are still firing.
+    Unsilence {
+        /// Silence number, from `shardctl alert list`.
         number: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Wanted {
-    /// Alerts of this name.
+pub(crate) struct SilenceArgs {
+    /// Match alerts with this name.
     #[arg(long)]
     alert: Option<String>,
-    /// About this, as `shardctl alert list` shows it.
+    /// Match alerts with this subject, as shown by `shardctl alert list`.
     #[arg(long)]
     subject: Option<String>,
-    /// For so many minutes.
+    /// Duration of the silence in minutes.
     #[arg(long)]
     minutes: u32,
-    /// Why, for colleagues.
+    /// Reason for the silence, shown to other operators.
     #[arg(long)]
     reason: Option<String>,
     #[command(flatten)]
-    how: How,
+    options: ChangeOptions,
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => list(client).await,
         Verb::Silence(w) => {
-            let order = SilenceOrder::PutSilence {
+            let command = SilenceCommand::PutSilence {
                 alert: w.alert.clone(),
                 subject: w.subject.clone(),
                 minutes: w.minutes,
                 reason: w.reason.clone(),
             };
-            client.order(Order::Silence(order), &w.how, None).await
+            client.execute(AdminCommand::Silence(command), &w.options, None).await
         }
-        Verb::Hear { number, how } => {
-            let order = SilenceOrder::DropSilence { number: *number };
-            client.order(Order::Silence(order), how, None).await
+        Verb::Unsilence { number, options } => {
+            let command = SilenceCommand::DropSilence { number: *number };
+            client.execute(AdminCommand::Silence(command), options, None).await
         }
     }
 }
 
-async fn list(client: &Client) -> Shown {
+async fn list(client: &Client) -> CliResult {
     let view: AlertView = client.get("/v1/alerts").await?;
     if client.format == Format::Json {
         return json(&view);
@@ -78,15 +78,15 @@ async fn list(client: &Client) -> Shown {
             a.text.clone(),
         ]
     };
-    let head = ["alert", "of", "severity", "since", "", "text"];
+    let head = ["alert", "subject", "severity", "since", "state", "message"];
     table(&head, view.firing.iter().map(alert).collect());
     if !view.silences.is_empty() {
         println!();
         let silence = |s: &SilenceView| {
             let (number, until) = (s.number.to_string(), time(s.until_ms));
-            vec![number, s.of_what.clone(), until, s.reason.clone()]
+            vec![number, s.criteria.clone(), until, s.reason.clone()]
         };
-        let head = ["silence", "of", "until", "reason"];
+        let head = ["silence", "matches", "until", "reason"];
         table(&head, view.silences.iter().map(silence).collect());
     }
     Ok(0)

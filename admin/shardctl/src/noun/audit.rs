@@ -1,6 +1,6 @@
-//! `shardctl audit`: who changed what, the newest first.
+//! `shardctl audit`: shows the log of cluster changes and verifies a proxy's audit log file.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::{json, table, time};
@@ -14,31 +14,31 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Check that no line of a proxy's audit log (audit.file) was changed, left out or put in.
+    /// Verify that no line of a proxy's audit log (audit.file) was modified, removed or inserted.
     Verify {
-        /// The file.
+        /// Path of the audit log file.
         file: PathBuf,
     },
 }
 
-/// Checks a file, which no proxy is asked for.
-fn verify(format: Format, file: &Path) -> Shown {
+/// Verifies the hash chain of an audit log file locally, without contacting a proxy.
+fn verify(format: Format, file: &Path) -> CliResult {
     let named = |e: &dyn Display| format!("{}: {e}", file.display());
     let opened = File::open(file).map_err(|e| named(&e))?;
     let end = AuditChain::verify(BufReader::new(opened).lines()).map_err(|e| named(&e))?;
     if end.last == 0 {
-        return Err(format!("{}: there is no event in it", file.display()).into());
+        return Err(format!("{} contains no audit events", file.display()).into());
     }
     if format == Format::Json {
         return json(&serde_json::json!({ "last_event": end.last, "hash": end.hash }));
     }
-    println!("as it was written, up to event {}", end.last);
-    println!("hash of the last line: {}", end.hash);
+    println!("The audit log is intact up to event {}.", end.last);
+    println!("Hash of the last line: {}", end.hash);
     Ok(0)
 }
 
-/// Shows so many records, or does what the verb says.
-pub(crate) async fn run(client: &Client, limit: usize, verb: Option<&Verb>) -> Shown {
+/// Runs `verb`, or shows the newest `limit` records if there is none.
+pub(crate) async fn run(client: &Client, limit: usize, verb: Option<&Verb>) -> CliResult {
     if let Some(Verb::Verify { file }) = verb {
         return verify(client.format, file);
     }
@@ -56,6 +56,6 @@ pub(crate) async fn run(client: &Client, limit: usize, verb: Option<&Verb>) -> S
         ]
     };
     let rows = list.iter().map(row).collect();
-    table(&["change", "time (UTC)", "who", "epoch", "what"], rows);
+    table(&["number", "time (UTC)", "user", "epoch", "change"], rows);
     Ok(0)
 }

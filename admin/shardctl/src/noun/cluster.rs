@@ -1,48 +1,50 @@
-//! `shardctl cluster`: the nodes of the metadata service.
+//! `shardctl cluster`: manages the nodes of the metadata service.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
-use crate::output::{confirm, json, maybe, table};
+use crate::output::{confirm, json, or_dash, table};
 use clap::Subcommand;
 use meta_client::{ClusterView, MemberChange};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// The nodes, who leads, how far each one is.
+    /// Show the metadata nodes, the leader and each node's log index.
     Status,
-    /// Found the service on a node that was started without --init and --join. Asks the node itself;
-    /// --token-file names the cluster's token, --tls-ca the authority of the nodes' certificates.
+    /// Bootstrap the metadata service on a node that was started without --init or --join.
+    ///
+    /// Connects directly to the node: pass the cluster token with --token-file, and the CA of the node
+    /// certificates with --tls-ca.
     #[command(
         after_help = "Example:\n  shardctl --token-file cluster.token cluster init 127.0.0.1:7101"
     )]
     Init {
-        /// Host and port of the node (its --listen).
+        /// Host and port of the node (its --listen address).
         node: String,
     },
-    /// Add a node as a learner (`shardwright meta --join` does this and promotes it).
+    /// Add a node as a non-voting learner (`shardwright meta --join` adds and promotes a node).
     Add {
-        /// Its number.
+        /// Node id.
         id: u64,
-        /// Its host and port.
+        /// Host and port of the node.
         address: String,
     },
-    /// Give a learner a vote.
+    /// Promote a learner to a voting member.
     Promote {
-        /// Its number.
+        /// Node id.
         id: u64,
     },
-    /// Take a node out.
+    /// Remove a node from the metadata service.
     Remove {
-        /// Its number.
+        /// Node id.
         id: u64,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long, short)]
         yes: bool,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let change = match verb {
         Verb::Status => return show_cluster(client, &client.get("/v1/cluster").await?),
         Verb::Init { node } => return show_cluster(client, &client.init(node).await?),
@@ -52,18 +54,18 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
         },
         Verb::Promote { id } => MemberChange::Promote { id: *id },
         Verb::Remove { id, yes } => {
-            confirm(&format!("Node {id} leaves the metadata service."), *yes)?;
+            confirm(&format!("This removes node {id} from the metadata service."), *yes)?;
             MemberChange::Remove { id: *id }
         }
     };
     show_cluster(client, &client.post("/v1/members", &change).await?)
 }
 
-fn show_cluster(client: &Client, view: &ClusterView) -> Shown {
+fn show_cluster(client: &Client, view: &ClusterView) -> CliResult {
     if client.format == Format::Json {
         return json(view);
     }
-    let leader = maybe(&view.leader);
+    let leader = or_dash(&view.leader);
     println!(
         "leader {leader}, term {}, catalog epoch {}",
         view.term, view.epoch
@@ -73,7 +75,7 @@ fn show_cluster(client: &Client, view: &ClusterView) -> Shown {
             m.id.to_string(),
             m.address.clone(),
             m.role.to_string(),
-            maybe(&m.log_index),
+            or_dash(&m.log_index),
         ]
     };
     let rows = view.members.iter().map(row).collect();

@@ -1,47 +1,49 @@
-//! `shardctl database`.
+//! `shardctl database`: lists and imports databases.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::noun::table::show_tables;
 use crate::output::{json, table};
 use admin_types::database::DatabaseView;
-use admin_types::order::Order;
+use admin_types::order::AdminCommand;
 use admin_types::table::TableView;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// All databases.
+    /// List all databases.
     List,
-    /// One database and its tables.
+    /// Show the tables of a database.
     Show {
-        /// Its name.
+        /// Database name.
         name: String,
     },
-    /// Enter all tables that a shard has in a database into the catalog, as they are: a server that has
-    /// served alone becomes a part of the cluster. `reshard` spreads their rows afterwards.
+    /// Import all tables of a database from an existing server into the catalog.
+    ///
+    /// Use this to bring a standalone server into the cluster. The tables stay where they are; distribute
+    /// their rows afterwards with `shardctl reshard start`.
     #[command(after_help = "Examples:\n  shardctl shard add old db1.example.com\n  \
         shardctl database import shop --from old\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto --wait")]
     Import {
-        /// Its name.
+        /// Database name.
         name: String,
-        /// The shard, or a guest.
+        /// Shard or external server that holds the database.
         #[arg(long, value_name = "SHARD")]
         from: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
-    if let Verb::Import { name, from, how } = verb {
-        let order = Order::ImportDatabase {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
+    if let Verb::Import { name, from, options } = verb {
+        let command = AdminCommand::ImportDatabase {
             name: name.clone(),
             shard: from.clone(),
         };
-        return client.order(order, how, None).await;
+        return client.execute(command, options, None).await;
     }
     let list: Vec<DatabaseView> = client.get("/v1/databases").await?;
     let name = match verb {
@@ -61,7 +63,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
         Verb::Show { name } | Verb::Import { name, .. } => name,
     };
     if !list.iter().any(|d| d.name == *name) {
-        return Err(format!("there is no database {name}").into());
+        return Err(format!("database {name} does not exist").into());
     }
     let mut tables: Vec<TableView> = client.get("/v1/tables").await?;
     tables.retain(|t| t.database == *name);

@@ -1,12 +1,12 @@
-//! `shardctl inspect`: a health report of everything; its severity is the exit code.
+//! `shardctl inspect`: prints the cluster health report. The highest severity determines the exit code.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::{json, table};
 use admin_types::report::{Finding, Report, Severity};
 
-pub(crate) async fn run(client: &Client, markdown: bool) -> Shown {
+pub(crate) async fn run(client: &Client, markdown: bool) -> CliResult {
     let report: Report = client.get("/v1/inspect").await?;
     if client.format == Format::Json {
         json(&report)?;
@@ -22,7 +22,7 @@ pub(crate) async fn run(client: &Client, markdown: bool) -> Shown {
             ]
         };
         let rows = report.findings.iter().map(row).collect();
-        table(&["severity", "subject", "finding", "what to do"], rows);
+        table(&["severity", "subject", "finding", "advice"], rows);
     }
     Ok(match report.severity() {
         Severity::Ok => 0,

@@ -1,53 +1,53 @@
-//! `shardctl proxy`: running proxies.
+//! `shardctl proxy`: lists, drains and fences proxies, and shows their counters and log filters.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
-use crate::output::{json, maybe, silent, table, time};
+use crate::output::{json, or_dash, warn_incomplete, table, time};
 use admin_types::counters::{CounterList, ProxyCounters};
 use admin_types::log::{LogChange, LogList, ProxyLog};
-use admin_types::order::Order;
+use admin_types::order::AdminCommand;
 use clap::Subcommand;
 use meta_client::ProxyView;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Running proxies, their epochs and when each was heard of.
+    /// List the running proxies with their catalog epoch and heartbeat age.
     List,
-    /// What each proxy has counted since its start.
+    /// Show each proxy's counters since it started.
     Counters,
-    /// What the proxies log; with a filter, what they shall log until they are started again.
+    /// Show the log filter of every proxy, or change it until the proxies restart.
     #[command(
-        after_help = "Examples:\n  shardctl proxy log\n  shardctl proxy log info,shard=debug\n  \
-        shardctl proxy log --undo"
+        after_help = "Examples:\n  shardctl proxy log\n  shardctl proxy log info,shard=debug\n  shardctl \
+            proxy log --reset"
     )]
     Log {
-        /// Levels by module.
+        /// New filter: log levels by module.
         filter: Option<String>,
-        /// Log what each proxy was started with.
+        /// Restore the filter that each proxy started with.
         #[arg(long, conflicts_with = "filter")]
-        undo: bool,
+        reset: bool,
     },
-    /// Let a proxy take no new clients and let go of the idle ones, before an upgrade for instance.
+    /// Drain a proxy, for example before an upgrade: refuse new connections and close idle ones.
     Drain {
-        /// Its incarnation (`shardctl proxy list`).
+        /// Incarnation of the proxy, from `shardctl proxy list`.
         incarnation: u64,
-        /// Let it take clients again.
+        /// Accept connections again.
         #[arg(long)]
         undo: bool,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// End an incarnation for ever; a proxy that still runs registers anew.
+    /// Permanently fence a proxy incarnation; a proxy that is still running registers again.
     Fence {
-        /// Its number.
+        /// Incarnation of the proxy, from `shardctl proxy list`.
         incarnation: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => {
             let list: Vec<ProxyView> = client.get("/v1/proxies").await?;
@@ -61,8 +61,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
                     p.address.clone(),
                     p.version.clone(),
                     time(p.since_ms),
-                    maybe(&p.epoch),
-                    maybe(&p.silent_ms),
+                    or_dash(&p.epoch),
+                    or_dash(&p.silent_ms),
                     state(p).to_string(),
                 ]
             };
@@ -73,47 +73,47 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
                 "version",
                 "since",
                 "epoch",
-                "silent ms",
+                "heartbeat age ms",
                 "state",
             ];
             table(&head, list.iter().map(row).collect());
             Ok(0)
         }
         Verb::Counters => counters(client).await,
-        Verb::Log { filter, undo } => {
-            let filter = filter.clone().or(undo.then(String::new));
+        Verb::Log { filter, reset } => {
+            let filter = filter.clone().or(reset.then(String::new));
             log(client, filter).await
         }
         Verb::Drain {
             incarnation,
             undo,
-            how,
+            options,
         } => {
-            let order = Order::Drain {
+            let command = AdminCommand::Drain {
                 incarnation: *incarnation,
                 draining: !undo,
             };
-            client.order(order, how, None).await
+            client.execute(command, options, None).await
         }
-        Verb::Fence { incarnation, how } => {
-            let order = Order::Fence {
+        Verb::Fence { incarnation, options } => {
+            let command = AdminCommand::Fence {
                 incarnation: *incarnation,
             };
-            let question = format!("Incarnation {incarnation} ends for ever.");
-            client.order(order, how, Some(&question)).await
+            let question = format!("This permanently fences proxy incarnation {incarnation}.");
+            client.execute(command, options, Some(&question)).await
         }
     }
 }
 
 fn state(p: &ProxyView) -> &'static str {
-    match (p.mover, p.draining) {
-        (true, _) => "moves rows",
+    match (p.resharding_worker, p.draining) {
+        (true, _) => "resharding worker",
         (false, true) => "drained",
-        (false, false) => "serves",
+        (false, false) => "serving",
     }
 }
 
-async fn log(client: &Client, filter: Option<String>) -> Shown {
+async fn log(client: &Client, filter: Option<String>) -> CliResult {
     let list: LogList = match filter {
         Some(filter) => client.post("/v1/log", &LogChange { filter }).await?,
         None => client.get("/v1/log").await?,
@@ -123,17 +123,18 @@ async fn log(client: &Client, filter: Option<String>) -> Shown {
         json(&list)?;
     } else {
         let row = |p: &ProxyLog| {
-            let said = p.error.as_ref().map(|why| format!("refused: {why}"));
-            vec![p.proxy.clone(), said.unwrap_or(p.filter.clone())]
+            let refusal = p.error.as_ref().map(|why| format!("refused: {why}"));
+            vec![p.proxy.clone(), refusal.unwrap_or(p.filter.clone())]
         };
-        table(&["proxy", "logs"], list.proxies.iter().map(row).collect());
-        silent(&list.silent, &list.stale);
+        table(&["proxy", "filter"], list.proxies.iter().map(row).collect());
+        warn_incomplete(&list.unreachable, &list.stale);
     }
     Ok(u8::from(refused))
 }
 
-/// Counters that tables have beside the gauges; `--output json` has all. Those with a label are added up.
-const COUNTS: [&str; 5] = [
+/// Counters that the table shows after the gauges, summed over their labels. `--output json` has all
+/// counters.
+const TABLE_COUNTERS: [&str; 5] = [
     "commands",
     "statements_pipelined",
     "statements_exclusive",
@@ -141,25 +142,25 @@ const COUNTS: [&str; 5] = [
     "statements_refused",
 ];
 
-/// A counter, or the sum over the values of its label; `None` if the proxy's version has none.
+/// Returns a counter, summed over its label values, or `None` if the proxy's version does not report it.
 fn count(p: &ProxyCounters, name: &str) -> Option<u64> {
-    let of_label = |n: &str| {
+    let has_label = |n: &str| {
         n.strip_prefix(name)
             .is_some_and(|rest| rest.starts_with('_'))
     };
     let counts = p.counts.iter();
-    let of_it = counts.filter(|(n, _)| *n == name || of_label(n));
-    of_it.map(|(_, n)| *n).reduce(|a, b| a + b)
+    let matching = counts.filter(|(n, _)| *n == name || has_label(n));
+    matching.map(|(_, n)| *n).reduce(|a, b| a + b)
 }
 
-async fn counters(client: &Client) -> Shown {
+async fn counters(client: &Client) -> CliResult {
     let list: CounterList = client.get("/v1/counters").await?;
     if client.format == Format::Json {
         return json(&list);
     }
     let row = |p: &ProxyCounters| {
         let gauges = [p.sessions, p.uptime_s, p.epoch].map(|n| n.to_string());
-        let counts = COUNTS.map(|name| maybe(&count(p, name)));
+        let counts = TABLE_COUNTERS.map(|name| or_dash(&count(p, name)));
         let name = std::iter::once(p.proxy.clone());
         name.chain(gauges).chain(counts).collect()
     };
@@ -171,10 +172,10 @@ async fn counters(client: &Client) -> Shown {
         "commands",
         "pipelined",
         "exclusive",
-        "several",
+        "cross-shard",
         "refused",
     ];
     table(&head, list.proxies.iter().map(row).collect());
-    silent(&list.silent, &list.stale);
+    warn_incomplete(&list.unreachable, &list.stale);
     Ok(0)
 }

@@ -1,47 +1,46 @@
-//! `shardctl reshard`: rows move to other shards while applications go on.
+//! `shardctl reshard`: starts, monitors and controls online resharding jobs.
 
 mod advice;
 mod bars;
 mod history;
 mod start;
 
-pub(crate) use start::start_and_end;
+pub(crate) use start::start_and_wait;
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
-use crate::output::{json, maybe, table};
-use admin_types::order::Order;
-use admin_types::reshard::{GuestChoices, LimitChange, ReshardView, ReshardWhat, TableRule};
+use crate::output::{json, or_dash, table};
+use admin_types::order::AdminCommand;
+use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardView, ReshardOperation, TableRule};
 use catalog::DayWindow;
 use catalog::past::ReshardRecord;
 use catalog::reshard::Goal;
 use clap::{Args, Subcommand};
-use start::{carried_out, start};
+use start::{submit, start};
 
-/// What is to move.
+/// Arguments that select the rows to move. Exactly one is required.
 #[derive(Debug, Clone, Args)]
-#[group(id = "what", required = true, multiple = false)]
-pub(crate) struct What {
-    /// Spread sharded tables evenly over all shards that are enabled; DATABASE.TABLE for one table group
-    /// only.
+#[group(id = "operation", required = true, multiple = false)]
+pub(crate) struct OperationArgs {
+    /// Spread sharded tables evenly over all enabled shards; with DATABASE.TABLE, only that table's group.
     #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "")]
     spread: Option<String>,
-    /// Take every row off one shard, or several.
+    /// Move all rows off one or more shards.
     #[arg(long, value_name = "SHARD", num_args = 1..)]
     drain: Option<Vec<String>>,
-    /// Give a table, with its table group, another sharding rule: `shop.orders 'HASH (id) ON (s1, s2)'`.
-    /// Several times for tables that foreign keys connect.
+    /// Change the sharding rule of a table and its table group: `shop.orders 'HASH (id) ON (s1, s2)'`. Repeat
+    /// for tables that are connected by foreign keys.
     #[arg(long, value_names = ["TABLE", "RULE"], num_args = 2)]
     rule: Option<Vec<String>>,
     /// Move one partition of a table group: `shop.orders p3 s2`.
     #[arg(long, value_names = ["TABLE", "PARTITION", "SHARD"], num_args = 3)]
     partition: Option<Vec<String>>,
-    /// Move hash slots of a table group, of those from 0 to 16383: `shop.orders 0-99 s3`.
+    /// Move a range of a table group's hash slots (0 to 16383): `shop.orders 0-99 s3`.
     #[arg(long, value_names = ["TABLE", "SLOTS", "SHARD"], num_args = 3)]
     slots: Option<Vec<String>>,
-    /// Move the rows of one sharding key of a table group, a customer that is too large for instance:
-    /// `shop.orders 4711 s4`. Values of a key of several columns stand side by side with commas between.
+    /// Move the rows with one sharding key value, for example a large tenant: `shop.orders 4711 s4`. Separate
+    /// the values of a composite key with commas.
     #[arg(
         long,
         value_names = ["TABLE", "KEY", "SHARD"],
@@ -51,64 +50,65 @@ pub(crate) struct What {
     key: Option<Vec<String>>,
 }
 
-/// That, and by what it is spread.
+/// Arguments shared by `plan` and `start`: the operation and its options.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Moving {
+pub(crate) struct ReshardArgs {
     #[command(flatten)]
-    what: What,
-    /// With --spread: partitions of ranges and lists count by the statements on them, not each as one.
+    operation: OperationArgs,
+    /// With --spread: weight RANGE and LIST partitions by statement count instead of equally.
     #[arg(long, requires = "spread")]
     by_load: bool,
-    /// With --spread: they count by their bytes. The sharding keys of all rows are read for that.
+    /// With --spread: weight RANGE and LIST partitions by size. Reads the sharding key of every row.
     #[arg(long, requires = "spread", conflicts_with = "by_load")]
     by_size: bool,
-    /// For tables that come from a guest or go to one: texts of the collation FROM, which the other kind of
-    /// server lacks, are compared and sorted by TO from then on. Several times for several.
-    #[arg(long, value_name = "FROM=TO", value_parser = two_collations)]
+    /// When moving tables from or to an external server, replace the collation FROM, which the target server
+    /// lacks, with TO. Can be repeated.
+    #[arg(long, value_name = "FROM=TO", value_parser = parse_collation_pair)]
     collation: Vec<(String, String)>,
-    /// With --rule TABLE 'SINGLE ON GUEST': the table may go to a guest, where no proxy serves it any more.
+    /// With --rule TABLE 'SINGLE ON SERVER': allow moving the table to an external server, where the proxies
+    /// no longer serve it.
     #[arg(long, requires = "rule")]
-    to_guest: bool,
+    to_external: bool,
 }
 
-fn two_collations(text: &str) -> Result<(String, String), String> {
-    let example = "name two collations, as in utf8mb4_0900_ai_ci=utf8mb4_unicode_520_ci";
+fn parse_collation_pair(text: &str) -> Result<(String, String), String> {
+    let example = "expected FROM=TO, for example utf8mb4_0900_ai_ci=utf8mb4_unicode_520_ci";
     let (from, to) = text.split_once('=').ok_or(example)?;
     Ok((from.to_string(), to.to_string()))
 }
 
-impl Moving {
-    fn order(&self, auto: bool, limits: LimitChange) -> Result<Order, String> {
-        Ok(Order::Reshard {
-            what: self.what.read(self.by_load, self.by_size)?,
+impl ReshardArgs {
+    fn to_command(&self, auto: bool, limits: LimitChange) -> Result<AdminCommand, String> {
+        Ok(AdminCommand::Reshard {
+            operation: self.operation.parse(self.by_load, self.by_size)?,
             auto,
             limits,
-            guests: GuestChoices {
+            external: ExternalServerOptions {
                 collations: self.collation.iter().cloned().collect(),
-                to_guest: self.to_guest,
+                to_external: self.to_external,
             },
         })
     }
 }
 
-impl What {
-    fn read(&self, by_load: bool, by_size: bool) -> Result<ReshardWhat, String> {
+impl OperationArgs {
+    fn parse(&self, by_load: bool, by_size: bool) -> Result<ReshardOperation, String> {
         if let Some(table) = &self.spread {
             let table = Some(table.clone()).filter(|t| !t.is_empty());
-            return Ok(ReshardWhat::Spread {
+            return Ok(ReshardOperation::Spread {
                 table,
                 by_load,
                 by_size,
             });
         }
         if let Some(shards) = self.drain.clone() {
-            return Ok(ReshardWhat::Drain { shards });
+            return Ok(ReshardOperation::Drain { shards });
         }
         if let Some([table, slots, shard]) = self.slots.as_deref() {
             let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
             let wrong =
-                |_| format!("{slots} are no slots: name one, or the first and the last as 0-99");
-            return Ok(ReshardWhat::Slots {
+                |_| format!("invalid slot range {slots}: give one slot, or a range such as 0-99");
+            return Ok(ReshardOperation::Slots {
                 table: table.clone(),
                 first: first.parse().map_err(wrong)?,
                 last: last.parse().map_err(wrong)?,
@@ -116,23 +116,23 @@ impl What {
             });
         }
         if let Some([table, key, shard]) = self.key.as_deref() {
-            return Ok(ReshardWhat::Key {
+            return Ok(ReshardOperation::Key {
                 table: table.clone(),
                 key: key.clone(),
                 shard: shard.clone(),
             });
         }
         match (self.rule.as_deref(), self.partition.as_deref()) {
-            (Some(rules), _) => Ok(ReshardWhat::Rules {
+            (Some(rules), _) => Ok(ReshardOperation::Rules {
                 tables: rules.chunks_exact(2).map(rule).collect(),
             }),
-            (_, Some([table, partition, shard])) => Ok(ReshardWhat::Move {
+            (_, Some([table, partition, shard])) => Ok(ReshardOperation::Move {
                 table: table.clone(),
                 partition: partition.clone(),
                 shard: shard.clone(),
             }),
             _ => Err(
-                "say what is to move: --spread, --drain, --rule, --partition, --slots or --key"
+                "specify the rows to move: --spread, --drain, --rule, --partition, --slots or --key"
                     .into(),
             ),
         }
@@ -146,44 +146,44 @@ fn rule(of: &[String]) -> TableRule {
     }
 }
 
-/// How fast, and how patiently.
+/// Throttling and timeout options of a resharding job.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Limits {
-    /// Rows copied in a second at most; 0 is no limit.
+pub(crate) struct LimitArgs {
+    /// Maximum rows copied per second; 0 for no limit.
     #[arg(long)]
     rows_per_second: Option<u64>,
-    /// Copying waits while more statements than this run on a server; 0 is no limit.
+    /// Throttle the backfill while a server has more running statements than this; 0 for no limit.
     #[arg(long)]
     threads_running_max: Option<u32>,
-    /// Copying waits while a replica of a server is further behind than so many seconds; 0 is no limit.
+    /// Throttle the backfill while a replica lags by more seconds than this; 0 for no limit.
     #[arg(long)]
     replica_lag_s_max: Option<u32>,
-    /// Copying waits while a small commit takes longer on a server; 0 is no limit.
+    /// Throttle the backfill while a small commit takes more milliseconds than this; 0 for no limit.
     #[arg(long)]
     commit_ms_max: Option<u32>,
-    /// Copy rows in this part of the time, and rest between: 1 to 100.
+    /// Percentage of the time spent copying rows (1 to 100); the backfill sleeps for the rest.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=100))]
     work_percent_max: Option<u8>,
-    /// Copy rows from no more shards than these at the same time; 0 is no limit.
+    /// Maximum number of shards to copy from concurrently; 0 for no limit.
     #[arg(long)]
     streams_max: Option<u16>,
-    /// Longest time that statements on the tables wait for one attempt to switch.
+    /// Maximum time that one cutover attempt buffers statements on the tables, in milliseconds.
     #[arg(long)]
     pause_ms_max: Option<u32>,
-    /// A transaction that has used one of the tables may keep the switch waiting for so long; then its
-    /// connection is ended. 0 is no limit.
+    /// Seconds that a transaction which has used one of the tables may block the cutover before its
+    /// connection is killed; 0 for no limit.
     #[arg(long)]
     transaction_s_max: Option<u32>,
-    /// How long the way back stays open after the switch.
+    /// Seconds after the cutover during which the job can be rolled back.
     #[arg(long)]
-    way_back_s: Option<u64>,
-    /// Copy rows, and switch, in this part of the day alone (UTC), as 22:00-06:00; `always` lifts it.
+    rollback_window_s: Option<u64>,
+    /// Daily window (UTC) for backfill and cutover, such as 22:00-06:00; `always` removes the restriction.
     #[arg(long, value_name = "HOURS")]
     between: Option<DayWindow>,
 }
 
-impl Limits {
-    fn read(&self, paused: Option<bool>) -> LimitChange {
+impl LimitArgs {
+    fn to_change(&self, paused: Option<bool>) -> LimitChange {
         LimitChange {
             paused,
             rows_per_second: self.rows_per_second,
@@ -193,7 +193,7 @@ impl Limits {
             work_percent_max: self.work_percent_max,
             streams_max: self.streams_max,
             pause_ms_max: self.pause_ms_max,
-            way_back_s: self.way_back_s,
+            rollback_window_s: self.rollback_window_s,
             transaction_s_max: self.transaction_s_max,
             between: self.between,
         }
@@ -202,14 +202,14 @@ impl Limits {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// What would move, and what stands in the way; nothing happens.
+    /// Show what would move and what prevents it, without changing anything.
     Plan {
         #[command(flatten)]
-        what: Moving,
+        operation: ReshardArgs,
     },
-    /// How load and bytes of each table group are spread, and what would even them out.
+    /// Show the load and size of each table group by shard, and suggest how to balance them.
     Advise,
-    /// Start to copy rows; applications go on as before.
+    /// Start a resharding job; the tables stay readable and writable.
     #[command(
         after_help = "Examples:\n  shardctl reshard start --spread --auto --wait\n  \
         shardctl reshard start --drain s3 s4 --auto --wait --yes\n  \
@@ -219,173 +219,175 @@ pub(crate) enum Verb {
     )]
     Start {
         #[command(flatten)]
-        what: Moving,
-        /// Switch as soon as everything is copied, without waiting for `cutover`.
+        operation: ReshardArgs,
+        /// Cut over as soon as all rows are copied, without waiting for `shardctl reshard cutover`.
         #[arg(long)]
         auto: bool,
-        /// Return when it has switched, or, without --auto, when it could; shows how far it is. Fails if it
-        /// is cancelled or taken back meanwhile.
+        /// Show progress and wait for the cutover (without --auto: until the job is ready for it). Fails if
+        /// the job is cancelled or rolled back meanwhile.
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
-        limits: Limits,
+        limits: LimitArgs,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Redistributions that are not over.
+    /// Show unfinished resharding jobs.
     Status {
-        /// Only this one.
+        /// Show only this job.
         job: Option<u64>,
-        /// Show how far they are until all are at their goal.
+        /// Show progress until every job has reached its goal.
         #[arg(long, short)]
         watch: bool,
     },
-    /// What became of the last redistributions, the newest first.
+    /// Show recent resharding jobs and their outcomes, newest first.
     History,
-    /// Switch: rows are served from their new places.
+    /// Cut over: serve the rows from their new shards.
     Cutover {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
-        /// Return when it has switched.
+        /// Wait until the cutover is complete.
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Switch back: rows are served from where they were, with every change since.
+    /// Roll back a cutover: serve the rows from their old shards, including all changes made since.
     Rollback {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// End the way back: the old copies are dropped.
+    /// Close the rollback window and drop the old tables.
     Finish {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Give up one that has not switched yet: the new copies are dropped.
+    /// Cancel a job that has not cut over, and drop its shadow tables.
     Cancel {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Copy no more rows for now, and do not switch.
+    /// Pause the backfill and postpone the cutover.
     Pause {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Go on after a pause.
+    /// Resume a paused job.
     Resume {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Other limits.
+    /// Change the throttling and timeouts of a job.
     Set {
-        /// The redistribution.
+        /// Resharding job id.
         job: u64,
         #[command(flatten)]
-        limits: Limits,
+        limits: LimitArgs,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let none = LimitChange::default;
     let paused = |paused| LimitChange {
         paused: Some(paused),
         ..none()
     };
     match verb {
-        Verb::Plan { what } => {
-            let order = what.order(false, none())?;
-            let how = How {
+        Verb::Plan { operation } => {
+            let command = operation.to_command(false, none())?;
+            let options = ChangeOptions {
                 dry_run: true,
                 yes: false,
                 expected_epoch: None,
             };
-            client.order(order, &how, None).await
+            client.execute(command, &options, None).await
         }
         Verb::Advise => advice::show(client).await,
         Verb::Start {
-            what,
+            operation,
             auto,
             wait,
             limits,
-            how,
+            options,
         } => {
-            let order = what.order(*auto, limits.read(None))?;
-            start(client, order, *wait, how).await
+            let command = operation.to_command(*auto, limits.to_change(None))?;
+            start(client, command, *wait, options).await
         }
         Verb::Status { job, watch } => status(client, *job, *watch).await,
         Verb::History => history::show(client).await,
-        Verb::Cutover { job, wait, how } if *wait && !how.dry_run => {
-            let goal = Goal::Switched;
-            carried_out(client, Order::AimReshard { job: *job, goal }, how).await?;
+        Verb::Cutover { job, wait, options } if *wait && !options.dry_run => {
+            let goal = Goal::CutOver;
+            let command = AdminCommand::SetReshardGoal { job: *job, goal };
+            submit(client, command, options).await?;
             bars::watch(client, &[*job], bars::Until::Goal).await
         }
-        Verb::Cutover { job, how, .. } => aim(client, *job, Goal::Switched, how, None).await,
-        Verb::Rollback { job, how } => aim(client, *job, Goal::SwitchedBack, how, None).await,
-        Verb::Finish { job, how } => {
-            let danger = "The old copies are dropped, and there is no way back.";
-            aim(client, *job, Goal::Ended, how, Some(danger)).await
+        Verb::Cutover { job, options, .. } => set_goal(client, *job, Goal::CutOver, options, None).await,
+        Verb::Rollback { job, options } => set_goal(client, *job, Goal::RolledBack, options, None).await,
+        Verb::Finish { job, options } => {
+            let confirmation = "This drops the old tables; the job can no longer be rolled back.";
+            set_goal(client, *job, Goal::Finished, options, Some(confirmation)).await
         }
-        Verb::Cancel { job, how } => {
-            if find(client, *job).await?.is_switched() {
+        Verb::Cancel { job, options } => {
+            if find(client, *job).await?.is_cut_over() {
                 let text = format!(
-                    "redistribution {job} has switched already: `rollback` takes it back, `finish` ends it"
+                    "resharding job {job} has already cut over: use `rollback` to revert it or `finish` to \
+                     complete it"
                 );
                 return Err(text.into());
             }
-            aim(client, *job, Goal::Ended, how, None).await
+            set_goal(client, *job, Goal::Finished, options, None).await
         }
-        Verb::Pause { job, how } => limit(client, *job, paused(true), how).await,
-        Verb::Resume { job, how } => limit(client, *job, paused(false), how).await,
-        Verb::Set { job, limits, how } => limit(client, *job, limits.read(None), how).await,
+        Verb::Pause { job, options } => set_limits(client, *job, paused(true), options).await,
+        Verb::Resume { job, options } => set_limits(client, *job, paused(false), options).await,
+        Verb::Set { job, limits, options } => set_limits(client, *job, limits.to_change(None), options).await,
     }
 }
 
-async fn aim(client: &Client, job: u64, goal: Goal, how: &How, danger: Option<&str>) -> Shown {
-    let order = Order::AimReshard { job, goal };
-    client.order(order, how, danger).await
+async fn set_goal(client: &Client, job: u64, goal: Goal, options: &ChangeOptions, confirmation: Option<&str>) -> CliResult {
+    let command = AdminCommand::SetReshardGoal { job, goal };
+    client.execute(command, options, confirmation).await
 }
 
-async fn limit(client: &Client, job: u64, limits: LimitChange, how: &How) -> Shown {
-    let order = Order::LimitReshard { job, limits };
-    client.order(order, how, None).await
+async fn set_limits(client: &Client, job: u64, limits: LimitChange, options: &ChangeOptions) -> CliResult {
+    let command = AdminCommand::SetReshardLimits { job, limits };
+    client.execute(command, options, None).await
 }
 
-async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::Failed> {
+async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::CliError> {
     client.get("/v1/reshards").await
 }
 
-async fn past(client: &Client) -> Result<Vec<ReshardRecord>, crate::Failed> {
+async fn fetch_history(client: &Client) -> Result<Vec<ReshardRecord>, crate::CliError> {
     client.get("/v1/reshards/history").await
 }
 
-async fn find(client: &Client, job: u64) -> Result<ReshardView, crate::Failed> {
+async fn find(client: &Client, job: u64) -> Result<ReshardView, crate::CliError> {
     let found = list(client).await?.into_iter().find(|r| r.job == job);
     let missing =
-        || format!("there is no redistribution {job}; `shardctl reshard status` shows all");
+        || format!("resharding job {job} does not exist; see `shardctl reshard status`");
     found.ok_or_else(|| missing().into())
 }
 
-async fn status(client: &Client, job: Option<u64>, watch: bool) -> Shown {
+async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
     let mut all = list(client).await?;
     all.retain(|r| job.is_none_or(|j| j == r.job));
     if watch {
         let jobs = job.map_or_else(|| all.iter().map(|r| r.job).collect(), |job| vec![job]);
-        let is_undone = |r: &&ReshardView| matches!(r.goal, Goal::SwitchedBack | Goal::Ended);
-        let undone: Vec<u64> = all.iter().filter(is_undone).map(|r| r.job).collect();
-        return bars::watch_also_undone(client, (&jobs, &undone), bars::Until::Goal).await;
+        let is_cancelled = |r: &&ReshardView| matches!(r.goal, Goal::RolledBack | Goal::Finished);
+        let cancelled: Vec<u64> = all.iter().filter(is_cancelled).map(|r| r.job).collect();
+        return bars::watch_with_cancelled(client, (&jobs, &cancelled), bars::Until::Goal).await;
     }
     if client.format == Format::Json {
         return json(&all);
@@ -399,16 +401,16 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> Shown {
             format!("{copied} of {total}"),
             r.rows_per_second.to_string(),
             r.lag_ms.to_string(),
-            maybe(&r.pause_ms),
+            or_dash(&r.pause_ms),
             r.text.clone(),
         ]
     };
     let head = [
-        "job", "phase", "doing", "rows", "rows/s", "lag ms", "pause ms", "what",
+        "job", "phase", "stage", "rows", "rows/s", "lag ms", "pause ms", "description",
     ];
     table(&head, all.iter().map(row).collect());
-    for r in all.iter().filter(|r| !r.trouble.is_empty()) {
-        println!("\n{}: {}", r.job, r.trouble);
+    for r in all.iter().filter(|r| !r.last_error.is_empty()) {
+        println!("\n{}: {}", r.job, r.last_error);
     }
     Ok(0)
 }

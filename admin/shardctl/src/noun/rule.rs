@@ -1,11 +1,11 @@
-//! `shardctl rule`: sharding rules for tables to come.
+//! `shardctl rule`: manages sharding rules for tables that do not exist yet.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::noun::table::split;
 use crate::output::{json, table as print_table};
-use admin_types::order::Order;
+use admin_types::order::AdminCommand;
 use admin_types::rule::RuleView;
 use clap::Subcommand;
 
@@ -13,30 +13,30 @@ use clap::Subcommand;
 pub(crate) enum Verb {
     /// List the rules that apply when their table is created.
     List,
-    /// A rule for a table that will be created later, by a migration tool for instance.
+    /// Create a rule for a table that will be created later, for example by a migration tool.
     #[command(
         after_help = "Examples:\n  shardctl rule create shop.orders 'HASH (user_id)'\n  \
         shardctl rule create shop.events \"RANGE (day) (PARTITION old VALUES LESS THAN ('2026-01-01') \
         ON s1, PARTITION rest VALUES LESS THAN (MAXVALUE) ON s2)\""
     )]
     Create {
-        /// database.table
+        /// Table name, as database.table.
         table: String,
-        /// What follows SHARD BY.
+        /// Sharding clause: the text that follows SHARD BY.
         clause: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
     /// Drop a rule. An existing table keeps its sharding.
     Drop {
-        /// database.table
+        /// Table name, as database.table.
         table: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => {
             let list: Vec<RuleView> = client.get("/v1/rules").await?;
@@ -47,20 +47,20 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             print_table(&["table", "shard by"], list.iter().map(row).collect());
             Ok(0)
         }
-        Verb::Create { table, clause, how } => {
+        Verb::Create { table, clause, options } => {
             let (database, table) = split(table)?;
             let clause = clause.clone();
-            let order = Order::PutRule {
+            let command = AdminCommand::PutRule {
                 database,
                 table,
                 clause,
             };
-            client.order(order, how, None).await
+            client.execute(command, options, None).await
         }
-        Verb::Drop { table, how } => {
+        Verb::Drop { table, options } => {
             let (database, table) = split(table)?;
             client
-                .order(Order::DropRule { database, table }, how, None)
+                .execute(AdminCommand::DropRule { database, table }, options, None)
                 .await
         }
     }

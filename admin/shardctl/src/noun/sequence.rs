@@ -1,30 +1,30 @@
-//! `shardctl sequence`: AUTO_INCREMENT of sharded tables.
+//! `shardctl sequence`: lists and raises the AUTO_INCREMENT sequences of sharded tables.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::noun::table::split;
 use crate::output::{json, table as print_table};
-use admin_types::order::Order;
+use admin_types::order::AdminCommand;
 use admin_types::sequence::SequenceView;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// The next id of each table.
+    /// List the next AUTO_INCREMENT value of each table.
     List,
-    /// Raise the next id, after data was restored for instance; it never goes back.
+    /// Raise a table's next AUTO_INCREMENT value, for example after a restore; it cannot be lowered.
     Set {
-        /// database.table
+        /// Table name, as database.table.
         table: String,
-        /// The next id.
+        /// Next AUTO_INCREMENT value.
         next: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => {
             let list: Vec<SequenceView> = client.get("/v1/sequences").await?;
@@ -36,16 +36,16 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             print_table(&["table", "next"], list.iter().map(row).collect());
             Ok(0)
         }
-        Verb::Set { table, next, how } => {
+        Verb::Set { table, next, options } => {
             let (database, table) = split(table)?;
-            let question = format!("The next id of {database}.{table} becomes {next}, for good.");
+            let question = format!("This permanently raises the next id of {database}.{table} to {next}.");
             let next = *next;
-            let order = Order::RaiseSequence {
+            let command = AdminCommand::RaiseSequence {
                 database,
                 table,
                 next,
             };
-            client.order(order, how, Some(&question)).await
+            client.execute(command, options, Some(&question)).await
         }
     }
 }

@@ -1,19 +1,19 @@
-//! `shardctl session`: who is connected, at whichever proxy.
+//! `shardctl session`: lists client sessions on all proxies.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
-use crate::output::{json, maybe, silent, table};
+use crate::output::{json, or_dash, warn_incomplete, table};
 use admin_types::session::{ClientSession, SessionList};
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// The clients' sessions at every proxy; KILL with such an id works at any of them.
+    /// List client sessions on all proxies; KILL accepts their ids on any proxy.
     List,
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let Verb::List = verb;
     let list: SessionList = client.get("/v1/sessions").await?;
     if client.format == Format::Json {
@@ -29,7 +29,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             s.command.clone(),
             s.seconds.to_string(),
             if s.in_transaction { "open" } else { "-" }.to_string(),
-            maybe(&s.statement),
+            or_dash(&s.statement),
         ]
     };
     let head = [
@@ -44,6 +44,6 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
         "statement",
     ];
     table(&head, list.sessions.iter().map(row).collect());
-    silent(&list.silent, &list.stale);
+    warn_incomplete(&list.unreachable, &list.stale);
     Ok(0)
 }

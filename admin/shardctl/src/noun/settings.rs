@@ -1,38 +1,38 @@
-//! `shardctl settings`: settings of the whole cluster.
+//! `shardctl settings`: shows and changes cluster-wide settings.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::output::{json, table};
-use admin_types::order::Order;
+use admin_types::order::AdminCommand;
 use admin_types::setting::SettingView;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// All settings.
+    /// List all settings.
     List,
-    /// What one does.
+    /// Show the value, default, range and description of a setting.
     Describe {
-        /// Its name.
+        /// Setting name.
         name: String,
     },
-    /// Change one.
+    /// Change a setting.
     Set {
-        /// Its name.
+        /// Setting name.
         name: String,
-        /// Its value; without one its default.
+        /// New value; omit it to restore the default.
         value: Option<String>,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let wanted = match verb {
-        Verb::Set { name, value, how } => {
+        Verb::Set { name, value, options } => {
             let (name, value) = (name.clone(), value.clone());
-            return client.order(Order::Set { name, value }, how, None).await;
+            return client.execute(AdminCommand::Set { name, value }, options, None).await;
         }
         Verb::List => None,
         Verb::Describe { name } => Some(name),
@@ -41,7 +41,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
     list.retain(|s| wanted.is_none_or(|w| s.name == *w));
     if let (true, Some(name)) = (list.is_empty(), wanted) {
         return Err(
-            format!("there is no setting {name}; `shardctl settings list` shows all").into(),
+            format!("there is no setting {name}; see `shardctl settings list`").into(),
         );
     }
     if client.format == Format::Json {
@@ -58,7 +58,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
     };
     let rows = list.iter().map(row).collect();
     table(
-        &["setting", "value", "default", "range", "what it does"],
+        &["setting", "value", "default", "range", "description"],
         rows,
     );
     Ok(0)

@@ -1,76 +1,78 @@
-//! `shardctl shard`.
+//! `shardctl shard`: adds, lists and removes shards and external servers.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::noun::reshard;
 use crate::output::{confirm, json, table};
-use admin_types::order::Order;
-use admin_types::reshard::{LimitChange, ReshardWhat};
+use crate::summary::Summary;
+use admin_types::order::AdminCommand;
+use admin_types::reshard::{LimitChange, ReshardOperation};
 use admin_types::shard::ShardView;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// All shards.
+    /// List all shards and external servers.
     List,
-    /// One shard.
+    /// Show one shard or external server.
     Show {
-        /// Its name.
+        /// Shard name.
         name: String,
     },
-    /// Add a shard, or give one another address; the server is inspected first.
-    #[command(after_help = "Example:\n  shardctl shard add s3 10.0.0.13 --dry-run")]
+    /// Add a shard or an external server, or change its address; the server is checked first.
+    #[command(after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
+        legacy 10.0.0.20 --external")]
     Add {
-        /// Its name.
+        /// Shard name.
         name: String,
-        /// Host of its primary.
+        /// Host of the primary.
         host: String,
-        /// Port of its primary.
+        /// Port of the primary.
         #[arg(long, default_value_t = 3306)]
         port: u16,
-        /// Add it although a check found something critical.
+        /// Add the server even if a check reports a critical finding.
         #[arg(long)]
         force: bool,
-        /// It is of the other kind than the shards (MySQL beside MariaDB, or the reverse): tables can move
-        /// from it and to it, and are not served while they are there.
+        /// Add an external server: a MySQL server in a MariaDB cluster, or the reverse. Tables can be moved
+        /// from and to it, but are not served while they are on it.
         #[arg(long)]
-        guest: bool,
+        external: bool,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Take shards or guests out of the cluster. Their servers and what they had stay as they are.
+    /// Remove shards or external servers from the cluster, leaving the servers and their data in place.
     #[command(after_help = "Example:\n  shardctl shard remove s3 s4 --drain")]
     Remove {
-        /// Their names.
+        /// Names of the shards or external servers.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Move their rows to the other shards first.
+        /// Move their rows to the remaining shards first.
         #[arg(long)]
         drain: bool,
-        /// Longest time that statements wait for one attempt to switch.
+        /// Maximum time that one cutover attempt buffers statements, in milliseconds.
         #[arg(long)]
         pause_ms_max: Option<u32>,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Place nothing new on a shard; what is there stays served.
+    /// Stop placing new tables on a shard; its existing data is still served.
     Disable {
-        /// Its name.
+        /// Shard name.
         name: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Place new tables on a shard again.
+    /// Allow new tables on a disabled shard again.
     Enable {
-        /// Its name.
+        /// Shard name.
         name: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => show_shards(client, client.get("/v1/shards").await?),
         Verb::Show { name } => {
@@ -86,139 +88,153 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             host,
             port,
             force,
-            guest,
-            how,
+            external,
+            options,
         } => {
-            let order = Order::PutShard {
+            let command = AdminCommand::PutShard {
                 name: name.clone(),
                 host: host.clone(),
                 port: *port,
                 force: *force,
-                guest: *guest,
+                external: *external,
             };
             let known: Vec<ShardView> = client.get("/v1/shards").await?;
             let moves = known.iter().find(|s| s.name == *name);
             let question = moves.map(|s| {
                 format!(
-                    "Shard {name} moves from {}:{} to {host}:{port}; its data must be there already.",
+                    "This changes the address of shard {name} from {}:{} to {host}:{port}; its data must \
+                     already be there.",
                     s.host, s.port
                 )
             });
-            client.order(order, how, question.as_deref()).await
+            let summary = match moves {
+                Some(_) => Summary::address_change(name, host, *port),
+                None => Summary::of(&command),
+            };
+            client
+                .execute_as(summary, command, options, question.as_deref())
+                .await
         }
         Verb::Remove {
             names,
             drain,
             pause_ms_max,
-            how,
-        } => remove(client, names, (*drain, *pause_ms_max), how).await,
-        Verb::Disable { name, how } => {
+            options,
+        } => remove(client, names, (*drain, *pause_ms_max), options).await,
+        Verb::Disable { name, options } => {
             let (name, disabled) = (name.clone(), true);
             client
-                .order(Order::DisableShard { name, disabled }, how, None)
+                .execute(AdminCommand::DisableShard { name, disabled }, options, None)
                 .await
         }
-        Verb::Enable { name, how } => {
+        Verb::Enable { name, options } => {
             let (name, disabled) = (name.clone(), false);
             client
-                .order(Order::DisableShard { name, disabled }, how, None)
+                .execute(AdminCommand::DisableShard { name, disabled }, options, None)
                 .await
         }
     }
 }
 
-/// Before the first one leaves: all of them can.
+/// Checks that all named shards can be removed, before any of them is.
 fn check_removable(names: &[String], known: &[ShardView]) -> Result<(), String> {
     for (n, name) in names.iter().enumerate() {
         if !known.iter().any(|s| s.name == *name) {
             return Err(format!(
-                "there is no shard {name}; `shardctl shard list` shows all"
+                "there is no shard {name}; see `shardctl shard list`"
             ));
         }
         if names[..n].contains(name) {
-            return Err(format!("{name} is named twice: name each shard once"));
+            return Err(format!("{name} is listed twice: name each shard once"));
         }
     }
     match known
         .iter()
-        .any(|s| !s.disabled && !s.guest && !names.contains(&s.name))
+        .any(|s| !s.disabled && !s.external && !names.contains(&s.name))
     {
         true => Ok(()),
-        false => Err("no other shard takes new tables: add or enable one first".to_string()),
+        false => Err("no other shard accepts new tables: add or enable one first".to_string()),
     }
+}
+
+/// Builds the confirmation prompt for removing the named servers.
+fn removal_question(names: &[String], drain: bool, known: &[ShardView]) -> String {
+    let all = names.join(", ");
+    let mut question = format!(
+        "This removes {all} from the cluster and closes the rollback windows of resharding jobs."
+    );
+    let keeps_tables = |s: &ShardView| s.external && s.own_tables > 0 && names.contains(&s.name);
+    if !drain && known.iter().any(keeps_tables) {
+        question += " Tables on an external server stay there and are removed from the catalog.";
+    }
+    question
 }
 
 async fn remove(
     client: &Client,
     names: &[String],
     (drain, pause_ms_max): (bool, Option<u32>),
-    how: &How,
-) -> Shown {
+    options: &ChangeOptions,
+) -> CliResult {
     let known: Vec<ShardView> = client.get("/v1/shards").await?;
     check_removable(names, &known)?;
-    if !how.dry_run {
-        let all = names.join(", ");
-        let mut question =
-            format!("The cluster goes on without {all}, and the ways back of redistributions end.");
-        let keeps_tables = |s: &ShardView| s.guest && s.own_tables > 0 && names.contains(&s.name);
-        if !drain && known.iter().any(keeps_tables) {
-            question += " Tables that are on a guest stay there, and the cluster forgets them.";
-        }
-        confirm(&question, how.yes)?;
+    if !options.dry_run {
+        confirm(&removal_question(names, drain, &known), options.yes)?;
     }
-    let mut how = How {
-        yes: !how.dry_run,
-        ..how.clone()
+    let mut options = ChangeOptions {
+        yes: !options.dry_run,
+        ..options.clone()
     };
-    let mut carry_out = async |what, way_back_s| {
+    let mut run_job = async |operation, rollback_window_s| {
         let limits = LimitChange {
-            way_back_s,
+            rollback_window_s,
             pause_ms_max,
             ..LimitChange::default()
         };
-        let order = Order::Reshard {
-            what,
+        let command = AdminCommand::Reshard {
+            operation,
             auto: true,
             limits,
-            guests: Default::default(),
+            external: Default::default(),
         };
-        let done = reshard::start_and_end(client, order, &how).await;
-        // The first step has changed the epoch.
-        how.expected_epoch = None;
-        done.map(|_| how.dry_run)
+        let done = reshard::start_and_wait(client, command, &options).await;
+        // The first step changed the epoch.
+        options.expected_epoch = None;
+        done.map(|_| options.dry_run)
     };
     let has_rows = |name: &String| known.iter().any(|s| s.name == *name && s.own_tables > 0);
     if drain && names.iter().any(has_rows) {
-        // All at once, so that no row moves twice. A way back would need the shards.
+        // Drain all shards in one job, so that no row moves twice. There is no rollback window, because a
+        // rollback would need the shards.
         let shards = names.to_vec();
-        let is_dry_run = carry_out(ReshardWhat::Drain { shards }, Some(0)).await?;
+        let is_dry_run = run_job(ReshardOperation::Drain { shards }, Some(0)).await?;
         if is_dry_run {
             return Ok(0);
         }
     }
-    // One that is refused for its rows is so before another has left.
+    // Start with the shards that still have rows, so that a refusal comes before any shard is removed.
     let mut names = names.to_vec();
     names.sort_by_key(|name| drain || !has_rows(name));
     for name in names {
         let shard = name.clone();
-        let is_dry_run = carry_out(ReshardWhat::Remove { shard }, None).await?;
+        let is_dry_run = run_job(ReshardOperation::Remove { shard }, None).await?;
         if client.format == Format::Table && !is_dry_run {
-            match known.iter().any(|s| s.guest && s.name == name) {
-                true => println!("{name} is no guest any more"),
-                false => println!("{name} is no shard any more; its server can be stopped"),
+            match known.iter().any(|s| s.external && s.name == name) {
+                true => println!("Removed external server {name}."),
+                false => println!("Removed shard {name}. Its server can be stopped."),
             }
         }
     }
     Ok(0)
 }
 
-fn show_shards(client: &Client, list: Vec<ShardView>) -> Shown {
+fn show_shards(client: &Client, list: Vec<ShardView>) -> CliResult {
     if client.format == Format::Json {
         return json(&list);
     }
     let row = |s: &ShardView| {
         let state = match (s.leaving, s.disabled) {
-            _ if s.guest => "guest",
+            _ if s.external => "external",
             (true, _) => "leaving",
             (_, true) => "disabled",
             _ => "enabled",
@@ -232,6 +248,6 @@ fn show_shards(client: &Client, list: Vec<ShardView>) -> Shown {
         ]
     };
     let rows = list.iter().map(row).collect();
-    table(&["shard", "host", "port", "placement", "tables"], rows);
+    table(&["shard", "host", "port", "state", "tables"], rows);
     Ok(0)
 }

@@ -1,66 +1,68 @@
-//! `shardctl table`: tables, where they are, and imports.
+//! `shardctl table`: lists, imports and refreshes tables.
 
-use crate::cli::{Format, How};
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
-use crate::output::{json, maybe, table as print_table};
-use crate::{Failed, Shown};
-use admin_types::order::Order;
+use crate::output::{json, or_dash, table as print_table};
+use crate::{CliError, CliResult};
+use admin_types::order::AdminCommand;
 use admin_types::table::TableView;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// All tables.
+    /// List all tables and their shards.
     List,
-    /// Enter a table that the shards have already into the catalog, once every row is where the rule
-    /// says. Statements cannot use the table while its rows are checked.
+    /// Import a table that already exists on the shards into the catalog.
+    ///
+    /// Every row must be on the shard that the sharding clause assigns it to. Statements cannot use the table
+    /// while its rows are checked.
     #[command(
         after_help = "Examples:\n  shardctl table import shop.old 'SINGLE ON s1'\n  \
         shardctl table import shop.city REFERENCE\n  \
         shardctl table import shop.orders 'HASH (user_id)' --dry-run"
     )]
     Import {
-        /// database.table
+        /// Table name, as database.table.
         table: String,
-        /// What would follow SHARD BY, or SINGLE, or REFERENCE.
+        /// Sharding clause: the text that would follow SHARD BY, including SINGLE and REFERENCE.
         clause: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Take over what a table is made of, as its shards have it, after it was changed behind the proxy.
+    /// Reload a table's definition from its shards after it was altered there directly.
     Refresh {
-        /// database.table
+        /// Table name, as database.table.
         table: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// One table.
+    /// Show one table.
     Show {
-        /// database.table
+        /// Table name, as database.table.
         table: String,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let name = match verb {
         Verb::List => {
             let list: Vec<TableView> = client.get("/v1/tables").await?;
             return show_tables(client, &list);
         }
-        Verb::Import { table, clause, how } => {
+        Verb::Import { table, clause, options } => {
             let (database, table) = split(table)?;
             let clause = clause.clone();
-            let order = Order::ImportTable {
+            let command = AdminCommand::ImportTable {
                 database,
                 table,
                 clause,
             };
-            return client.order(order, how, None).await;
+            return client.execute(command, options, None).await;
         }
-        Verb::Refresh { table, how } => {
+        Verb::Refresh { table, options } => {
             let (database, table) = split(table)?;
-            let order = Order::RefreshTable { database, table };
-            return client.order(order, how, None).await;
+            let command = AdminCommand::RefreshTable { database, table };
+            return client.execute(command, options, None).await;
         }
         Verb::Show { table } => table,
     };
@@ -77,24 +79,24 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
         ("kind", t.kind.clone()),
         ("key", t.key.join(", ")),
         ("shards", t.shards.join(", ")),
-        ("group", maybe(&t.group)),
+        ("group", or_dash(&t.group)),
         ("columns", t.columns.join(", ")),
-        ("auto_increment", maybe(&t.auto_increment)),
+        ("auto_increment", or_dash(&t.auto_increment)),
     ];
     facts.iter().for_each(|(k, v)| println!("{k:<15} {v}"));
     Ok(0)
 }
 
-pub(crate) fn split(name: &str) -> Result<(String, String), Failed> {
+pub(crate) fn split(name: &str) -> Result<(String, String), CliError> {
     let parts = name
         .split_once('.')
         .filter(|(d, t)| !d.is_empty() && !t.is_empty());
     let (database, table) =
-        parts.ok_or_else(|| format!("{name}: a table is written database.table"))?;
+        parts.ok_or_else(|| format!("invalid table name {name}: expected database.table"))?;
     Ok((database.to_string(), table.to_string()))
 }
 
-pub(crate) fn show_tables(client: &Client, list: &[TableView]) -> Shown {
+pub(crate) fn show_tables(client: &Client, list: &[TableView]) -> CliResult {
     if client.format == Format::Json {
         return json(&list);
     }
@@ -104,7 +106,7 @@ pub(crate) fn show_tables(client: &Client, list: &[TableView]) -> Shown {
             t.kind.clone(),
             t.key.join(", "),
             t.shards.join(", "),
-            maybe(&t.group),
+            or_dash(&t.group),
         ]
     };
     let rows = list.iter().map(row).collect();

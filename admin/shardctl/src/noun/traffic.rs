@@ -1,67 +1,67 @@
-//! `shardctl traffic`: statements that are refused or limited.
+//! `shardctl traffic`: manages the traffic rules that block or throttle statements.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::output::{json, table};
-use admin_types::order::Order;
-use admin_types::traffic::{TrafficOrder, TrafficRuleView};
+use admin_types::order::AdminCommand;
+use admin_types::traffic::{TrafficCommand, TrafficRuleView};
 use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// The rules that count now, and how often they did.
+    /// List the active traffic rules and their hit counts.
     List,
-    /// Refuse statements, or with a limit let so many through.
+    /// Create a rule that throttles matching statements, or blocks them if no limit is given.
     #[command(
-        after_help = "Examples:\n  shardctl traffic limit --digest 5f2c81d09ab3e477 --running 2 --minutes 60 \
-        --reason 'full scans of orders'\n  shardctl traffic limit --user report --only-count\n  \
-        shardctl traffic limit --user report --database shop"
+        after_help = "Examples:\n  shardctl traffic limit --digest 5f2c81d09ab3e477 --concurrency-max 2 \
+            --minutes 60 --reason 'full scans of orders'\n  shardctl traffic limit --user report \
+            --only-count\n  shardctl traffic limit --user report --database shop"
     )]
-    Limit(Limit),
-    /// Take a rule back.
+    Limit(LimitRuleArgs),
+    /// Drop a traffic rule.
     Drop {
-        /// Its number.
+        /// Rule number, from `shardctl traffic list`.
         number: u64,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Limit {
-    /// Statements of this digest, as the dashboard and the slow log name it.
+pub(crate) struct LimitRuleArgs {
+    /// Match statements with this digest, as shown in the dashboard and the slow log.
     #[arg(long)]
     digest: Option<String>,
-    /// Of this user.
+    /// Match statements of this user.
     #[arg(long)]
     user: Option<String>,
-    /// While this database is current.
+    /// Match sessions whose current database is this one.
     #[arg(long)]
     database: Option<String>,
-    /// From this address.
+    /// Match this client address.
     #[arg(long)]
     client: Option<String>,
-    /// Let so many run at once at each proxy.
+    /// Maximum number of concurrent statements per proxy.
     #[arg(long)]
-    running: Option<u32>,
-    /// Let so many begin in a second at each proxy.
+    concurrency_max: Option<u32>,
+    /// Maximum QPS per proxy.
     #[arg(long)]
-    per_second: Option<u32>,
-    /// The rule ends by itself after so many minutes.
+    qps_max: Option<u32>,
+    /// Expire the rule after this many minutes.
     #[arg(long)]
     minutes: Option<u32>,
-    /// Count such statements and let them through.
+    /// Only count hits; do not block or throttle.
     #[arg(long)]
     only_count: bool,
-    /// Why: those whose statements it stops are told.
+    /// Reason, included in the error that clients receive.
     #[arg(long)]
     reason: Option<String>,
     #[command(flatten)]
-    how: How,
+    options: ChangeOptions,
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => {
             let list: Vec<TrafficRuleView> = client.get("/v1/traffic").await?;
@@ -71,33 +71,33 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             let row = |r: &TrafficRuleView| {
                 vec![
                     r.number.to_string(),
-                    r.whose.clone(),
+                    r.criteria.clone(),
                     r.effect.clone(),
                     r.hits.to_string(),
                     r.reason.clone(),
                 ]
             };
-            let head = ["number", "statements of", "are", "hits", "reason"];
+            let head = ["number", "matches", "effect", "hits", "reason"];
             table(&head, list.iter().map(row).collect());
             Ok(0)
         }
         Verb::Limit(l) => {
-            let order = TrafficOrder::PutTrafficRule {
+            let command = TrafficCommand::PutTrafficRule {
                 digest: l.digest.clone(),
                 user: l.user.clone(),
                 database: l.database.clone(),
                 client: l.client.clone(),
-                running_max: l.running,
-                per_second_max: l.per_second,
+                concurrency_max: l.concurrency_max,
+                qps_max: l.qps_max,
                 minutes: l.minutes,
                 only_count: Some(l.only_count),
                 reason: l.reason.clone(),
             };
-            client.order(Order::Traffic(order), &l.how, None).await
+            client.execute(AdminCommand::Traffic(command), &l.options, None).await
         }
-        Verb::Drop { number, how } => {
-            let order = TrafficOrder::DropTrafficRule { number: *number };
-            client.order(Order::Traffic(order), how, None).await
+        Verb::Drop { number, options } => {
+            let command = TrafficCommand::DropTrafficRule { number: *number };
+            client.execute(AdminCommand::Traffic(command), options, None).await
         }
     }
 }

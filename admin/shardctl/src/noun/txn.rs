@@ -1,46 +1,47 @@
-//! `shardctl txn`: transactions over several shards that wait for a decision.
+//! `shardctl txn`: lists and resolves in-doubt distributed transactions.
 
-use crate::Shown;
-use crate::cli::{Format, How};
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::output::{json, table};
-use admin_types::order::Order;
-use admin_types::transaction::{TransactionList, TransactionView, WaitingBranch};
+use admin_types::order::AdminCommand;
+use admin_types::transaction::{TransactionList, TransactionView, InDoubtBranchView};
 use clap::{Subcommand, ValueEnum};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Branches that wait: a moment each, unless their proxy or home shard is gone.
+    /// List in-doubt branches; they last only briefly unless their proxy or coordinator shard is down.
     List,
-    /// What became of a transaction.
+    /// Show the outcome of a distributed transaction.
     Show {
-        /// Its name, as an error or `SELECT @@shardwright_gid` gave it.
+        /// Global transaction id, from an error message or `SELECT @@shardwright_gid`.
         transaction: String,
     },
-    /// End a transaction whose home shard is lost for good, the same way on all shards that are left.
+    /// Commit or roll back a transaction on all remaining shards after its coordinator shard is permanently
+    /// lost.
     #[command(
         after_help = "Example:\n  shardctl txn resolve 019b1f0a5c3e000000021f5e7d0c9a44 undo"
     )]
     Resolve {
-        /// Its name.
+        /// Global transaction id.
         transaction: String,
-        /// What becomes of what the shards have of it.
-        how_it_ends: Ending,
+        /// Decision to apply to the remaining branches.
+        decision: Resolution,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-/// How a transaction is ended.
+/// The decision for an in-doubt transaction, named as in `RESOLVE TRANSACTION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Ending {
-    /// Nothing of it stays.
+pub(crate) enum Resolution {
+    /// Roll back all remaining branches.
     Undo,
-    /// All that is there stays.
+    /// Commit all remaining branches.
     Keep,
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List => list(client).await,
         Verb::Show { transaction } => {
@@ -49,44 +50,44 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             if client.format == Format::Json {
                 return json(&found);
             }
-            let row = vec![found.transaction, found.home, found.status, found.meaning];
-            table(&["transaction", "home", "status", "meaning"], vec![row]);
+            let row = vec![found.transaction, found.coordinator, found.status, found.description];
+            table(&["transaction", "coordinator", "status", "description"], vec![row]);
             Ok(0)
         }
         Verb::Resolve {
             transaction,
-            how_it_ends,
-            how,
+            decision,
+            options,
         } => {
-            let keep = *how_it_ends == Ending::Keep;
-            let what = if keep { "is kept" } else { "is undone" };
+            let keep = *decision == Resolution::Keep;
+            let what = if keep { "commits" } else { "rolls back" };
             let question =
-                format!("What the shards have of transaction {transaction} {what}, for good.");
+                format!("This permanently {what} the remaining branches of transaction {transaction}.");
             let transaction = transaction.clone();
-            let order = Order::ResolveTransaction { transaction, keep };
-            client.order(order, how, Some(&question)).await
+            let command = AdminCommand::ResolveTransaction { transaction, keep };
+            client.execute(command, options, Some(&question)).await
         }
     }
 }
 
-async fn list(client: &Client) -> Shown {
+async fn list(client: &Client) -> CliResult {
     let list: TransactionList = client.get("/v1/transactions").await?;
     if client.format == Format::Json {
         return json(&list);
     }
-    let row = |b: &WaitingBranch| {
+    let row = |b: &InDoubtBranchView| {
         vec![
             b.transaction.clone(),
-            b.home.clone(),
+            b.coordinator.clone(),
             b.shard.clone(),
             format!("{:.1}", b.age_ms as f64 / 1000.0),
             b.decision.clone(),
         ]
     };
-    let head = ["transaction", "home", "shard", "age s", "decision"];
+    let head = ["transaction", "coordinator", "shard", "age s", "decision"];
     table(&head, list.branches.iter().map(row).collect());
-    for s in &list.silent {
-        eprintln!("the branches of {} are missing: {}", s.shard, s.why);
+    for s in &list.unreachable {
+        eprintln!("cannot list the branches on shard {}: {}", s.shard, s.error);
     }
     Ok(0)
 }

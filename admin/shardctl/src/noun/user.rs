@@ -1,150 +1,148 @@
-//! `shardctl user`: users of the cluster, their passwords and rights.
+//! `shardctl user`: manages cluster users, their passwords and their privileges.
 
-use crate::cli::{Format, How};
+use crate::cli::{Format, ChangeOptions};
 use crate::client::Client;
 use crate::output::{json, table};
-use crate::password::{PasswordFrom, password};
-use crate::{Failed, Shown};
-use admin_types::order::Order;
-use admin_types::user::{UserOrder, UserView};
+use crate::password::{PasswordSource, password};
+use crate::{CliError, CliResult};
+use admin_types::order::AdminCommand;
+use admin_types::user::{UserCommand, UserView};
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 #[command(
-    after_help = "Examples:\n  shardctl user add app\n  shardctl user grant app shop read,write\n  \
-    shardctl user grant dba '*' admin\n\nRights: read, write, ddl (structure), admin (all of these and the \
-    database itself; on '*' the cluster too)."
+    after_help = "Examples:\n  shardctl user add app\n  shardctl user grant app shop read,write\n  shardctl \
+        user grant dba '*' admin\n\nPrivileges: read, write, ddl (schema changes), admin (all of these, \
+        plus the database itself; on '*', also the cluster)."
 )]
 pub(crate) enum Verb {
-    /// All users of the cluster; those of a proxy's configuration file are not among them.
+    /// List the cluster's users; users defined in a proxy's configuration file are not included.
     List,
-    /// One user.
+    /// Show a user's grants.
     Show {
-        /// The name.
+        /// User name.
         name: String,
     },
-    /// A new user, without rights; asks for the password. Only hashes of it leave this process.
+    /// Create a user without privileges; prompts for the password and sends only its hashes.
     Add {
-        /// The name.
+        /// User name.
         name: String,
-        /// Where the password comes from.
+        /// Source of the password.
         #[command(flatten)]
-        password: PasswordFrom,
+        password: PasswordSource,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Another password; asks for it.
+    /// Change a user's password; prompts for the new one.
     Password {
-        /// The user.
+        /// User name.
         name: String,
-        /// Where the password comes from.
+        /// Source of the password.
         #[command(flatten)]
-        password: PasswordFrom,
+        password: PasswordSource,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// The user may not log in any more; its sessions end with their next statement.
+    /// Drop a user; its sessions are closed at their next statement.
     Drop {
-        /// The user.
+        /// User name.
         name: String,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Rights on a database, from the next statement on.
+    /// Grant privileges on a database, effective from the next statement.
     Grant {
-        /// The user.
+        /// User name.
         name: String,
-        /// The database, or '*' for all.
+        /// Database name, or '*' for all databases.
         database: String,
-        /// read, write, ddl, admin, with commas.
-        rights: catalog::Rights,
+        /// Comma-separated privileges: read, write, ddl, admin.
+        privileges: catalog::PrivilegeSet,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
-    /// Take rights on a database back, from the next statement on.
+    /// Revoke privileges on a database, effective from the next statement.
     Revoke {
-        /// The user.
+        /// User name.
         name: String,
-        /// The database, or '*' for what was granted on all.
+        /// Database name, or '*' for privileges that were granted on all databases.
         database: String,
-        /// read, write, ddl, admin, with commas.
-        rights: catalog::Rights,
+        /// Comma-separated privileges: read, write, ddl, admin.
+        privileges: catalog::PrivilegeSet,
         #[command(flatten)]
-        how: How,
+        options: ChangeOptions,
     },
 }
 
-pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
-    let mut made = None;
-    let (order, how, danger): (UserOrder, &How, Option<String>) = match verb {
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
+    let mut generated = None;
+    let (command, options, confirmation) = match verb {
         Verb::List => return show(client, None).await,
         Verb::Show { name } => return show(client, Some(name)).await,
         Verb::Add {
             name,
             password: from,
-            how,
+            options,
         } => {
             let (name, new) = (name.clone(), password(from)?);
             let password = new.verifiers.clone();
-            made = Some(new);
-            (UserOrder::CreateUser { name, password }, how, None)
+            generated = Some(new);
+            (UserCommand::CreateUser { name, password }, options, None)
         }
         Verb::Password {
             name,
             password: from,
-            how,
+            options,
         } => {
             let (name, new) = (name.clone(), password(from)?);
             let password = new.verifiers.clone();
-            made = Some(new);
-            (UserOrder::SetPassword { name, password }, how, None)
+            generated = Some(new);
+            (UserCommand::SetPassword { name, password }, options, None)
         }
-        Verb::Drop { name, how } => {
-            let question = format!("The user {name} and its grants go.");
-            (
-                UserOrder::DropUser { name: name.clone() },
-                how,
-                Some(question),
-            )
+        Verb::Drop { name, options } => {
+            let question = format!("This drops user {name} and its grants.");
+            let name = name.clone();
+            (UserCommand::DropUser { name }, options, Some(question))
         }
         Verb::Grant {
             name,
             database,
-            rights,
-            how,
+            privileges,
+            options,
         } => {
-            let (name, database, rights) = (name.clone(), database.clone(), *rights);
-            let order = UserOrder::Grant {
+            let (name, database, privileges) = (name.clone(), database.clone(), *privileges);
+            let command = UserCommand::Grant {
                 name,
                 database,
-                rights,
+                privileges,
             };
-            (order, how, None)
+            (command, options, None)
         }
         Verb::Revoke {
             name,
             database,
-            rights,
-            how,
+            privileges,
+            options,
         } => {
-            let (name, database, rights) = (name.clone(), database.clone(), *rights);
-            let order = UserOrder::Revoke {
+            let (name, database, privileges) = (name.clone(), database.clone(), *privileges);
+            let command = UserCommand::Revoke {
                 name,
                 database,
-                rights,
+                privileges,
             };
-            (order, how, None)
+            (command, options, None)
         }
     };
-    let done = client.order(Order::User(order), how, danger.as_deref());
+    let command = AdminCommand::User(command);
+    let done = client.execute(command, options, confirmation.as_deref());
     let done = done.await?;
-    if let Some(made) = made.filter(|_| !how.dry_run) {
-        made.tell();
+    if let Some(generated) = generated.filter(|_| !options.dry_run) {
+        generated.print_if_generated();
     }
     Ok(done)
 }
 
-async fn show(client: &Client, name: Option<&String>) -> Result<u8, Failed> {
+async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
     let mut list: Vec<UserView> = client.get("/v1/users").await?;
     if let Some(name) = name {
         list.retain(|u| u.name == *name);
@@ -164,10 +162,10 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, Failed> {
             rows.push(vec![
                 u.name.clone(),
                 g.database.clone(),
-                g.rights.to_string(),
+                g.privileges.to_string(),
             ]);
         }
     }
-    table(&["user", "database", "rights"], rows);
+    table(&["user", "database", "privileges"], rows);
     Ok(0)
 }

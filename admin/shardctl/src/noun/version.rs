@@ -1,12 +1,12 @@
-//! `shardctl version`: of this program and of the proxy.
+//! `shardctl version`: prints the versions of shardctl and the proxy, and the catalog epoch.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::json;
 use admin_types::version::VersionView;
 
-pub(crate) async fn run(client: &Client) -> Shown {
+pub(crate) async fn run(client: &Client) -> CliResult {
     let v: VersionView = client.get("/v1/version").await?;
     if client.format == Format::Json {
         return json(&v);

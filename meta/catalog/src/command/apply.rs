@@ -1,22 +1,23 @@
-//! What each change does to the catalog.
+//! Validates each [`Command`] and applies it to the catalog.
 
-use super::{Command, Redefined, Rejected};
+use super::{Command, DefinitionUpdate, Rejected};
 use crate::job::{Effect, Job, JobId, NewJob};
 use crate::model::*;
 use crate::record::TableRecord;
 use crate::shard::{InstanceId, Shard};
-use crate::user::{EVERYWHERE, Right, Rights, User, VIRTUAL_DATABASE, Verifiers};
+use crate::user::{EVERYWHERE, Privilege, PrivilegeSet, User, VIRTUAL_DATABASE, Verifiers};
 use std::sync::Arc;
 
 impl Catalog {
-    /// The catalog after the change.
+    /// Returns the catalog of the next epoch, with `command` applied, or the reason for rejecting the
+    /// command.
     pub fn apply(&self, command: &Command) -> Result<Catalog, Rejected> {
         let mut next = self.clone();
         next.epoch += 1;
         match command {
             Command::PutShard { name, host, port } => next.put_shard(name, host, *port)?,
-            Command::PutGuest { name, host, port } => next.put_guest(name, host, *port)?,
-            Command::RemoveGuest { name } => next.remove_guest(name)?,
+            Command::PutExternalServer { name, host, port } => next.put_external_server(name, host, *port)?,
+            Command::RemoveExternalServer { name } => next.remove_external_server(name)?,
             Command::DisableShard { name, disabled } => {
                 let found = next.shards.values_mut().find(|s| s.name == *name);
                 let shard = found.ok_or_else(|| Rejected::Missing(format!("shard {name}")))?;
@@ -30,7 +31,7 @@ impl Catalog {
                 shard,
                 progress,
             } => {
-                next.job_mut(*job)?.note(*shard, progress);
+                next.job_mut(*job)?.record_progress(*shard, progress);
             }
             Command::FinishJob { job, effect } => next.finish_job(*job, effect)?,
             Command::AbandonJob { job } => next.abandon_job(*job)?,
@@ -53,18 +54,18 @@ impl Catalog {
             Command::Grant {
                 name,
                 database,
-                rights,
-            } => next.grant(name, database, *rights)?,
+                privileges,
+            } => next.grant(name, database, *privileges)?,
             Command::Revoke {
                 name,
                 database,
-                rights,
-            } => next.user_mut(name)?.revoke(database, *rights)?,
+                privileges,
+            } => next.user_mut(name)?.revoke(database, *privileges)?,
             Command::PutTrafficRule(rule) => next.put_traffic_rule(rule)?,
             Command::DropTrafficRule { number } => next.drop_traffic_rule(*number)?,
             Command::NameCluster { name } => {
                 if !next.cluster.is_empty() {
-                    return Err(Rejected::Exists("the name of the cluster".to_string()));
+                    return Err(Rejected::Exists("the cluster name".to_string()));
                 }
                 next.cluster.clone_from(name);
             }
@@ -103,22 +104,22 @@ impl Catalog {
         Ok(())
     }
 
-    fn grant(&mut self, name: &str, database: &str, rights: Rights) -> Result<(), Rejected> {
+    fn grant(&mut self, name: &str, database: &str, privileges: PrivilegeSet) -> Result<(), Rejected> {
         let known = [EVERYWHERE, VIRTUAL_DATABASE].contains(&database)
             || self.databases.contains_key(database);
         if !known {
             return Err(Rejected::Missing(format!("database {database}")));
         }
-        // Nothing but looking is possible there, and a real database of that name begins without rights.
-        let rights = match self.databases.contains_key(database) || database == EVERYWHERE {
-            true => rights,
-            false => rights.spelled_out().only(Right::Read),
+        // The virtual database is read-only. A real database of the same name starts without grants.
+        let privileges = match self.databases.contains_key(database) || database == EVERYWHERE {
+            true => privileges,
+            false => privileges.expanded().only(Privilege::Read),
         };
-        if rights.is_empty() {
-            let why = format!("{database} can be read, and nothing else");
+        if privileges.is_empty() {
+            let why = format!("{database} is read-only: only the read privilege can be granted on it");
             return Err(Rejected::Invalid(why));
         }
-        self.user_mut(name)?.grant(database, rights);
+        self.user_mut(name)?.grant(database, privileges);
         Ok(())
     }
 
@@ -149,22 +150,22 @@ impl Catalog {
             return Ok(());
         }
         self.check_new_shard()?;
-        if self.guest_named(name).is_some() {
-            return Err(Rejected::Exists(format!("guest {name}")));
+        if self.external_server_named(name).is_some() {
+            return Err(Rejected::Exists(format!("external server {name}")));
         }
-        let shard = self.numbered(name, (host, port));
+        let shard = self.with_new_ids(name, (host, port));
         let id = shard.id;
-        match self.join(&shard)? {
+        match self.start_join(&shard)? {
             true => self.joining.insert(id, shard),
             false => self.shards.insert(id, shard),
         };
         Ok(())
     }
 
-    /// A shard or guest with numbers that none has had: those of shards that have left still stand in names
-    /// of transactions.
-    pub(crate) fn numbered(&self, name: &str, address: (&str, u16)) -> Shard {
-        let lists = [&self.shards, &self.joining, &self.guests, &self.left];
+    /// Builds a shard or external server with unused ids. The ids of removed shards are not reused, because
+    /// they still appear in transaction ids.
+    pub(crate) fn with_new_ids(&self, name: &str, address: (&str, u16)) -> Shard {
+        let lists = [&self.shards, &self.joining, &self.external_servers, &self.removed_shards];
         let all = || lists.into_iter().flat_map(|list| list.values());
         let id = ShardId(all().map(|s| s.id.0).max().map_or(1, |last| last + 1));
         let instances = all().flat_map(Shard::instances);
@@ -173,18 +174,18 @@ impl Catalog {
     }
 
     fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {
-        self.check_no_guest(new)?;
+        self.check_no_external_server(new)?;
         self.check_name_case(&new.objects)?;
-        self.check_free(&new.objects)?;
-        self.check_all_stay()?;
+        self.check_unlocked(&new.objects)?;
+        self.check_no_shard_leaving()?;
         if let Some((id, joining)) = self
             .reshards
             .iter()
-            .find(|(_, r)| !r.asked.joins.is_empty())
+            .find(|(_, r)| !r.spec.joins.is_empty())
         {
-            // It would not reach the new shard.
-            let (object, text) = ("every shard".to_string(), joining.asked.text.clone());
-            return Err(Rejected::Moving(id.0, object, text));
+            // The DDL would not reach the joining shard.
+            let (object, text) = ("every shard".to_string(), joining.spec.text.clone());
+            return Err(Rejected::Resharding(id.0, object, text));
         }
         self.last_id += 1;
         let job = new.clone().start(JobId(self.last_id));
@@ -199,7 +200,7 @@ impl Catalog {
         self.jobs.remove(&id);
         match effect {
             Effect::PutTable(table) => {
-                // Its sharding rule stays, and is pending again once the table is dropped.
+                // The table's sharding rule is retained, and becomes pending again when the table is dropped.
                 let put = self.put_record(TableRecord::clone(table));
                 put.map_err(Rejected::Invalid)?;
             }
@@ -215,7 +216,7 @@ impl Catalog {
                         ..(*table).clone()
                     };
                     self.tables_mut().insert(to.clone(), Arc::new(renamed));
-                    self.refer_to(from, to);
+                    self.update_foreign_keys(from, to);
                 }
             }
             Effect::CreateDatabase {
@@ -226,14 +227,14 @@ impl Catalog {
                     default_shard: *default_shard,
                 };
                 self.databases.insert(name.clone(), database);
-                // Rights on the virtual one are none on this.
+                // Grants on the virtual database do not carry over to a real database of the same name.
                 self.drop_grants(name);
             }
             Effect::DropDatabase(name) => {
                 self.databases.remove(name);
                 self.tables_mut().retain(|t, _| t.database != *name);
-                // Sharding rules stay: install scripts often begin with DROP DATABASE.
-                // One of this name that comes later is another database.
+                // Sharding rules are retained, because install scripts often begin with DROP DATABASE. Grants
+                // are not: a later database of this name is a different database.
                 self.drop_grants(name);
             }
             Effect::Nothing => {}
@@ -242,32 +243,32 @@ impl Catalog {
         Ok(())
     }
 
-    /// No job works on the objects, nor on a database of them.
-    pub fn check_free(&self, objects: &[TableName]) -> Result<(), Rejected> {
-        self.check_unmoved(objects)?;
+    /// Fails if a DDL job or a resharding job locks one of the objects or its database.
+    pub fn check_unlocked(&self, objects: &[TableName]) -> Result<(), Rejected> {
+        self.check_not_resharding(objects)?;
         for other in self.jobs.values() {
-            let clash = |a: &&TableName| other.objects.iter().any(|b| a.covers(b) || b.covers(a));
-            if let Some(object) = objects.iter().find(clash) {
+            let overlaps = |a: &&TableName| other.objects.iter().any(|b| a.covers(b) || b.covers(a));
+            if let Some(object) = objects.iter().find(overlaps) {
                 return Err(Rejected::busy(other, object));
             }
         }
         Ok(())
     }
 
-    /// No redistribution has the objects, nor one of their database.
-    pub fn check_unmoved(&self, objects: &[TableName]) -> Result<(), Rejected> {
+    /// Fails if a resharding job moves one of the tables, or a table of one of the databases.
+    pub fn check_not_resharding(&self, objects: &[TableName]) -> Result<(), Rejected> {
         for (id, reshard) in &self.reshards {
             let moved = |o: &&TableName| match o.table.is_empty() {
                 true => reshard
-                    .asked
+                    .spec
                     .tables
                     .iter()
                     .any(|t| t.name.database == o.database),
                 false => reshard.moves(o),
             };
             if let Some(o) = objects.iter().find(moved) {
-                let (object, text) = (o.to_string(), reshard.asked.text.clone());
-                return Err(Rejected::Moving(id.0, object, text));
+                let (object, text) = (o.to_string(), reshard.spec.text.clone());
+                return Err(Rejected::Resharding(id.0, object, text));
             }
         }
         Ok(())
@@ -275,7 +276,8 @@ impl Catalog {
 
     fn abandon_job(&mut self, job: JobId) -> Result<(), Rejected> {
         for name in self.job_mut(job)?.objects.clone() {
-            // An entry of its own: who has read the table on a shard meanwhile can see that it was touched.
+            // Allocate a new `Arc`, so that anyone who has read the table from a shard meanwhile can detect
+            // that it may have changed.
             if let Some(table) = self.tables.get(&name).map(|t| Table::clone(t)) {
                 self.tables_mut().insert(name, Arc::new(table));
             }
@@ -284,9 +286,9 @@ impl Catalog {
         Ok(())
     }
 
-    fn set_definition(&mut self, new: &Redefined) -> Result<(), Rejected> {
+    fn set_definition(&mut self, new: &DefinitionUpdate) -> Result<(), Rejected> {
         let name = &new.table;
-        self.check_free(std::slice::from_ref(name))?;
+        self.check_unlocked(std::slice::from_ref(name))?;
         let known = self.tables.get(name);
         let known = known.ok_or_else(|| Rejected::Missing(format!("table {name}")))?;
         let key = known.sharding().map_or(&[][..], |s| &s.key);
@@ -294,7 +296,7 @@ impl Catalog {
             .iter()
             .find(|k| new.definition.column(&k.name).is_none())
         {
-            let why = format!("{name} is sharded by the column {}, which is gone", k.name);
+            let why = format!("{name} is sharded by the column {}, which no longer exists", k.name);
             return Err(Rejected::Invalid(why));
         }
         let table = Table {
@@ -306,8 +308,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Foreign keys follow a table to its new name, as they do on the shards.
-    fn refer_to(&mut self, from: &TableName, to: &TableName) {
+    /// Updates foreign keys that reference a renamed table, as the shards do.
+    fn update_foreign_keys(&mut self, from: &TableName, to: &TableName) {
         let refers = |t: &Arc<Table>| {
             let mut keys = t.definition.foreign_keys.iter();
             keys.any(|k| k.table == *from)

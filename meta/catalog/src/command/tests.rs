@@ -1,4 +1,4 @@
-//! Changes, one after the other, and what the catalog is afterwards.
+//! Tests of catalog commands.
 
 use super::*;
 use crate::definition::TableDefinition;
@@ -45,7 +45,7 @@ fn start_job(statement: &str, object: TableName, shards: Vec<ShardId>) -> Comman
     })
 }
 
-/// Runs a whole job.
+/// Runs a job from start to finish.
 fn finish(c: &Catalog, object: &str, effect: Effect) -> Result<Catalog, Rejected> {
     let start = start_job(object, TableName::new("d", object), c.shard_ids());
     let mut c = c.apply(&start).unwrap();
@@ -74,7 +74,7 @@ fn a_table_appears_only_when_every_shard_has_it() {
 }
 
 #[test]
-fn like_placed_tables_share_a_group() {
+fn identically_placed_tables_share_a_group() {
     let c = create(&create(&base(), "a"), "b");
     let group = |t: &str| c.table("d", t).unwrap().sharding().unwrap().group.clone();
     assert!(Arc::ptr_eq(&group("a"), &group("b")));
@@ -95,7 +95,7 @@ fn like_placed_tables_share_a_group() {
 }
 
 #[test]
-fn a_group_goes_with_its_last_table_and_its_number_is_not_given_again() {
+fn a_group_is_dropped_with_its_last_table_and_its_id_is_not_reused() {
     let c = create(&create(&base(), "a"), "b");
     let first = c.groups.keys().next().unwrap().0;
     let drop = |c: &Catalog, name: &str| {
@@ -111,7 +111,7 @@ fn a_group_goes_with_its_last_table_and_its_number_is_not_given_again() {
 }
 
 #[test]
-fn two_jobs_on_one_table_clash() {
+fn two_jobs_on_one_table_conflict() {
     let start = |db: &str, t: &str| start_job("x", TableName::new(db, t), vec![]);
     let c = base().apply(&start("d", "a")).unwrap();
     assert!(matches!(c.apply(&start("d", "a")), Err(Rejected::Busy(..))));
@@ -134,18 +134,18 @@ fn a_new_shard_without_the_rows_of_reference_tables_is_refused() {
     };
     let refused = c.apply(&put("s3", 3306)).unwrap_err().to_string();
     assert!(refused.contains("d.city"), "{refused}");
-    assert!(c.apply(&put("s2", 4000)).is_ok(), "a known shard may move");
+    assert!(c.apply(&put("s2", 4000)).is_ok(), "an existing shard may change its address");
 }
 
 #[test]
-fn epochs_rise_by_one() {
+fn each_command_increments_the_epoch() {
     let c = base();
     assert_eq!(c.epoch, 2);
     assert_eq!(create(&c, "a").epoch, 2 + 1 + 2 + 1);
 }
 
-/// Table `child` of `parent`, by a foreign key.
-fn family() -> Catalog {
+/// Returns a catalog in which table `child` has a foreign key to table `parent`.
+fn with_foreign_key() -> Catalog {
     let mut c = create(&create(&base(), "parent"), "child");
     let key = crate::definition::ForeignKey {
         name: "up".into(),
@@ -166,7 +166,7 @@ fn family() -> Catalog {
 
 fn redefine(name: &str, definition: TableDefinition) -> Command {
     Command::SetDefinitions {
-        tables: vec![Redefined {
+        tables: vec![DefinitionUpdate {
             table: TableName::new("d", name),
             definition: Arc::new(definition),
             auto_increment: None,
@@ -175,11 +175,11 @@ fn redefine(name: &str, definition: TableDefinition) -> Command {
 }
 
 #[test]
-fn a_definition_is_taken_over_unless_the_sharding_key_is_gone_or_a_job_runs() {
-    let c = family();
+fn a_definition_is_replaced_unless_it_lacks_the_sharding_key_or_a_job_runs() {
+    let c = with_foreign_key();
     let child = c.table("d", "child").unwrap();
-    assert!(child.definition.is_whole());
-    assert!(!c.table("d", "parent").unwrap().definition.is_whole());
+    assert!(child.definition.has_column_types());
+    assert!(!c.table("d", "parent").unwrap().definition.has_column_types());
     let mut other = (*child.definition).clone();
     other.columns[0].name = "ident".into();
     let refused = c.apply(&redefine("child", other)).unwrap_err().to_string();
@@ -194,7 +194,7 @@ fn a_definition_is_taken_over_unless_the_sharding_key_is_gone_or_a_job_runs() {
 
 #[test]
 fn foreign_keys_follow_a_renamed_table() {
-    let c = family();
+    let c = with_foreign_key();
     let (from, to) = (TableName::new("d", "parent"), TableName::new("d", "mother"));
     let c = finish(&c, "parent", Effect::Rename(vec![(from, to.clone())])).unwrap();
     let child = c.table("d", "child").unwrap();
@@ -204,7 +204,7 @@ fn foreign_keys_follow_a_renamed_table() {
 }
 
 #[test]
-fn equal_definitions_are_one_value_once_they_are_read() {
+fn deserialization_shares_equal_definitions() {
     let mut c = create(&create(&base(), "a"), "b");
     let mut definition = TableDefinition::of_names(["id"]);
     definition.columns[0].data_type = "int".into();

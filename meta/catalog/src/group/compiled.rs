@@ -1,15 +1,15 @@
-//! A function with its bounds turned into comparable values, once a group.
+//! Sharding functions with their bounds converted to comparable key values, once per table group.
 
 use super::{Bounds, Partition};
-use crate::function::{FunctionKind, NoPartition, RangeBound, Upper};
-use crate::key::{HashText, KeyType, KeyValue, Use};
+use crate::function::{FunctionKind, NoPartition, RangeBound, BoundLiteral};
+use crate::key::{HashText, KeyType, KeyValue, KeyUsage};
 use crate::model::ShardId;
 use crate::slot::{SLOTS, slot_of};
 use smallvec::SmallVec;
 
-/// From a key to its partition, from a partition to its shard.
+/// A compiled sharding function, which maps a key to its partition and shard.
 #[derive(Debug, Clone)]
-pub struct Compiled {
+pub struct CompiledFunction {
     types: Vec<KeyType>,
     shards: Vec<ShardId>,
     kind: CompiledKind,
@@ -18,7 +18,7 @@ pub struct Compiled {
 #[derive(Debug, Clone)]
 enum CompiledKind {
     Hash {
-        /// The slot behind each range, ascending, and the partition that has the range.
+        /// The exclusive end of each slot range in ascending order, and the partition that owns each range.
         uppers: Vec<u16>,
         of: Vec<usize>,
     },
@@ -31,48 +31,48 @@ enum CompiledKind {
     },
 }
 
-impl Compiled {
-    /// Checks the partitions against the key, and against each other.
+impl CompiledFunction {
+    /// Compiles the partitions. Fails if they do not fit the key types or conflict with each other.
     pub(super) fn new(
         kind: FunctionKind,
         types: &[KeyType],
         partitions: &[Partition],
-    ) -> Result<Compiled, String> {
+    ) -> Result<CompiledFunction, String> {
         let kind = match kind {
             FunctionKind::Hash => compile_hash(partitions)?,
             FunctionKind::Range => compile_range(partitions, types)?,
             FunctionKind::List => compile_list(partitions, types)?,
         };
-        Ok(Compiled {
+        Ok(CompiledFunction {
             types: types.to_vec(),
             shards: partitions.iter().map(|p| p.shard).collect(),
             kind,
         })
     }
 
-    /// Columns of the key.
+    /// Returns the number of key columns.
     pub fn width(&self) -> usize {
         self.types.len()
     }
 
-    /// Type of a key column.
+    /// Returns the type of a key column.
     pub fn key_type(&self, column: usize) -> Option<&KeyType> {
         self.types.get(column)
     }
 
-    /// The key that values of a rule mean. An error says which value it cannot have.
-    pub fn key(&self, values: &[Upper]) -> Result<Vec<KeyValue>, String> {
+    /// Converts the literals of a sharding rule to a key. The error names the invalid value.
+    pub fn key(&self, values: &[BoundLiteral]) -> Result<Vec<KeyValue>, String> {
         if values.len() != self.types.len() {
             let (given, width) = (values.len(), self.types.len());
             return Err(format!(
-                "the sharding key has {width} columns, and {given} values are given"
+                "the sharding key has {width} columns, but {given} values were given"
             ));
         }
         let values = values.iter().zip(&self.types);
         values.map(|(v, kind)| value_of(kind, v)).collect()
     }
 
-    /// The hash slot of a whole key.
+    /// Returns the hash slot of a complete key.
     pub fn slot(&self, key: &[KeyValue]) -> u16 {
         let mut text = HashText::default();
         for (i, (value, kind)) in key.iter().zip(&self.types).enumerate() {
@@ -84,7 +84,7 @@ impl Compiled {
         slot_of(text.bytes())
     }
 
-    /// The partition of a whole key.
+    /// Returns the index of the partition for a complete key.
     pub fn partition(&self, key: &[KeyValue]) -> Result<usize, NoPartition> {
         match &self.kind {
             CompiledKind::Hash { uppers, of } => {
@@ -109,14 +109,14 @@ impl Compiled {
         }
     }
 
-    /// The shard of a whole key.
+    /// Returns the shard for a complete key.
     pub fn shard(&self, key: &[KeyValue]) -> Result<ShardId, NoPartition> {
         let p = self.partition(key)?;
         self.shards.get(p).copied().ok_or(NoPartition)
     }
 
-    /// Shards that may hold keys whose first column lies between two inclusive bounds.
-    /// Only ranges can tell; for other functions this is `None`, meaning all.
+    /// Returns the shards that may store keys whose first column is between two inclusive bounds. Only range
+    /// functions can prune; the others return `None`, meaning all shards.
     pub fn shards_between(
         &self,
         low: Option<&KeyValue>,
@@ -128,19 +128,19 @@ impl Compiled {
         let mut out = SmallVec::new();
         for (i, upper) in uppers.iter().enumerate() {
             let lower = i.checked_sub(1).and_then(|p| uppers[p].first());
-            let starts_behind = match (lower, high) {
+            let starts_after = match (lower, high) {
                 (Some(RangeBound::Value(l)), Some(h)) => h < l,
                 (Some(RangeBound::MaxValue), _) => true,
                 _ => false,
             };
-            // With one column the upper bound itself is outside; with more, an equal first column
-            // may still be below the tuple.
+            // With a single column, the upper bound itself is excluded. With more, a key with an equal first
+            // column may still be below the bound.
             let ends_before = match (upper.first(), low) {
                 (Some(RangeBound::Value(u)), Some(l)) if self.types.len() == 1 => u <= l,
                 (Some(RangeBound::Value(u)), Some(l)) => u < l,
                 _ => false,
             };
-            if !starts_behind && !ends_before {
+            if !starts_after && !ends_before {
                 out.extend(self.shards.get(i).copied());
             }
         }
@@ -150,7 +150,8 @@ impl Compiled {
     }
 }
 
-/// True if the exclusive upper bound lies at or below the key, so the key is behind it.
+/// Returns true if the exclusive upper bound is at or below `key`, so that the key belongs to a later
+/// partition.
 fn below_or_equal(upper: &[RangeBound], key: &[KeyValue]) -> bool {
     for (u, k) in upper.iter().zip(key) {
         match u {
@@ -164,7 +165,7 @@ fn below_or_equal(upper: &[RangeBound], key: &[KeyValue]) -> bool {
 }
 
 fn wrong_kind(p: &Partition) -> String {
-    format!("partition {} has bounds of another function", p.name)
+    format!("partition {} has bounds for a different kind of sharding function", p.name)
 }
 
 fn compile_hash(parts: &[Partition]) -> Result<CompiledKind, String> {
@@ -179,7 +180,7 @@ fn compile_hash(parts: &[Partition]) -> Result<CompiledKind, String> {
     let mut covered = 0;
     for (from, to, _) in &ranges {
         if *from != covered || to <= from {
-            return Err("hash partitions do not take every slot once".to_string());
+            return Err("hash partitions must cover every slot exactly once".to_string());
         }
         covered = *to;
     }
@@ -192,19 +193,20 @@ fn compile_hash(parts: &[Partition]) -> Result<CompiledKind, String> {
     })
 }
 
-fn value_of(kind: &KeyType, upper: &Upper) -> Result<KeyValue, String> {
+fn value_of(kind: &KeyType, upper: &BoundLiteral) -> Result<KeyValue, String> {
     let v = match upper {
-        Upper::Null => return Ok(KeyValue::Null),
-        Upper::MaxValue => return Err("MAXVALUE is no value".to_string()),
-        Upper::Number(n) => match n.parse::<i128>() {
-            Ok(n) => kind.from_int(n, Use::Compare),
-            Err(_) => kind.from_decimal(n, Use::Compare),
+        BoundLiteral::Null => return Ok(KeyValue::Null),
+        BoundLiteral::MaxValue => return Err("MAXVALUE is not a key value".to_string()),
+        BoundLiteral::Number(n) => match n.parse::<i128>() {
+            Ok(n) => kind.from_int(n, KeyUsage::Compare),
+            Err(_) => kind.from_decimal(n, KeyUsage::Compare),
         },
-        // A bound is no condition: text means its own digits, not the double next to them.
-        Upper::Text(s) => {
+        // Unlike in a comparison, a string bound for a DECIMAL means its exact digits, not the nearest
+        // double.
+        BoundLiteral::Text(s) => {
             let usage = match kind {
-                KeyType::Decimal { .. } => Use::Store,
-                _ => Use::Compare,
+                KeyType::Decimal { .. } => KeyUsage::Store,
+                _ => KeyUsage::Compare,
             };
             kind.from_text(s.as_bytes(), true, usage)
         }
@@ -212,12 +214,12 @@ fn value_of(kind: &KeyType, upper: &Upper) -> Result<KeyValue, String> {
     v.map_err(|e| format!("the value {} cannot be used: {e}", show(upper)))
 }
 
-fn show(u: &Upper) -> String {
+fn show(u: &BoundLiteral) -> String {
     match u {
-        Upper::Null => "NULL".to_string(),
-        Upper::MaxValue => "MAXVALUE".to_string(),
-        Upper::Number(n) => n.clone(),
-        Upper::Text(s) => format!("'{s}'"),
+        BoundLiteral::Null => "NULL".to_string(),
+        BoundLiteral::MaxValue => "MAXVALUE".to_string(),
+        BoundLiteral::Number(n) => n.clone(),
+        BoundLiteral::Text(s) => format!("'{s}'"),
     }
 }
 
@@ -237,8 +239,8 @@ fn compile_range(parts: &[Partition], types: &[KeyType]) -> Result<CompiledKind,
         .any(|t| matches!(t, KeyType::Text { rule, .. } if !rule.ordered))
     {
         return Err(
-            "the order of this collation is not known exactly; use a _bin or \
-                    _general_ci column for a range rule"
+            "the sort order of this collation is not known exactly; use a _bin or _general_ci column for a \
+             range rule"
                 .to_string(),
         );
     }
@@ -248,20 +250,20 @@ fn compile_range(parts: &[Partition], types: &[KeyType]) -> Result<CompiledKind,
             return Err(wrong_kind(p));
         };
         let mut bound = Vec::new();
-        let whole_max = upper[..] == [Upper::MaxValue];
+        let whole_max = upper[..] == [BoundLiteral::MaxValue];
         if !whole_max {
             check_width(upper.len(), types, &p.name)?;
         }
         for (u, t) in upper.iter().zip(types) {
             bound.push(match u {
-                Upper::MaxValue => RangeBound::MaxValue,
-                Upper::Null => return Err("NULL cannot bound a range".to_string()),
+                BoundLiteral::MaxValue => RangeBound::MaxValue,
+                BoundLiteral::Null => return Err("NULL cannot be a range bound".to_string()),
                 u => RangeBound::Value(value_of(t, u)?),
             });
         }
         if uppers.last().is_some_and(|last| *last >= bound) {
             return Err(format!(
-                "partition {} does not lie above the one before: bounds must ascend",
+                "the bound of partition {} is not above the previous one: bounds must ascend",
                 p.name
             ));
         }
@@ -276,7 +278,7 @@ fn compile_list(parts: &[Partition], types: &[KeyType]) -> Result<CompiledKind, 
         let list = match &p.bounds {
             Bounds::Values(list) => list,
             Bounds::Default if default.replace(i).is_none() => continue,
-            Bounds::Default => return Err("two DEFAULT partitions".to_string()),
+            Bounds::Default => return Err("only one DEFAULT partition is allowed".to_string()),
             _ => return Err(wrong_kind(p)),
         };
         for tuple in list {

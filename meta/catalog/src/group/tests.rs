@@ -1,8 +1,8 @@
-//! Placement of keys under each function.
+//! Tests of key placement under each kind of sharding function.
 
 use super::*;
 
-fn compile(f: &Function, key: &[KeyColumn]) -> Result<Compiled, String> {
+fn compile(f: &Function, key: &[KeyColumn]) -> Result<CompiledFunction, String> {
     TableGroup::of_function(GroupId(1), f, key).map(|g| g.compiled().clone())
 }
 
@@ -24,8 +24,8 @@ fn n(v: i128) -> KeyValue {
     KeyValue::Number(v)
 }
 
-fn num(v: &str) -> Upper {
-    Upper::Number(v.into())
+fn num(v: &str) -> BoundLiteral {
+    BoundLiteral::Number(v.into())
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn range(parts: &[(&str, u32)]) -> Function {
             .iter()
             .map(|(u, shard)| RangePartition {
                 name: format!("p{u}"),
-                upper: vec![if *u == "max" { Upper::MaxValue } else { num(u) }],
+                upper: vec![if *u == "max" { BoundLiteral::MaxValue } else { num(u) }],
                 shard: s(*shard),
             })
             .collect(),
@@ -68,7 +68,7 @@ fn ranges_are_half_open() {
 }
 
 #[test]
-fn wrong_rules_are_refused() {
+fn invalid_rules_are_refused() {
     assert!(compile(&range(&[("10", 1), ("10", 2)]), &int_key()).is_err());
     assert!(compile(&range(&[("max", 1), ("10", 2)]), &int_key()).is_err());
     assert!(compile(&range(&[("x", 1)]), &int_key()).is_err());
@@ -96,7 +96,7 @@ fn lists_with_null_and_default() {
     let list = |default: bool| {
         let mut p = vec![ListPartition {
             name: "a".into(),
-            values: Some(vec![vec![num("1")], vec![Upper::Null]]),
+            values: Some(vec![vec![num("1")], vec![BoundLiteral::Null]]),
             shard: s(1),
         }];
         if default {
@@ -128,7 +128,7 @@ fn tuple_ranges_compare_in_order() {
         },
         RangePartition {
             name: "m".into(),
-            upper: vec![Upper::MaxValue],
+            upper: vec![BoundLiteral::MaxValue],
             shard: s(2),
         },
     ]);
@@ -184,7 +184,7 @@ fn a_partition_may_have_several_ranges_of_slots() {
     assert_eq!(
         split.function(),
         whole.function(),
-        "a rule knows ranges only"
+        "a sharding rule has only slot ranges"
     );
     assert!(!split.is_placed_like(&whole));
     assert_eq!(split.shards(), [s(1), s(2)]);
@@ -206,16 +206,16 @@ fn every_slot_is_in_one_partition() {
     assert!(
         of_slots(vec![other])
             .unwrap_err()
-            .contains("another function")
+            .contains("different kind of sharding function")
     );
 }
 
 #[test]
-fn a_group_is_its_function_and_back() {
+fn a_function_round_trips_through_its_group() {
     let lists = Function::List(vec![
         ListPartition {
             name: "a".into(),
-            values: Some(vec![vec![num("1")], vec![Upper::Null]]),
+            values: Some(vec![vec![num("1")], vec![BoundLiteral::Null]]),
             shard: s(2),
         },
         ListPartition {

@@ -1,4 +1,4 @@
-//! What values become as keys.
+//! Tests of the conversion of literals to sharding key values.
 
 use super::*;
 
@@ -9,20 +9,20 @@ const INT: KeyType = KeyType::Integer {
 
 #[test]
 fn integers() {
-    assert_eq!(INT.from_int(5, Use::Store), Ok(KeyValue::Number(5)));
-    assert_eq!(INT.from_int(300, Use::Store), Err(OUT_OF_RANGE));
-    assert_eq!(INT.from_int(300, Use::Compare), Ok(KeyValue::Number(300)));
+    assert_eq!(INT.from_int(5, KeyUsage::Store), Ok(KeyValue::Number(5)));
+    assert_eq!(INT.from_int(300, KeyUsage::Store), Err(OUT_OF_RANGE));
+    assert_eq!(INT.from_int(300, KeyUsage::Compare), Ok(KeyValue::Number(300)));
     assert_eq!(
-        INT.from_text(b"5", true, Use::Compare),
+        INT.from_text(b"5", true, KeyUsage::Compare),
         Ok(KeyValue::Number(5))
     );
     for odd in ["05", " 5", "5.0", "5x", "+5", "-0"] {
         assert!(
-            INT.from_text(odd.as_bytes(), true, Use::Compare).is_err(),
+            INT.from_text(odd.as_bytes(), true, KeyUsage::Compare).is_err(),
             "{odd}"
         );
     }
-    assert!(INT.from_double(5.5, Use::Compare).is_err());
+    assert!(INT.from_double(5.5, KeyUsage::Compare).is_err());
 }
 
 #[test]
@@ -42,16 +42,16 @@ fn decimals_hash_as_the_server_prints_them() {
         ("12", "12.00"),
         ("1.500", "1.50"),
     ] {
-        assert_eq!(text(&t.from_decimal(input, Use::Compare).unwrap()), want);
+        assert_eq!(text(&t.from_decimal(input, KeyUsage::Compare).unwrap()), want);
     }
     for bad in ["1.505", "12345"] {
-        assert!(t.from_decimal(bad, Use::Compare).is_err(), "{bad}");
+        assert!(t.from_decimal(bad, KeyUsage::Compare).is_err(), "{bad}");
     }
 }
 
 #[test]
-fn decimals_beside_other_types_mean_what_the_server_makes_of_them() {
-    use Use::{Compare, Store};
+fn decimals_convert_to_other_key_types_as_on_the_server() {
+    use KeyUsage::{Compare, Store};
     let number = |n| Ok(KeyValue::Number(n));
     assert_eq!(INT.from_decimal("5.00", Compare), number(5));
     assert!(INT.from_decimal("5.4", Compare).is_err());
@@ -79,10 +79,10 @@ fn long_decimals_are_not_compared_as_doubles() {
         precision: 30,
         scale: 20,
     };
-    assert!(long.from_text(b"0.1", true, Use::Compare).is_err());
-    assert!(long.from_double(5.0, Use::Compare).is_err());
-    assert!(long.from_text(b"0.1", true, Use::Store).is_ok());
-    assert!(long.from_int(5, Use::Compare).is_ok() && long.from_double(5.0, Use::Store).is_ok());
+    assert!(long.from_text(b"0.1", true, KeyUsage::Compare).is_err());
+    assert!(long.from_double(5.0, KeyUsage::Compare).is_err());
+    assert!(long.from_text(b"0.1", true, KeyUsage::Store).is_ok());
+    assert!(long.from_int(5, KeyUsage::Compare).is_ok() && long.from_double(5.0, KeyUsage::Store).is_ok());
 }
 
 #[test]
@@ -93,27 +93,27 @@ fn text_and_numbers_do_not_mix_in_comparisons() {
         collation: "utf8mb4_bin".into(),
         chars: 3,
     };
-    assert!(t.from_int(5, Use::Compare).is_err());
+    assert!(t.from_int(5, KeyUsage::Compare).is_err());
     assert_eq!(
-        t.from_int(5, Use::Store),
+        t.from_int(5, KeyUsage::Store),
         Ok(KeyValue::Bytes(b"5".to_vec()))
     );
-    assert_eq!(t.from_text(b"abcd", true, Use::Store), Err(TOO_LONG));
-    assert!(t.from_text(b"abcd", true, Use::Compare).is_ok());
-    assert!(t.from_text(b"\xe4", false, Use::Compare).is_err());
+    assert_eq!(t.from_text(b"abcd", true, KeyUsage::Store), Err(TOO_LONG));
+    assert!(t.from_text(b"abcd", true, KeyUsage::Compare).is_ok());
+    assert!(t.from_text(b"\xe4", false, KeyUsage::Compare).is_err());
 }
 
 #[test]
-fn spaces_that_do_not_fit_are_cut_when_stored() {
+fn excess_trailing_spaces_are_truncated_when_stored() {
     let text = KeyType::Text {
         rule: TextRule::of_collation("utf8mb4_0900_bin").unwrap(),
         collation: "utf8mb4_0900_bin".into(),
         chars: 3,
     };
     let bytes = |s: &[u8], usage| text.from_text(s, true, usage).unwrap();
-    assert_eq!(bytes(b"abc  ", Use::Store), bytes(b"abc", Use::Store));
-    assert_ne!(bytes(b"abc  ", Use::Compare), bytes(b"abc", Use::Compare));
-    assert_ne!(bytes(b"ab ", Use::Store), bytes(b"ab", Use::Store));
+    assert_eq!(bytes(b"abc  ", KeyUsage::Store), bytes(b"abc", KeyUsage::Store));
+    assert_ne!(bytes(b"abc  ", KeyUsage::Compare), bytes(b"abc", KeyUsage::Compare));
+    assert_ne!(bytes(b"ab ", KeyUsage::Store), bytes(b"ab", KeyUsage::Store));
 }
 
 #[test]

@@ -1,15 +1,15 @@
-//! A shard leaves the cluster once nothing is there any more that the others do not have.
+//! Removal of a shard that no longer stores any data of its own.
 
-use super::{Goal, Moved, NewReshard, ReshardLimits, ReshardPhase};
+use super::{Goal, TableMove, NewReshard, ReshardLimits, ReshardPhase};
 use crate::JobId;
 use crate::command::Rejected;
 use crate::model::{Catalog, Placement, ShardId, Table, TableName};
 use crate::record::PlacementRecord;
 use crate::shard::Shard;
 
-/// Tables that an error names.
-const NAMED_MAX: usize = 5;
-/// Functions of named locks, which one shard keeps for all.
+/// Maximum number of tables listed in an error message.
+const LISTED_TABLES_MAX: usize = 5;
+/// The named-lock functions. One shard holds the named locks for the whole cluster.
 const LOCK_FUNCTIONS: [&str; 4] = [
     "GET_LOCK",
     "IS_FREE_LOCK",
@@ -17,14 +17,15 @@ const LOCK_FUNCTIONS: [&str; 4] = [
     "RELEASE_ALL_LOCKS",
 ];
 
-/// Stands for the named locks among tables that statements may use: names without a database.
+/// Returns pseudo-table names, without a database, that represent the named locks among the tables a
+/// statement may use.
 pub fn named_locks() -> impl Iterator<Item = TableName> {
     LOCK_FUNCTIONS.iter().map(|f| TableName::new("", *f))
 }
 
-/// Stands for the claims of transactions on the tables of a job among tables that statements may use.
+/// Returns a pseudo-table name that represents a job's table claims among the tables a statement may use.
 pub fn claims_on(job: JobId) -> TableName {
-    TableName::new("", format!("claims on redistribution {}", job.0))
+    TableName::new("", format!("claims on resharding job {}", job.0))
 }
 
 fn invalid(why: String) -> Rejected {
@@ -40,14 +41,15 @@ fn has_rows_on(table: &Table, shard: ShardId) -> bool {
 }
 
 impl Catalog {
-    /// What takes a shard out. Statements on reference tables wait meanwhile: its copies are written no more.
-    pub fn leaving(&self, name: &str) -> Result<NewReshard, Rejected> {
+    /// Builds the job that removes a shard. Statements on reference tables are buffered during the removal,
+    /// because the shard's copies stop receiving writes. Fails if the shard cannot be removed yet.
+    pub fn shard_removal_job(&self, name: &str) -> Result<NewReshard, Rejected> {
         let shard = self.shard_named(name);
         let shard = shard.ok_or_else(|| Rejected::Missing(format!("shard {name}")))?;
-        self.check_leaves(shard.id)?;
+        self.check_removable(shard.id)?;
         let tables = self.tables.values();
-        let copies = tables.filter(|t| t.placement == Placement::Reference);
-        let stays = |t: &std::sync::Arc<Table>| Moved {
+        let reference_tables = tables.filter(|t| t.placement == Placement::Reference);
+        let stays = |t: &std::sync::Arc<Table>| TableMove {
             name: t.name.clone(),
             before: PlacementRecord::Reference,
             after: PlacementRecord::Reference,
@@ -56,39 +58,41 @@ impl Catalog {
             translation: None,
         };
         Ok(NewReshard {
-            text: format!("the shard {name} leaves the cluster"),
-            tables: copies.map(stays).collect(),
+            text: format!("remove shard {name} from the cluster"),
+            tables: reference_tables.map(stays).collect(),
             joins: Vec::new(),
             leaves: vec![shard.id],
-            goal: Goal::Switched,
+            goal: Goal::CutOver,
             limits: ReshardLimits::default(),
         })
     }
 
-    /// Tables that have rows of their own on a shard, by name.
+    /// Returns the tables, other than reference tables, that are stored on a shard, in name order.
     pub fn tables_only_on(&self, shard: ShardId) -> impl Iterator<Item = &Table> {
         let tables = self.tables.values().map(|t| &**t);
         tables.filter(move |t| has_rows_on(t, shard))
     }
 
-    /// True while the shard is on its way out of the cluster.
+    /// Returns true while the shard is being removed.
     pub fn is_leaving(&self, shard: ShardId) -> bool {
         let mut all = self.reshards.values();
-        all.any(|r| r.asked.leaves.contains(&shard))
+        all.any(|r| r.spec.leaves.contains(&shard))
     }
 
-    /// True in the moment when those who use a leaving shard are ended: no session begins anew there.
-    pub(crate) fn is_let_go(&self, shard: ShardId) -> bool {
+    /// Returns true while the sessions that use a leaving shard are being closed. No new session may start
+    /// there.
+    pub(crate) fn is_detaching(&self, shard: ShardId) -> bool {
         let mut all = self.reshards.values();
-        all.any(|r| r.phase == ReshardPhase::Held && r.asked.leaves.contains(&shard))
+        all.any(|r| r.phase == ReshardPhase::Buffering && r.spec.leaves.contains(&shard))
     }
 
-    /// The shard that keeps the named locks (GET_LOCK) of all sessions, whatever their database is.
-    pub fn lock_keeper(&self) -> Option<ShardId> {
+    /// Returns the shard that holds the named locks (GET_LOCK) of all sessions, regardless of their database.
+    pub fn named_lock_shard(&self) -> Option<ShardId> {
         self.shards.keys().next().copied()
     }
 
-    /// Shards that new rows may go to, and that are asked what any can answer; all, if there is none.
+    /// Returns the shards that are neither disabled nor leaving, or all shards if there is none. They receive
+    /// new tables and statements that any shard can run.
     pub fn open_shards(&self) -> impl Iterator<Item = ShardId> + Clone {
         let is_open = |s: &Shard| !s.disabled && !self.is_leaving(s.id);
         let any = self.shards.values().any(is_open);
@@ -96,25 +100,25 @@ impl Catalog {
         open.map(|s| s.id)
     }
 
-    pub(super) fn check_leaves(&self, shard: ShardId) -> Result<(), Rejected> {
+    pub(super) fn check_removable(&self, shard: ShardId) -> Result<(), Rejected> {
         let name = self.shard_name(shard);
         let mut others = self.shards.values().filter(|s| s.id != shard);
         if others.all(|s| s.disabled) {
-            return Err(invalid("no other shard takes new tables".to_string()));
+            return Err(invalid("no other shard is enabled to take new tables".to_string()));
         }
         let is_view = |t: &&Table| matches!(t.placement, Placement::View(_));
         if let Some(view) = self.tables_only_on(shard).find(is_view) {
             return Err(invalid(format!(
-                "the view {} is defined on {name}: drop it, and make it again when its tables are elsewhere",
+                "the view {} is defined on {name}: drop it, and recreate it after its tables have moved",
                 view.name
             )));
         }
-        let there: Vec<_> = self.tables_only_on(shard).collect();
-        if !there.is_empty() {
-            let names = there.iter().take(NAMED_MAX).map(|t| t.name.to_string());
+        let tables: Vec<_> = self.tables_only_on(shard).collect();
+        if !tables.is_empty() {
+            let names = tables.iter().take(LISTED_TABLES_MAX).map(|t| t.name.to_string());
             let mut names: Vec<_> = names.collect();
-            if there.len() > NAMED_MAX {
-                names.push(format!("{} more", there.len() - NAMED_MAX));
+            if tables.len() > LISTED_TABLES_MAX {
+                names.push(format!("{} more", tables.len() - LISTED_TABLES_MAX));
             }
             return Err(invalid(format!(
                 "{name} still has rows of {}: move them first (shardctl shard remove {name} --drain)",
@@ -123,9 +127,9 @@ impl Catalog {
         }
         if let Some((id, other)) = self.reshards.iter().next() {
             return Err(invalid(format!(
-                "redistribution {} is not over ({}): its way back may need {name}; end it with \
+                "resharding job {} has not finished ({}): its rollback may need {name}; finish it with \
                  `shardctl reshard finish {}`",
-                id.0, other.asked.text, id.0
+                id.0, other.spec.text, id.0
             )));
         }
         if let Some(job) = self.jobs.values().next() {
@@ -134,16 +138,16 @@ impl Catalog {
         Ok(())
     }
 
-    /// The shard is none any more; new single tables of its databases go to another.
-    pub(super) fn take_out(&mut self, shard: ShardId) {
-        let home = self.open_shards().find(|s| *s != shard);
-        if let Some(home) = home {
+    /// Removes a shard, and assigns another default shard to the databases that used it.
+    pub(super) fn remove_shard(&mut self, shard: ShardId) {
+        let replacement = self.open_shards().find(|s| *s != shard);
+        if let Some(replacement) = replacement {
             let databases = self.databases.values_mut();
             for database in databases.filter(|d| d.default_shard == shard) {
-                database.default_shard = home;
+                database.default_shard = replacement;
             }
         }
-        let gone = self.shards.remove(&shard);
-        self.left.extend(gone.map(|s| (shard, s)));
+        let removed = self.shards.remove(&shard);
+        self.removed_shards.extend(removed.map(|s| (shard, s)));
     }
 }

@@ -1,4 +1,4 @@
-//! Redistributions, step by step, and what the catalog is afterwards.
+//! Tests of the state transitions of resharding jobs.
 
 use super::*;
 use crate::command::Command;
@@ -36,7 +36,7 @@ fn catalog() -> Catalog {
     c
 }
 
-fn wanted(c: &Catalog) -> NewReshard {
+fn spread_spec(c: &Catalog) -> NewReshard {
     let tables = c.tables.values().map(|t| {
         let before = TableRecord::from(&**t).placement;
         let mut after = before.clone();
@@ -44,7 +44,7 @@ fn wanted(c: &Catalog) -> NewReshard {
             s.group = GroupId(0);
             s.function = Some(Function::even_hash(&[ShardId(1), ShardId(2), ShardId(3)]));
         }
-        Moved {
+        TableMove {
             name: t.name.clone(),
             before,
             after,
@@ -58,7 +58,7 @@ fn wanted(c: &Catalog) -> NewReshard {
         tables: tables.collect(),
         joins: Vec::new(),
         leaves: Vec::new(),
-        goal: Goal::Switched,
+        goal: Goal::CutOver,
         limits: ReshardLimits::default(),
     }
 }
@@ -76,108 +76,108 @@ fn shards(c: &Catalog) -> Vec<usize> {
 }
 
 #[test]
-fn tables_of_a_group_stay_together_there_and_back() {
+fn tables_of_a_group_stay_together_through_cutover_and_rollback() {
     let c = catalog();
-    let c = c.apply(&Command::StartReshard(wanted(&c))).unwrap();
-    let drive = ReshardStep::Drive {
+    let c = c.apply(&Command::StartReshard(spread_spec(&c))).unwrap();
+    let drive = ReshardStep::TakeOver {
         by: 7,
         instead_of: 0,
     };
     let c = step(&c, 7, drive.clone()).unwrap();
-    assert!(step(&c, 8, drive).is_err(), "somebody else was faster");
-    assert!(step(&c, 8, ReshardStep::Hold).is_err());
-    assert!(step(&c, 7, ReshardStep::Switch { at_ms: 1 }).is_err());
-    let held = step(&c, 7, ReshardStep::Hold).unwrap();
+    assert!(step(&c, 8, drive).is_err(), "another proxy took the job first");
+    assert!(step(&c, 8, ReshardStep::StartBuffering).is_err());
+    assert!(step(&c, 7, ReshardStep::Cutover { at_ms: 1 }).is_err());
+    let buffering = step(&c, 7, ReshardStep::StartBuffering).unwrap();
     assert_eq!(
-        step(&held, 7, ReshardStep::Release).unwrap().reshards,
+        step(&buffering, 7, ReshardStep::StopBuffering).unwrap().reshards,
         c.reshards
     );
-    let c = step(&held, 7, ReshardStep::Switch { at_ms: 1 }).unwrap();
+    let c = step(&buffering, 7, ReshardStep::Cutover { at_ms: 1 }).unwrap();
     assert_eq!((shards(&c), c.groups.len()), (vec![3, 3], 1));
     assert_eq!(c.moved.len(), 2);
     let read: Catalog = serde_json::from_value(serde_json::to_value(&c).unwrap()).unwrap();
     assert_eq!(read, c);
-    let held = step(&c, 7, ReshardStep::Hold).unwrap();
-    let back = ReshardStep::Switch { at_ms: 2 };
+    let buffering = step(&c, 7, ReshardStep::StartBuffering).unwrap();
+    let back = ReshardStep::Cutover { at_ms: 2 };
     assert!(
-        step(&held, 7, back.clone()).is_err(),
-        "nobody wants it back"
+        step(&buffering, 7, back.clone()).is_err(),
+        "no rollback was requested"
     );
-    let c = step(&held, 0, ReshardStep::Aim(Goal::SwitchedBack)).unwrap();
+    let c = step(&buffering, 0, ReshardStep::SetGoal(Goal::RolledBack)).unwrap();
     let c = step(&c, 7, back).unwrap();
     assert_eq!((shards(&c), c.groups.len()), (vec![2, 2], 1));
-    let c = step(&c, 7, ReshardStep::End).unwrap();
-    let c = step(&c, 7, ReshardStep::Forget).unwrap();
+    let c = step(&c, 7, ReshardStep::StartCleanup).unwrap();
+    let c = step(&c, 7, ReshardStep::Remove).unwrap();
     assert!(c.reshards.is_empty());
 }
 
 #[test]
-fn nobody_else_changes_the_tables() {
+fn a_resharding_job_locks_its_tables() {
     let c = catalog();
-    let asked = wanted(&c);
-    let c = c.apply(&Command::StartReshard(asked.clone())).unwrap();
-    let again = c.apply(&Command::StartReshard(asked.clone()));
-    assert!(matches!(again, Err(Rejected::Moving(..))));
+    let spec = spread_spec(&c);
+    let c = c.apply(&Command::StartReshard(spec.clone())).unwrap();
+    let again = c.apply(&Command::StartReshard(spec.clone()));
+    assert!(matches!(again, Err(Rejected::Resharding(..))));
     for table in ["a", ""] {
         let objects = [TableName::new("d", table)];
-        assert!(matches!(c.check_free(&objects), Err(Rejected::Moving(..))));
+        assert!(matches!(c.check_unlocked(&objects), Err(Rejected::Resharding(..))));
     }
-    assert!(c.check_free(&[TableName::new("d", "other")]).is_ok());
+    assert!(c.check_unlocked(&[TableName::new("d", "other")]).is_ok());
     let mut changed = catalog();
     let other = Function::even_hash(&[ShardId(3)]);
-    let mut asked = asked;
-    if let PlacementRecord::Sharded(s) = &mut asked.tables[0].before {
+    let mut spec = spec;
+    if let PlacementRecord::Sharded(s) = &mut spec.tables[0].before {
         s.function = Some(other);
     }
-    let late = changed.start_reshard(&asked).unwrap_err();
-    assert!(late.to_string().contains("placed otherwise"), "{late}");
+    let late = changed.start_reshard(&spec).unwrap_err();
+    assert!(late.to_string().contains("has changed in the meantime"), "{late}");
 }
 
 #[test]
-fn a_new_shard_waits_for_tables_that_every_shard_gets() {
+fn a_move_that_involves_every_shard_blocks_new_shards() {
     let c = catalog();
     let add = Command::PutShard {
         name: "s4".into(),
         host: "h".into(),
         port: 4,
     };
-    let mut asked = wanted(&c);
-    let spread = c.apply(&Command::StartReshard(asked.clone())).unwrap();
-    assert!(spread.apply(&add).is_ok(), "the others do not matter");
-    for moved in &mut asked.tables {
+    let mut spec = spread_spec(&c);
+    let spread = c.apply(&Command::StartReshard(spec.clone())).unwrap();
+    assert!(spread.apply(&add).is_ok(), "other moves do not block a new shard");
+    for moved in &mut spec.tables {
         moved.after = PlacementRecord::Reference;
     }
-    let copied = c.apply(&Command::StartReshard(asked)).unwrap();
-    assert!(matches!(copied.apply(&add), Err(Rejected::Moving(..))));
+    let copied = c.apply(&Command::StartReshard(spec)).unwrap();
+    assert!(matches!(copied.apply(&add), Err(Rejected::Resharding(..))));
 }
 
 #[test]
-fn ids_come_back_with_the_table() {
+fn rollback_restores_the_auto_increment_column() {
     let c = catalog();
-    let mut asked = wanted(&c);
+    let mut spec = spread_spec(&c);
     let ids = AutoIncrement {
         column: "id".into(),
         max: 9,
     };
-    asked.tables.truncate(1);
-    asked.tables[0].after = PlacementRecord::Single(ShardId(1));
-    asked.tables[0].auto_increment_before = Some(ids.clone());
-    let name = asked.tables[0].name.clone();
-    let rearranged = c.rearranged(&asked.tables).unwrap();
-    assert_eq!(rearranged.tables[&name].auto_increment, None);
-    let mut back = rearranged;
-    back.place(&asked.tables[0], false).unwrap();
+    spec.tables.truncate(1);
+    spec.tables[0].after = PlacementRecord::Single(ShardId(1));
+    spec.tables[0].auto_increment_before = Some(ids.clone());
+    let name = spec.tables[0].name.clone();
+    let after_moves = c.after_moves(&spec.tables).unwrap();
+    assert_eq!(after_moves.tables[&name].auto_increment, None);
+    let mut back = after_moves;
+    back.place(&spec.tables[0], false).unwrap();
     assert_eq!(back.tables[&name].auto_increment, Some(ids));
 }
 
 #[test]
-fn a_shard_leaves_when_nothing_is_left_there() {
+fn only_an_empty_shard_can_be_removed() {
     let c = catalog();
-    let why = |c: &Catalog, name: &str| c.leaving(name).unwrap_err().to_string();
+    let why = |c: &Catalog, name: &str| c.shard_removal_job(name).unwrap_err().to_string();
     assert!(why(&c, "s1").contains("still has rows of d.a"));
     let last = c.shards.keys().next_back().copied().unwrap();
     let name = c.shard_name(last).to_string();
-    let leaving = c.leaving(&name).unwrap();
+    let leaving = c.shard_removal_job(&name).unwrap();
     let started = c.apply(&Command::StartReshard(leaving)).unwrap();
     assert!(started.is_leaving(last) && !started.open_shards().any(|s| s == last));
     let put = Command::PutShard {
@@ -185,21 +185,21 @@ fn a_shard_leaves_when_nothing_is_left_there() {
         host: "h".into(),
         port: 1,
     };
-    assert!(matches!(started.apply(&put), Err(Rejected::Moving(..))));
+    assert!(matches!(started.apply(&put), Err(Rejected::Resharding(..))));
     let job = JobId(started.last_id);
     let step = |c: &Catalog, step| {
         let driver = 0;
         c.apply(&Command::Reshard { job, driver, step }).unwrap()
     };
     let left = step(
-        &step(&started, ReshardStep::Hold),
-        ReshardStep::Switch { at_ms: 1 },
+        &step(&started, ReshardStep::StartBuffering),
+        ReshardStep::Cutover { at_ms: 1 },
     );
-    assert!(left.shard_named(&name).is_none() && left.left.contains_key(&last));
-    let over = step(&left, ReshardStep::Forget);
+    assert!(left.shard_named(&name).is_none() && left.removed_shards.contains_key(&last));
+    let over = step(&left, ReshardStep::Remove);
     let with_new = over.apply(&put).unwrap();
     assert!(
         with_new.shard_named("new").unwrap().id > last,
-        "numbers are never given again"
+        "shard ids are never reused"
     );
 }

@@ -1,26 +1,26 @@
-//! Texts beyond ASCII under a collation that folds: placed by the weights that a server gives them.
+//! Routes non-ASCII strings under a case-insensitive collation by the weights that a server reports for them.
 //!
-//! Equal texts have equal weights. What weighs as an ASCII character is written as that character, so that
-//! 'é' lies where 'e' lies wherever a collation calls them equal; any other weight is written as its bytes.
-//! The weights of a collation never change under its name, so places hold for good.
+//! Equal strings have equal weights. The weight of an ASCII character is encoded as that character, so that
+//! 'é' is routed like 'e' if the collation treats them as equal. Any other weight is encoded as its bytes.
+//! The weights of a named collation never change, so the routing is stable.
 
-/// Printable ASCII: what the weights of a collation are read by.
+/// Printable ASCII, whose weights are fetched to calibrate a collation.
 pub const PRINTABLE: std::ops::Range<u8> = 0x20..0x7f;
-/// In front of a weight that no ASCII character has. It sorts behind them, as those weights do.
+/// Prefix for a weight that no ASCII character has. It sorts after ASCII, as those weights do.
 const OTHER: u8 = 0xff;
 
 /// The weights of ASCII characters under a collation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weights {
-    /// Bytes of a weight.
+    /// Length of one weight, in bytes.
     unit: usize,
-    /// Of each character of [`PRINTABLE`].
+    /// The concatenated weights of the characters in [`PRINTABLE`].
     ascii: Vec<u8>,
 }
 
 impl Weights {
-    /// Reads the weight string of all of [`PRINTABLE`]; `None` if it has not one weight a character, with
-    /// letters equal whatever their case and all else different.
+    /// Parses the weight string of all of [`PRINTABLE`]. Returns `None` unless each character has one weight,
+    /// letters are equal regardless of case, and all other characters are distinct.
     pub fn new(ascii: Vec<u8>) -> Option<Weights> {
         let unit = ascii.len() / PRINTABLE.len();
         let whole = unit > 0 && ascii.len() == unit * PRINTABLE.len();
@@ -38,16 +38,16 @@ impl Weights {
         self.ascii.get(at..at + self.unit)
     }
 
-    /// The first ASCII character of this weight; of letters the upper case comes first.
+    /// Returns the first ASCII character with this weight, which for letters is the uppercase one.
     fn character(&self, weight: &[u8]) -> Option<u8> {
         PRINTABLE
             .into_iter()
             .find(|c| self.of_ascii(*c) == Some(weight))
     }
 
-    /// The canonical form of a text with this weight string.
+    /// Returns the canonical form of a string with this weight string.
     pub fn canonical(&self, weights: &[u8], pad_space: bool) -> Result<Vec<u8>, &'static str> {
-        let odd = "the server's weights for it are not understood";
+        let odd = "the server returned collation weights for it in an unknown format";
         let space = self.of_ascii(b' ').ok_or(odd)?;
         if !weights.len().is_multiple_of(self.unit) {
             return Err(odd);
@@ -77,14 +77,14 @@ impl Weights {
 mod tests {
     use super::*;
 
-    /// As utf8mb4_general_ci weighs: the code of the upper-case letter.
+    /// Returns the weights of utf8mb4_general_ci: the code of the uppercase letter.
     fn general() -> Weights {
         let upper = PRINTABLE.map(|c| [0, c.to_ascii_uppercase()]);
         Weights::new(upper.collect::<Vec<_>>().concat()).unwrap()
     }
 
     #[test]
-    fn what_weighs_the_same_is_the_same() {
+    fn equal_weights_give_equal_canonical_forms() {
         let w = general();
         assert_eq!(w.canonical(&[0, b'E', 0, b' '], true).unwrap(), b"E");
         assert_eq!(w.canonical(&[0, b'E', 0, b' '], false).unwrap(), b"E ");
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn collations_that_tell_ascii_apart_otherwise_are_not_read() {
+    fn collations_with_other_ascii_weights_are_rejected() {
         let cased: Vec<u8> = PRINTABLE.collect();
         assert_eq!(Weights::new(cased), None);
         assert_eq!(Weights::new(Vec::new()), None);

@@ -1,27 +1,28 @@
-//! Commits over several shards: whose they are, and holding them up for a snapshot of all shards.
+//! Distributed commits: finding the proxy that runs one, and blocking them for a consistent cross-shard
+//! snapshot.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Holds them up; the answer is true once none is on its way.
+/// Blocks distributed commits. The reply is true once none is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldCommits {
-    /// Who holds them; no two holders have one number.
+    /// Unique id of the holder.
     pub holder: u64,
-    /// For how long at most.
+    /// Maximum time to block commits.
     pub time: Duration,
 }
 
-/// Lets them go on.
+/// Releases a [`HoldCommits`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseCommits {
-    /// Who held them.
+    /// Id of the holder.
     pub holder: u64,
 }
 
-/// Asks which of some transactions a proxy is committing.
+/// Asks which of the given transactions a proxy is committing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CommitsAsked {
-    /// Their names, as clients see them.
+pub struct CommitsRequest {
+    /// Global transaction ids, as clients see them.
     pub gids: Vec<String>,
 }

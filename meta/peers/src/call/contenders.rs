@@ -1,41 +1,41 @@
-//! Statements that may be part of a deadlock over several shards, and the end of one that gives way.
+//! Cross-shard deadlock detection: listing candidate statements and aborting the victim.
 
 use catalog::ShardId;
 use serde::{Deserialize, Serialize};
 
-/// Asks for the statements that run while their transaction has branches on several shards.
+/// Requests the running statements whose transaction has branches on several shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ContendersAsked {}
+pub struct ContendersRequest {}
 
-/// Such a statement.
+/// A running statement that may be part of a cross-shard deadlock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contender {
-    /// Its number at its proxy; none is used twice.
+    /// Statement number within its proxy; never reused.
     pub number: u64,
-    /// CONNECTION_ID() of its session.
+    /// CONNECTION_ID() of the session.
     pub session: u32,
-    /// Rows that the transaction had changed when it began.
+    /// Rows that the transaction had changed when the statement started.
     pub changed: u64,
     /// The transaction's connections.
     pub connections: Vec<BranchConnection>,
 }
 
-/// A connection to a shard that a transaction has.
+/// A transaction's connection to a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BranchConnection {
     /// The shard.
     pub shard: ShardId,
     /// Host and port of the server.
     pub server: String,
-    /// The thread there.
+    /// Thread id on the server.
     pub thread_id: u32,
 }
 
-/// Ends a statement and its transaction, which is part of a deadlock.
+/// Aborts the statement and transaction chosen as the deadlock victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GiveWay {
-    /// The incarnation of its proxy: another one has other statements with such numbers.
+pub struct AbortVictim {
+    /// Incarnation of the victim's proxy; statement numbers are unique only within it.
     pub proxy: u64,
-    /// Its number there.
+    /// The victim's statement number.
     pub number: u64,
 }

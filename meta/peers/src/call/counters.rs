@@ -1,37 +1,37 @@
-//! The counters of a proxy, for a page about all of them. Prometheus asks each proxy itself.
+//! A proxy's counters, for cluster-wide overviews. Prometheus scrapes each proxy directly.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Asks for the counters.
+/// Requests the counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CountersAsked {}
+pub struct CountersRequest {}
 
-/// What server connections do, in the names of counters: `pool_waiting_s1`. The last are statements that wait
-/// for one.
+/// Server connection states, as used in counter names such as `pool_waiting_s1`. `waiting` counts statements
+/// that wait for a connection.
 pub const POOL_STATES: [&str; 4] = ["leased", "pipelined", "idle", "waiting"];
 
-/// Followed by a name, the counter of restarts of a background task that has panicked recently.
+/// Name prefix of the restart counter of a background task that has panicked recently.
 pub const FAILING_TASK: &str = "failing_task_";
 
 /// Counters of a proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
-    /// Seconds since its start.
+    /// Seconds since startup.
     pub uptime_s: u64,
-    /// Sessions now.
+    /// Current number of sessions.
     pub sessions: u64,
     /// The epoch that every worker plans against.
     pub epoch: u64,
-    /// Branches of transactions that are prepared on some shard; earlier versions do not say.
+    /// Transaction branches prepared on any shard; not reported by earlier versions.
     #[serde(default)]
     pub prepared: u64,
-    /// For how many milliseconds the oldest of them has been that is not blocked.
+    /// Age in milliseconds of the oldest prepared branch that is not blocked.
     #[serde(default)]
     pub prepared_oldest_ms: u64,
-    /// Those of them that cannot be undone until a person decides.
+    /// Prepared branches that cannot be undone without an operator's decision.
     #[serde(default)]
     pub blocked: u64,
-    /// Counts since the start, by name as in /metrics without prefix and suffix.
+    /// Counts since startup, named as in /metrics without prefix and suffix.
     pub counts: BTreeMap<String, u64>,
 }

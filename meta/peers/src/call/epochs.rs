@@ -1,90 +1,90 @@
-//! Whether statements still use a catalog older than some epoch. A change of structure, an import or a
-//! cut-over asks this of every proxy before it goes on.
+//! Checks whether statements still use a catalog older than a given epoch. A schema change, import or cutover
+//! calls every proxy before it proceeds.
 
-use super::{Ask, PeerAnswer, PeerCall};
+use super::{Rpc, PeerReply, PeerCall};
 use catalog::TableName;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Asks who is behind an epoch, and waits a while for nobody to be.
+/// Requests the workers and statements that lag behind an epoch, waiting briefly for them to catch up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EpochAsked {
-    /// Every worker must plan by it.
+pub struct EpochRequest {
+    /// The epoch that every worker must have reached.
     pub epoch: u64,
-    /// No statement that may use one of these must have been planned by an older one. A name without a
-    /// table means the whole database. Without any, statements are not asked about.
+    /// Report statements that may use these tables and were planned with an older epoch. A name without a
+    /// table means the whole database. If empty, statements are not checked.
     pub tables: Vec<TableName>,
-    /// The session that asks does not wait for itself.
-    pub except: Option<SessionOf>,
-    /// How long the answer may take if somebody is behind, in milliseconds.
+    /// The calling session, which must not wait for itself.
+    pub except: Option<SessionRef>,
+    /// Maximum wait for lagging workers and statements, in milliseconds.
     pub wait_ms: u64,
 }
 
-/// A session of a proxy.
+/// Identifies a session across proxies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SessionOf {
+pub struct SessionRef {
     /// The proxy's incarnation.
     pub incarnation: u64,
     /// CONNECTION_ID().
     pub id: u32,
 }
 
-/// Who is behind at one proxy; nobody, if both lists are empty.
+/// The workers and statements of one proxy that lag behind an epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Behind {
-    /// Workers that do not plan by the epoch yet.
-    pub workers: Vec<WorkerBehind>,
-    /// Statements and open cursors, the oldest first, at most [`Behind::STATEMENTS_MAX`].
-    pub statements: Vec<StatementBehind>,
+pub struct EpochLag {
+    /// Workers that have not reached the epoch.
+    pub workers: Vec<LaggingWorker>,
+    /// Statements and open cursors, the oldest first, at most [`EpochLag::STATEMENTS_MAX`].
+    pub statements: Vec<StaleStatement>,
 }
 
-/// A worker that does not plan by the epoch yet.
+/// A worker that has not reached the epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WorkerBehind {
-    /// Its number.
+pub struct LaggingWorker {
+    /// Worker index.
     pub worker: usize,
-    /// The epoch that it plans by.
+    /// The worker's current epoch.
     pub epoch: u64,
 }
 
-/// A statement, or a cursor that one left open, which was planned by an older epoch.
+/// A statement or open cursor that was planned with an older epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StatementBehind {
-    /// CONNECTION_ID() of its session.
+pub struct StaleStatement {
+    /// CONNECTION_ID() of the session.
     pub session: u32,
-    /// The epoch that it was planned by.
+    /// The epoch of the plan.
     pub epoch: u64,
-    /// Milliseconds since it began.
+    /// Milliseconds since the statement started.
     pub for_ms: u64,
 }
 
-impl Behind {
-    /// Statements that are named, of however many.
+impl EpochLag {
+    /// Maximum number of statements reported.
     pub const STATEMENTS_MAX: usize = 16;
 
-    /// True if the epoch is reached.
-    pub fn is_nobody(&self) -> bool {
+    /// True if the proxy has reached the epoch.
+    pub fn is_empty(&self) -> bool {
         self.workers.is_empty() && self.statements.is_empty()
     }
 }
 
-impl From<EpochAsked> for PeerCall {
-    fn from(asked: EpochAsked) -> PeerCall {
-        PeerCall::Epoch(asked)
+impl From<EpochRequest> for PeerCall {
+    fn from(request: EpochRequest) -> PeerCall {
+        PeerCall::Epoch(request)
     }
 }
 
-impl Ask for EpochAsked {
-    type Answer = Behind;
-    const REPEATABLE: bool = true;
+impl Rpc for EpochRequest {
+    type Reply = EpochLag;
+    const IDEMPOTENT: bool = true;
 
     fn wait(&self) -> Duration {
         Duration::from_millis(self.wait_ms)
     }
 
-    fn answer(answer: PeerAnswer) -> Option<Behind> {
-        match answer {
-            PeerAnswer::Epoch(behind) => Some(behind),
+    fn extract_reply(reply: PeerReply) -> Option<EpochLag> {
+        match reply {
+            PeerReply::Epoch(lag) => Some(lag),
             _ => None,
         }
     }

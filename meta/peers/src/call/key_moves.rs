@@ -1,57 +1,57 @@
-//! Commits that move rows to other shards, because their sharding keys have changed.
+//! Key moves: commits that move rows to other shards because their sharding keys changed.
 
 use catalog::{ShardId, TableId};
 use serde::{Deserialize, Serialize};
 
-/// Tables, in fixed room: those whose numbers differ by a multiple of [`TableBits::COUNT`] count as one.
+/// A fixed-size set of tables. Tables whose ids are equal modulo [`TableBits::COUNT`] share a bit.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableBits(u64);
 
 impl TableBits {
-    /// How many tables it keeps apart.
+    /// Number of bits.
     pub const COUNT: usize = u64::BITS as usize;
-    /// Whatever table.
+    /// The set of all tables.
     pub const ALL: Self = Self(u64::MAX);
 
-    /// One more.
+    /// Adds a table.
     pub fn add(&mut self, table: TableId) {
         self.0 |= 1 << (table.0 % Self::COUNT as u64);
     }
 
-    /// True if it has none.
+    /// True if the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// True if they have one in common.
-    pub fn meets(self, other: Self) -> bool {
+    /// True if the sets share a bit.
+    pub fn intersects(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
 
-    /// Its places, each below [`TableBits::COUNT`].
-    pub fn places(self) -> impl Iterator<Item = usize> {
+    /// Indexes of the set bits, each below [`TableBits::COUNT`].
+    pub fn bits(self) -> impl Iterator<Item = usize> {
         (0..Self::COUNT).filter(move |n| self.0 >> n & 1 == 1)
     }
 }
 
-/// Such a commit. As a call: it begins once all proxies have answered.
+/// A commit that moves rows. As a call it announces the commit, which starts once all proxies have replied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyMove {
-    /// The name of its transaction.
+    /// Global transaction id.
     pub gid: String,
-    /// Whose rows move.
+    /// The tables whose rows move.
     pub tables: TableBits,
-    /// Where it has branches.
+    /// The shards on which the transaction has branches.
     pub shards: Vec<ShardId>,
 }
 
-/// It has ended on all its shards.
+/// Announces that a key move has ended on all its shards.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyMoveEnded {
-    /// The name of its transaction.
+    /// Global transaction id.
     pub gid: String,
 }
 
-/// Asks for those that sessions of a proxy are committing.
+/// Requests the key moves that a proxy's sessions are committing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyMovesAsked {}
+pub struct KeyMovesRequest {}

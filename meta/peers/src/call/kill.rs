@@ -1,26 +1,26 @@
-//! KILL of a session that another proxy serves. The owner of the session checks the right to it.
+//! KILL of a session on another proxy. The proxy that owns the session checks the permission.
 
-use super::Whose;
+use super::SessionScope;
 use serde::{Deserialize, Serialize};
 
-/// Asks for the end of a session or of its statement.
+/// Requests that a session or its statement be killed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KillAsked {
+pub struct KillRequest {
     /// CONNECTION_ID() of the session.
     pub id: u32,
-    /// Only the statement that runs.
+    /// Kill only the running statement (KILL QUERY).
     pub query: bool,
-    /// Who asks.
-    pub by: Whose,
+    /// The sessions that the caller may kill.
+    pub by: SessionScope,
 }
 
-/// What came of it.
+/// The outcome of a kill request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Killed {
-    /// The session was told.
+pub enum KillOutcome {
+    /// The session was signalled.
     Done,
     /// There is no such session.
     Unknown,
-    /// It is somebody else's.
+    /// The session belongs to another user.
     NotOwner,
 }

@@ -1,14 +1,14 @@
-//! What proxies write to their logs, which can be changed while they run.
+//! The log filter of a proxy, which can be changed at run time.
 
 use serde::{Deserialize, Serialize};
 
-/// Asks what is logged, or for something else to be.
+/// Reads or sets the log filter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogAsked {
-    /// Levels by module from now on, as `info,shard=debug`; empty for what the proxy was started with. `None`
-    /// changes nothing.
+pub struct LogFilterRequest {
+    /// New levels by module, e.g. `info,shard=debug`. Empty restores the startup filter; `None` changes
+    /// nothing.
     pub filter: Option<String>,
 }
 
-/// What is logged, or why the wish was none.
-pub type Logged = Result<String, String>;
+/// The filter in effect, or why the requested one is invalid.
+pub type LogFilterResult = Result<String, String>;

@@ -1,16 +1,16 @@
 //! The sessions of a proxy, for SHOW PROXY SESSIONS and SHOW PROCESSLIST.
 
-use super::Whose;
+use super::SessionScope;
 use serde::{Deserialize, Serialize};
 
-/// Asks for sessions.
+/// Requests the session list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SessionsAsked {
-    /// Those that this one may see.
-    pub visible_to: Whose,
+pub struct SessionsRequest {
+    /// The sessions that the caller may see.
+    pub visible_to: SessionScope,
 }
 
-/// A session, for people.
+/// A session, for display.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionView {
     /// CONNECTION_ID().
@@ -21,31 +21,31 @@ pub struct SessionView {
     pub host: String,
     /// Current database; empty for none.
     pub database: String,
-    /// The worker that serves it.
+    /// Index of the worker that serves the session.
     pub worker: usize,
-    /// What runs, as SHOW PROCESSLIST names it.
+    /// The current command, as named by SHOW PROCESSLIST.
     pub command: String,
     /// Seconds since the command began, or since the last one ended.
     pub seconds: u64,
-    /// The statement that runs, cut at what the proxy keeps.
+    /// The running statement, possibly truncated.
     pub statement: Option<String>,
     /// A transaction is open.
     pub in_transaction: bool,
-    /// Why server connections stay with the session.
+    /// Why server connections are pinned to the session.
     pub pins: String,
-    /// How far a long statement is; earlier versions do not say.
+    /// Progress of a long statement; not reported by earlier versions.
     #[serde(default)]
     pub progress: String,
-    /// The redistribution that its transaction keeps from switching.
+    /// The resharding job whose cutover this session's transaction blocks.
     #[serde(default)]
-    pub keeps: Option<KeptReshard>,
+    pub blocks: Option<BlockedReshard>,
 }
 
-/// A redistribution whose tables a transaction has used.
+/// A resharding job whose tables a transaction has used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptReshard {
-    /// Its number.
+pub struct BlockedReshard {
+    /// Job id.
     pub job: u64,
-    /// For how long, in milliseconds.
+    /// How long the transaction has blocked the job, in milliseconds.
     pub for_ms: u64,
 }

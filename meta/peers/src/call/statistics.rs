@@ -1,43 +1,44 @@
-//! What a proxy has counted of statements.
+//! Requests for a proxy's statement statistics.
 
-use super::Whose;
+use super::SessionScope;
 use serde::{Deserialize, Serialize};
 use stats::{DigestId, DigestOrder};
 
-/// Asks for digests.
+/// Requests digest statistics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DigestsAsked {
-    /// Which first.
+pub struct DigestsRequest {
+    /// Sort order.
     pub order: DigestOrder,
-    /// How many of each worker; what is left out is among the others.
+    /// Maximum digests per worker; the rest are added to `others`.
     pub limit: usize,
-    /// Only this one.
+    /// Report only this digest.
     pub only: Option<DigestId>,
 }
 
-/// Asks for slow statements, the newest first.
+/// Requests slow statements, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlowAsked {
-    /// Only those that this user may see; earlier versions asked for administrators alone.
-    #[serde(default = "anybodys")]
-    pub visible_to: Whose,
-    /// Only of this digest.
+pub struct SlowLogRequest {
+    /// The statements that the caller may see. Earlier versions omit this, since only administrators could
+    /// call.
+    #[serde(default = "all_sessions")]
+    pub visible_to: SessionScope,
+    /// Report only statements with this digest.
     pub digest: Option<DigestId>,
-    /// How many.
+    /// Maximum number of statements.
     pub limit: usize,
 }
 
-fn anybodys() -> Whose {
-    Whose::Anybodys
+fn all_sessions() -> SessionScope {
+    SessionScope::All
 }
 
-/// Asks for the load of the last seconds.
+/// Requests the recent load history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoadAsked {
-    /// Of those behind this one, counted from 1970.
-    pub behind_s: u64,
+pub struct LoadRequest {
+    /// Report only seconds after this Unix time.
+    pub after_s: u64,
 }
 
-/// Asks how much each partition is used.
+/// Requests the load per partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartitionsAsked {}
+pub struct PartitionsRequest {}

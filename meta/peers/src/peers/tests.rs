@@ -1,8 +1,8 @@
-//! Several proxies in one process, over real sockets; the metadata service is a list.
+//! Tests with several proxies in one process, over real sockets, with a fake metadata service.
 
 use super::*;
-use crate::call::epochs::Behind;
-use crate::call::{Counters, CountersAsked, KillAsked, Killed, SessionView, SessionsAsked, Whose};
+use crate::call::epochs::EpochLag;
+use crate::call::{Counters, CountersRequest, KillRequest, KillOutcome, SessionView, SessionsRequest, SessionScope};
 use catalog::PeerPort;
 use serde_json::value::RawValue;
 use std::sync::Mutex;
@@ -14,12 +14,12 @@ use tokio::net::TcpStream;
 /// Turns a hang into a failure.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// What the metadata service says; nothing if it is down.
+/// The fake metadata service: the proxy list, and a flag that takes the service down.
 #[derive(Clone, Default)]
 struct Service(Arc<Mutex<Vec<ProxyView>>>, Arc<AtomicBool>);
 
 impl Service {
-    fn listing(&self) -> Listing {
+    fn listing(&self) -> ProxyListFn {
         let this = self.clone();
         Arc::new(move || {
             let list = this.0.lock().unwrap().clone();
@@ -45,7 +45,7 @@ impl Service {
             draining: false,
             peer,
             number: incarnation as u16,
-            mover: false,
+            resharding_worker: false,
         });
     }
 
@@ -55,15 +55,15 @@ impl Service {
     }
 }
 
-/// Answers with its name, or takes its time.
+/// A handler with canned replies.
 #[derive(Default)]
 struct Fake {
-    /// Length of its sessions' statement.
+    /// Length of the statement in the session list.
     long: usize,
-    /// KILL takes for ever.
+    /// KILL never completes.
     slow_kill: bool,
     killing: Arc<AtomicUsize>,
-    gave_up: Arc<AtomicUsize>,
+    cancelled: Arc<AtomicUsize>,
 }
 
 struct Counted(Arc<AtomicUsize>);
@@ -74,25 +74,25 @@ impl Drop for Counted {
     }
 }
 
-impl Answering for Fake {
-    fn answer(&self, call: PeerCall) -> BoxFuture<PeerAnswer> {
-        let answer = match call {
+impl CallHandler for Fake {
+    fn handle(&self, call: PeerCall) -> BoxFuture<PeerReply> {
+        let result = match call {
             PeerCall::Kill(_) if self.slow_kill => {
                 self.killing.fetch_add(1, Ordering::SeqCst);
-                let gave_up = Counted(self.gave_up.clone());
+                let cancelled = Counted(self.cancelled.clone());
                 return Box::pin(async move {
-                    let _gave_up = gave_up;
+                    let _gave_up = cancelled;
                     std::future::pending().await
                 });
             }
-            PeerCall::Kill(_) => PeerAnswer::Kill(Killed::Done),
-            PeerCall::Counters(_) => PeerAnswer::Counters(Counters::default()),
-            PeerCall::Epoch(_) => PeerAnswer::Epoch(Behind::default()),
-            PeerCall::Contenders(_) => PeerAnswer::Contenders(Vec::new()),
-            PeerCall::GiveWay(_) => PeerAnswer::GiveWay(false),
-            PeerCall::HoldCommits(_) => PeerAnswer::HoldCommits(true),
-            PeerCall::ReleaseCommits(_) => PeerAnswer::ReleaseCommits(()),
-            PeerCall::Sessions(_) => PeerAnswer::Sessions(vec![SessionView {
+            PeerCall::Kill(_) => PeerReply::Kill(KillOutcome::Done),
+            PeerCall::Counters(_) => PeerReply::Counters(Counters::default()),
+            PeerCall::Epoch(_) => PeerReply::Epoch(EpochLag::default()),
+            PeerCall::Contenders(_) => PeerReply::Contenders(Vec::new()),
+            PeerCall::AbortVictim(_) => PeerReply::AbortVictim(false),
+            PeerCall::HoldCommits(_) => PeerReply::HoldCommits(true),
+            PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(()),
+            PeerCall::Sessions(_) => PeerReply::Sessions(vec![SessionView {
                 id: 7,
                 user: "u".into(),
                 host: "h".into(),
@@ -104,19 +104,19 @@ impl Answering for Fake {
                 in_transaction: false,
                 pins: String::new(),
                 progress: String::new(),
-                keeps: None,
+                blocks: None,
             }]),
-            PeerCall::Digests(_) => PeerAnswer::Digests(Default::default()),
-            PeerCall::Slow(_) => PeerAnswer::Slow(Vec::new()),
-            PeerCall::Load(_) => PeerAnswer::Load(Vec::new()),
-            PeerCall::Partitions(_) => PeerAnswer::Partitions(Vec::new()),
-            PeerCall::Commits(_) => PeerAnswer::Commits(Vec::new()),
-            PeerCall::Log(_) => PeerAnswer::Log(Ok(String::new())),
-            PeerCall::KeyMove(_) => PeerAnswer::KeyMove(()),
-            PeerCall::KeyMoveEnded(_) => PeerAnswer::KeyMoveEnded(()),
-            PeerCall::KeyMoves(_) => PeerAnswer::KeyMoves(Vec::new()),
+            PeerCall::Digests(_) => PeerReply::Digests(Default::default()),
+            PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
+            PeerCall::Load(_) => PeerReply::Load(Vec::new()),
+            PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
+            PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
+            PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
+            PeerCall::KeyMove(_) => PeerReply::KeyMove(()),
+            PeerCall::KeyMoveEnded(_) => PeerReply::KeyMoveEnded(()),
+            PeerCall::KeyMoves(_) => PeerReply::KeyMoves(Vec::new()),
         };
-        Box::pin(async move { answer })
+        Box::pin(async move { result })
     }
 }
 
@@ -127,13 +127,13 @@ fn config() -> PeersConfig {
     }
 }
 
-fn me(incarnation: u64) -> Me {
+fn me(incarnation: u64) -> LocalPeer {
     let registered = move || Registered {
         incarnation,
         number: incarnation as u16,
         epoch: 0,
     };
-    Me::new(format!("p{incarnation}"), "here:3306", registered)
+    LocalPeer::new(format!("p{incarnation}"), "here:3306", registered)
 }
 
 struct Proxy {
@@ -151,7 +151,7 @@ impl Proxy {
     }
 }
 
-/// A proxy that serves but is not registered.
+/// Starts a proxy that serves calls but is not registered.
 async fn unregistered(service: &Service, incarnation: u64, config: PeersConfig, f: Fake) -> Proxy {
     let identity = Identity::generate().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -161,7 +161,7 @@ async fn unregistered(service: &Service, incarnation: u64, config: PeersConfig, 
         listener: Some(listener),
     };
     let peers = Peers::new(config, port, me(incarnation), service.listing());
-    peers.answer_with(Arc::new(f));
+    peers.set_handler(Arc::new(f));
     Proxy {
         peers,
         at,
@@ -169,8 +169,8 @@ async fn unregistered(service: &Service, incarnation: u64, config: PeersConfig, 
     }
 }
 
-/// Somebody who only asks.
-fn without_port(identity: Identity, me: Me, service: &Service) -> Peers {
+/// A peer that makes calls but does not listen.
+fn without_port(identity: Identity, me: LocalPeer, service: &Service) -> Peers {
     let listener = None;
     let port = OwnPort { identity, listener };
     Peers::new(config(), port, me, service.listing())
@@ -186,32 +186,32 @@ async fn proxy_with(service: &Service, incarnation: u64, config: PeersConfig, f:
     p
 }
 
-fn kill() -> KillAsked {
-    KillAsked {
+fn kill() -> KillRequest {
+    KillRequest {
         id: 1,
         query: true,
-        by: Whose::Anybodys,
+        by: SessionScope::All,
     }
 }
 
-fn sessions() -> SessionsAsked {
-    SessionsAsked {
-        visible_to: Whose::Anybodys,
+fn sessions() -> SessionsRequest {
+    SessionsRequest {
+        visible_to: SessionScope::All,
     }
 }
 
-/// The answer of one of the others.
-async fn of<A: Ask>(p: &Proxy, number: u16, ask: A) -> Result<A::Answer, Silent> {
-    only(p.peers.ask_number(number, ask).await)
+/// Calls proxy `number` from `p` and returns the result.
+async fn of<A: Rpc>(p: &Proxy, number: u16, rpc: A) -> Result<A::Reply, PeerError> {
+    only(p.peers.call_by_number(number, rpc).await)
 }
 
-fn only<T>(asked: Asked<T>) -> Result<T, Silent> {
-    assert_eq!(asked.heard.len(), 1);
-    asked.heard.into_iter().next().unwrap().answer
+fn only<T>(replies: PeerReplies<T>) -> Result<T, PeerError> {
+    assert_eq!(replies.per_proxy.len(), 1);
+    replies.per_proxy.into_iter().next().unwrap().result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everybody_answers_the_asking_proxy_first_and_the_silent_are_named() {
+async fn broadcast_lists_the_caller_first_and_reports_unresponsive_proxies() {
     let service = Service::default();
     let (a, _b) = (proxy(&service, 1).await, proxy(&service, 2).await);
     // An older version, one that is down, and one that is frozen.
@@ -227,42 +227,42 @@ async fn everybody_answers_the_asking_proxy_first_and_the_silent_are_named() {
     let at = frozen.local_addr().unwrap().to_string();
     let key = "00".into();
     service.put(5, Some(PeerPort { address: at, key }));
-    let asked = tokio::time::timeout(DEADLINE, a.peers.ask_all(sessions()));
-    let asked = asked.await.unwrap();
-    assert_eq!(asked.stale, None);
-    let names: Vec<_> = asked.heard.iter().map(|h| h.proxy.name.as_str()).collect();
+    let replies = tokio::time::timeout(DEADLINE, a.peers.call_all(sessions()));
+    let replies = replies.await.unwrap();
+    assert_eq!(replies.stale, None);
+    let names: Vec<_> = replies.per_proxy.iter().map(|h| h.proxy.name.as_str()).collect();
     assert_eq!(names, ["p1", "p2", "p3", "p4", "p5"]);
-    let answers: Vec<_> = asked.heard.iter().map(|h| &h.answer).collect();
-    assert!(answers[0].is_ok() && answers[1].is_ok(), "{answers:?}");
-    assert_eq!(answers[2], &Err(Silent::NoPort("9".into())));
-    let unreachable = matches!(answers[3], Err(Silent::Closed(_)));
-    assert!(unreachable, "{answers:?}");
-    assert_eq!(answers[4], &Err(Silent::Late(400)));
+    let results: Vec<_> = replies.per_proxy.iter().map(|h| &h.result).collect();
+    assert!(results[0].is_ok() && results[1].is_ok(), "{results:?}");
+    assert_eq!(results[2], &Err(PeerError::NoPort("9".into())));
+    let unreachable = matches!(results[3], Err(PeerError::Closed(_)));
+    assert!(unreachable, "{results:?}");
+    assert_eq!(results[4], &Err(PeerError::TimedOut(400)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_not_registered_is_not_heard() {
+async fn an_unregistered_caller_is_refused() {
     let service = Service::default();
     let b = proxy(&service, 2).await;
-    // Knows everything about the cluster but has no registered key, under whatever number.
+    // The caller knows the cluster but has no registered key, whichever incarnation it claims.
     for claimed in [1, 2] {
         let identity = Identity::generate().unwrap();
         let others = Service::default();
         others.put(9, Some(b.port()));
         let peers = without_port(identity, me(claimed), &others);
-        let answer = only(peers.ask_number(9, sessions()).await);
-        assert!(matches!(answer, Err(Silent::Lost { .. })), "{answer:?}");
+        let result = only(peers.call_by_number(9, sessions()).await);
+        assert!(matches!(result, Err(PeerError::Lost { .. })), "{result:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_cannot_speak_for_another() {
+async fn a_proxy_cannot_impersonate_another() {
     let service = Service::default();
     let (a, _b) = (proxy(&service, 1).await, proxy(&service, 2).await);
     service.put(3, None);
     let peers = without_port(a.identity.clone(), me(3), &service);
-    let answer = only(peers.ask_number(2, sessions()).await);
-    assert_eq!(answer, Err(CallRefused::NotRegistered.into()));
+    let result = only(peers.call_by_number(2, sessions()).await);
+    assert_eq!(result, Err(CallRefused::NotRegistered.into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -270,49 +270,49 @@ async fn a_fenced_proxy_is_refused_though_its_connection_is_open() {
     let service = Service::default();
     let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
     assert!(of(&a, 2, sessions()).await.is_ok());
-    // The fenced one does not know it yet, so its own list has the other.
+    // The fenced proxy does not know that yet, so its own list still has the peer.
     let old = Service::default();
     old.put(2, Some(b.port()));
     let fenced = without_port(a.identity.clone(), me(1), &old);
-    assert!(only(fenced.ask_number(2, sessions()).await).is_ok());
+    assert!(only(fenced.call_by_number(2, sessions()).await).is_ok());
     service.fence(1);
     tokio::time::sleep(Duration::from_millis(1_100)).await;
-    let refused = only(fenced.ask_number(2, sessions()).await);
+    let refused = only(fenced.call_by_number(2, sessions()).await);
     assert_eq!(refused, Err(CallRefused::NotRegistered.into()));
-    // And nothing at all after that, not even a reason.
-    let refused = only(fenced.ask_number(2, sessions()).await);
-    assert!(matches!(refused, Err(Silent::Lost { .. })), "{refused:?}");
+    // After that the connection is closed without a reason.
+    let refused = only(fenced.call_by_number(2, sessions()).await);
+    assert!(matches!(refused, Err(PeerError::Lost { .. })), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_for_an_earlier_start_is_refused() {
+async fn a_call_for_an_earlier_incarnation_is_refused() {
     let service = Service::default();
     let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
     service.put(8, Some(b.port()));
-    let answer = of(&a, 8, kill()).await;
+    let result = of(&a, 8, kill()).await;
     assert_eq!(
-        answer,
+        result,
         Err(CallRefused::AnotherIncarnation { now: 2 }.into())
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn somebody_else_at_the_address_is_not_asked() {
+async fn an_impostor_at_the_address_is_not_called() {
     let service = Service::default();
     let a = proxy(&service, 1).await;
     let impostor = unregistered(&service, 2, config(), Fake::default()).await;
     let key = Identity::generate().unwrap().fingerprint().to_string();
     let address = impostor.at.clone();
     service.put(2, Some(PeerPort { address, key }));
-    let answer = of(&a, 2, kill()).await;
-    assert_eq!(answer, Err(Silent::NotItself(impostor.at)));
+    let result = of(&a, 2, kill()).await;
+    assert_eq!(result, Err(PeerError::WrongCertificate(impostor.at)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_answer_is_refused_by_either_side() {
+async fn a_large_reply_is_refused_by_either_side() {
     let service = Service::default();
     let small = PeersConfig {
-        answer_bytes_max: 2_000,
+        reply_bytes_max: 2_000,
         ..config()
     };
     let big = || Fake {
@@ -324,41 +324,41 @@ async fn a_large_answer_is_refused_by_either_side() {
     let _c = proxy_with(&service, 3, small, big()).await;
     for (asking, number) in [(&a, 2), (&b, 3)] {
         match of(asking, number, sessions()).await {
-            Err(Silent::Refused(CallRefused::TooLarge { bytes, limit })) => {
+            Err(PeerError::Refused(CallRefused::TooLarge { bytes, limit })) => {
                 assert!(bytes > 5_000 && limit == 2_000);
             }
             other => panic!("{other:?}"),
         }
     }
-    // The connection goes on.
+    // The connection remains usable.
     assert!(of(&a, 2, kill()).await.is_ok());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_of_a_newer_version_is_said_to_be_unknown() {
+async fn a_call_of_a_newer_version_is_refused_as_unknown() {
     let service = Service::default();
     let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
     let request = Request {
         from: 1,
         to: 2,
-        answer_bytes_max: 1_000,
+        reply_bytes_max: 1_000,
         call: RawValue::from_string(r#"{"Dance":{"steps":3}}"#.into()).unwrap(),
     };
-    let errand = Errand {
+    let outgoing = OutgoingCall {
         to: 2,
         port: &b.port(),
         request: &serde_json::to_vec(&request).unwrap(),
-        repeatable: true,
+        idempotent: true,
     };
-    let answer = a.peers.0.outgoing.run(&errand).await.unwrap();
-    match serde_json::from_slice(&answer).unwrap() {
-        Reply::<PeerAnswer>::Refused(CallRefused::UnknownCall { .. }) => {}
+    let result = a.peers.0.outgoing.run(&outgoing).await.unwrap();
+    match serde_json::from_slice(&result).unwrap() {
+        Reply::<PeerReply>::Refused(CallRefused::UnknownCall { .. }) => {}
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_at_once_are_bounded_and_end_with_who_waits_for_them() {
+async fn concurrent_calls_are_limited_and_cancelled_with_their_caller() {
     let service = Service::default();
     let one_at_a_time = PeersConfig {
         calls_max: 1,
@@ -369,67 +369,67 @@ async fn calls_at_once_are_bounded_and_end_with_who_waits_for_them() {
         slow_kill: true,
         ..Default::default()
     };
-    let (killing, gave_up) = (fake.killing.clone(), fake.gave_up.clone());
+    let (killing, cancelled) = (fake.killing.clone(), fake.cancelled.clone());
     let (a, c) = (proxy(&service, 1).await, proxy(&service, 3).await);
     let _b = proxy_with(&service, 2, one_at_a_time, fake).await;
     let waiting = a.peers.clone();
-    let call = tokio::spawn(async move { waiting.ask_number(2, kill()).await });
+    let call = tokio::spawn(async move { waiting.call_by_number(2, kill()).await });
     while killing.load(Ordering::SeqCst) == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let busy = of(&c, 2, CountersAsked {}).await;
+    let busy = of(&c, 2, CountersRequest {}).await;
     assert_eq!(busy, Err(CallRefused::Busy { limit: 1 }.into()));
-    assert_eq!(gave_up.load(Ordering::SeqCst), 0);
-    // A session leaves: its call ends here and there.
+    assert_eq!(cancelled.load(Ordering::SeqCst), 0);
+    // The calling session disconnects, which cancels the call on both sides.
     call.abort();
     let until = Instant::now() + DEADLINE;
-    while gave_up.load(Ordering::SeqCst) == 0 {
-        assert!(Instant::now() < until, "the call goes on");
+    while cancelled.load(Ordering::SeqCst) == 0 {
+        assert!(Instant::now() < until, "the call was not cancelled");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    assert!(of(&c, 2, CountersAsked {}).await.is_ok());
+    assert!(of(&c, 2, CountersRequest {}).await.is_ok());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_the_service_the_known_proxies_answer_and_a_note_says_so() {
+async fn without_the_service_the_cached_list_is_used_and_marked_stale() {
     let service = Service::default();
     let (a, _b) = (proxy(&service, 1).await, proxy(&service, 2).await);
-    assert_eq!(a.peers.ask_all(sessions()).await.stale, None);
+    assert_eq!(a.peers.call_all(sessions()).await.stale, None);
     service.1.store(true, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(1_100)).await;
-    let asked = a.peers.ask_all(sessions()).await;
-    assert!(asked.heard.iter().all(|h| h.answer.is_ok()), "{asked:?}");
-    assert_eq!(asked.heard.len(), 2);
-    assert!(asked.stale.unwrap().contains("it is down"));
+    let replies = a.peers.call_all(sessions()).await;
+    assert!(replies.per_proxy.iter().all(|h| h.result.is_ok()), "{replies:?}");
+    assert_eq!(replies.per_proxy.len(), 2);
+    assert!(replies.stale.unwrap().contains("it is down"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_hold_the_port_up_for_a_handshake_at_most() {
+async fn unauthenticated_clients_block_the_port_only_until_the_handshake_timeout() {
     let service = Service::default();
     let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
-    let mut strangers = Vec::new();
+    let mut unauthenticated = Vec::new();
     for _ in 0..64 {
-        strangers.push(TcpStream::connect(&b.at).await.unwrap());
+        unauthenticated.push(TcpStream::connect(&b.at).await.unwrap());
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(of(&a, 2, kill()).await, Err(Silent::Late(400)));
+    assert_eq!(of(&a, 2, kill()).await, Err(PeerError::TimedOut(400)));
     let served = async { while of(&a, 2, kill()).await.is_err() {} };
     tokio::time::timeout(DEADLINE, served).await.unwrap();
     let mut byte = [0];
-    let read = strangers[0].read(&mut byte);
+    let read = unauthenticated[0].read(&mut byte);
     let closed = tokio::time::timeout(DEADLINE, read).await;
     assert_eq!(closed.unwrap().unwrap_or(0), 0);
 }
 
 #[tokio::test]
-async fn a_proxy_without_others_answers_itself() {
+async fn a_standalone_proxy_handles_its_own_calls() {
     let peers = Peers::alone(me(0)).unwrap();
-    let starting = peers.ask_all(sessions()).await;
-    let refused = Err(Silent::Refused(CallRefused::Starting));
-    assert_eq!(starting.heard[0].answer, refused);
-    peers.answer_with(Arc::new(Fake::default()));
-    let asked = peers.ask_all(sessions()).await;
-    assert!(asked.stale.is_none() && asked.heard.len() == 1);
-    assert!(asked.heard[0].answer.is_ok());
-    assert!(peers.ask_number(5, kill()).await.heard.is_empty());
+    let starting = peers.call_all(sessions()).await;
+    let refused = Err(PeerError::Refused(CallRefused::Starting));
+    assert_eq!(starting.per_proxy[0].result, refused);
+    peers.set_handler(Arc::new(Fake::default()));
+    let replies = peers.call_all(sessions()).await;
+    assert!(replies.stale.is_none() && replies.per_proxy.len() == 1);
+    assert!(replies.per_proxy[0].result.is_ok());
+    assert!(peers.call_by_number(5, kill()).await.per_proxy.is_empty());
 }

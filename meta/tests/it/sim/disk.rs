@@ -1,4 +1,4 @@
-//! A disk in memory that forgets what was not synced when its power is cut.
+//! An in-memory disk that loses unsynced writes on power loss.
 
 use meta::disk::{Disk, DiskError, DiskResult, Durable};
 use std::collections::BTreeMap;
@@ -12,20 +12,20 @@ struct Data {
 }
 
 #[derive(Debug, Default)]
-struct Platter {
-    safe: Data,
+struct MediumState {
+    durable: Data,
     now: Data,
-    /// Rises with each power cut: who wrote before it writes no more.
+    /// Incremented on each power loss, which invalidates all earlier handles.
     power: u64,
 }
 
-/// A node's disk; it outlives the node.
+/// A node's storage medium, which survives restarts.
 #[derive(Debug, Default, Clone)]
-pub struct Medium(Arc<Mutex<Platter>>);
+pub struct Medium(Arc<Mutex<MediumState>>);
 
 impl Medium {
-    /// The disk as a node that starts now has it.
-    pub fn plug_in(&self) -> SimDisk {
+    /// Returns a handle for a starting node.
+    pub fn attach(&self) -> SimDisk {
         let power = self.0.lock().unwrap().power;
         SimDisk {
             medium: self.clone(),
@@ -33,15 +33,15 @@ impl Medium {
         }
     }
 
-    /// Whatever was not synced is gone, and whoever still writes writes nowhere.
+    /// Discards unsynced writes and invalidates all handles.
     pub fn cut_power(&self) {
         let mut p = self.0.lock().unwrap();
         p.power += 1;
-        p.now = p.safe.clone();
+        p.now = p.durable.clone();
     }
 }
 
-/// A disk as one run of a node has it.
+/// A handle to a [`Medium`] that is valid until the next power loss.
 pub struct SimDisk {
     medium: Medium,
     power: u64,
@@ -55,7 +55,7 @@ impl SimDisk {
         }
         let out = f(&mut p.now);
         if durable == Durable::Now {
-            p.safe = p.now.clone();
+            p.durable = p.now.clone();
         }
         Ok(out)
     }

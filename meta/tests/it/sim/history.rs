@@ -1,44 +1,44 @@
-//! What was seen from outside: answers, reads, and whose entries were applied.
+//! The observed history: acknowledged changes, reads, and the leaders whose entries were applied.
 
-use catalog::Answer;
+use catalog::ChangeResult;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// An answered change.
+/// An acknowledged change.
 #[derive(Debug, Clone)]
 pub struct Acknowledged {
-    /// Its request.
+    /// Request id.
     pub request: String,
-    /// The answer.
-    pub answer: Answer,
-    /// When it came, since the start.
+    /// The result of the change.
+    pub result: ChangeResult,
+    /// Time of the acknowledgement, since the start of the simulation.
     pub at: Duration,
 }
 
-/// An answered read of the whole state.
+/// A completed read of the whole state.
 #[derive(Debug, Clone)]
 pub struct Read {
-    /// When it was asked for.
+    /// Start time of the read.
     pub from: Duration,
-    /// When the answer came.
+    /// End time of the read.
     pub until: Duration,
     /// The catalog's epoch.
     pub epoch: u64,
-    /// Changes so far.
+    /// Number of changes applied.
     pub changes: u64,
     /// Incarnations that are not fenced.
     pub incarnations: BTreeSet<u64>,
-    /// Requests that the state remembers.
+    /// Request ids in the state's result cache.
     pub requests: BTreeSet<String>,
 }
 
-/// Everything so far.
+/// All observations so far.
 #[derive(Debug, Clone, Default)]
 pub struct History {
-    /// Answered changes, in the order of their answers.
+    /// Acknowledged changes, in order of acknowledgement.
     pub acknowledged: Vec<Acknowledged>,
-    /// Answered reads, in the order of their answers.
+    /// Reads, in order of completion.
     pub reads: Vec<Read>,
-    /// By index: term and node of the leaders whose entry some node applied there.
+    /// For each log index, the term and node id of every leader whose entry some node applied there.
     pub committed: BTreeMap<u64, BTreeSet<(u64, u64)>>,
 }

@@ -1,4 +1,4 @@
-//! What must hold, whatever happens.
+//! The invariants that must hold under any faults.
 
 mod acknowledged;
 mod election;
@@ -8,7 +8,7 @@ mod incarnations;
 
 use super::history::History;
 
-/// Checks everything; the seed repeats the faults.
+/// Checks all invariants. A failure reports the seed, which reproduces the faults.
 pub fn check(history: &History, seed: u64) {
     for (what, check) in [
         (

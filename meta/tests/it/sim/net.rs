@@ -1,4 +1,4 @@
-//! A network that loses, delays, doubles and reorders messages, and can be cut in two.
+//! A simulated network that drops, delays, duplicates and reorders messages, and can be partitioned.
 
 use meta::raft::Raft;
 use meta::raft::network::{Transport, receive};
@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// A small generator (xorshift64*), so that a seed means the same everywhere.
+/// A small random number generator (xorshift64*), so that a seed gives the same sequence everywhere.
 #[derive(Debug, Clone)]
-pub struct Dice(u64);
+pub struct SimRng(u64);
 
-impl Dice {
+impl SimRng {
     pub fn new(seed: u64) -> Self {
-        Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
+        SimRng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
-    /// A number below `n`.
+    /// Returns a number below `n`.
     pub fn below(&mut self, n: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -25,38 +25,38 @@ impl Dice {
         (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % n
     }
 
-    /// True so many times out of a hundred.
+    /// Returns true with a probability of `n` percent.
     pub fn percent(&mut self, n: u64) -> bool {
         self.below(100) < n
     }
 }
 
 struct State {
-    dice: Dice,
+    rng: SimRng,
     nodes: BTreeMap<String, Raft>,
-    /// The side of each node; nodes of different sides do not hear each other.
+    /// Each node's side of the partition. Nodes on different sides cannot communicate.
     sides: BTreeMap<String, bool>,
     slow: BTreeSet<String>,
     lost_percent: u64,
 }
 
-/// The network.
+/// The simulated network.
 #[derive(Clone)]
 pub struct Net(Arc<Mutex<State>>);
 
-/// What becomes of a message and its answer.
-struct Fate {
-    there: Duration,
-    back: Duration,
+/// The delays and faults of one message and its response.
+struct Delivery {
+    request_delay: Duration,
+    response_delay: Duration,
     arrives: bool,
-    answered: bool,
+    response_arrives: bool,
     twice: bool,
 }
 
 impl Net {
-    pub fn new(dice: Dice) -> Self {
+    pub fn new(rng: SimRng) -> Self {
         Net(Arc::new(Mutex::new(State {
-            dice,
+            rng,
             nodes: BTreeMap::new(),
             sides: BTreeMap::new(),
             slow: BTreeSet::new(),
@@ -64,41 +64,41 @@ impl Net {
         })))
     }
 
-    /// A node answers from now on.
+    /// Makes a node reachable.
     pub fn connect(&self, name: &str, raft: Raft) {
         self.0.lock().unwrap().nodes.insert(name.to_string(), raft);
     }
 
-    /// A node is gone.
+    /// Makes a node unreachable.
     pub fn disconnect(&self, name: &str) {
         self.0.lock().unwrap().nodes.remove(name);
     }
 
-    /// Cuts the network; an empty set heals it.
-    pub fn cut_off(&self, side: &BTreeSet<String>) {
+    /// Partitions `side` from the other nodes. An empty set heals the partition.
+    pub fn partition(&self, side: &BTreeSet<String>) {
         let mut s = self.0.lock().unwrap();
         s.sides = side.iter().map(|n| (n.clone(), true)).collect();
     }
 
-    /// Nodes that take long for everything.
+    /// Sets the nodes whose messages have high latency.
     pub fn set_slow(&self, slow: BTreeSet<String>) {
         self.0.lock().unwrap().slow = slow;
     }
 
-    /// How many messages of a hundred are lost.
-    pub fn lose(&self, percent: u64) {
+    /// Sets the percentage of lost messages.
+    pub fn set_loss_percent(&self, percent: u64) {
         self.0.lock().unwrap().lost_percent = percent;
     }
 
-    /// The way from one node to the others.
-    pub fn line(&self, from: &str) -> Arc<dyn Transport> {
-        Arc::new(Line {
+    /// Returns the transport that the node `from` sends through.
+    pub fn transport(&self, from: &str) -> Arc<dyn Transport> {
+        Arc::new(SimTransport {
             net: self.clone(),
             from: from.to_string(),
         })
     }
 
-    fn fate(&self, from: &str, to: &str) -> Fate {
+    fn delivery(&self, from: &str, to: &str) -> Delivery {
         let mut s = self.0.lock().unwrap();
         let lost = s.lost_percent;
         let side = |s: &State, n: &str| s.sides.get(n).copied().unwrap_or(false);
@@ -108,14 +108,14 @@ impl Net {
         } else {
             0
         };
-        let delay = |s: &mut State| Duration::from_millis(1 + s.dice.below(20 + slow));
-        let (there, back) = (delay(&mut s), delay(&mut s));
-        Fate {
-            there,
-            back,
-            arrives: !apart && !s.dice.percent(lost),
-            answered: !s.dice.percent(lost),
-            twice: s.dice.percent(lost),
+        let delay = |s: &mut State| Duration::from_millis(1 + s.rng.below(20 + slow));
+        let (request_delay, response_delay) = (delay(&mut s), delay(&mut s));
+        Delivery {
+            request_delay,
+            response_delay,
+            arrives: !apart && !s.rng.percent(lost),
+            response_arrives: !s.rng.percent(lost),
+            twice: s.rng.percent(lost),
         }
     }
 
@@ -124,12 +124,12 @@ impl Net {
     }
 }
 
-struct Line {
+struct SimTransport {
     net: Net,
     from: String,
 }
 
-impl Transport for Line {
+impl Transport for SimTransport {
     fn send(
         &self,
         to: &str,
@@ -139,37 +139,37 @@ impl Transport for Line {
     ) -> BoxFuture<Result<Vec<u8>, HttpError>> {
         let (net, from, to) = (self.net.clone(), self.from.clone(), to.to_string());
         Box::pin(async move {
-            let fate = net.fate(&from, &to);
+            let delivery = net.delivery(&from, &to);
             let at = to.clone();
-            let lost = HttpError::NoAnswer {
+            let lost = HttpError::NoResponse {
                 at: to.clone(),
                 why: "lost".to_string(),
             };
-            let way = async move {
-                tokio::time::sleep(fate.there).await;
-                if !fate.arrives {
+            let round_trip = async move {
+                tokio::time::sleep(delivery.request_delay).await;
+                if !delivery.arrives {
                     std::future::pending::<()>().await;
                 }
                 let why = "it is down".to_string();
                 let raft = net.node(&to).ok_or(HttpError::NotSent { at: to, why })?;
-                if fate.twice {
+                if delivery.twice {
                     let (raft, body) = (raft.clone(), body.clone());
                     tokio::spawn(async move {
-                        tokio::time::sleep(fate.back).await;
+                        tokio::time::sleep(delivery.response_delay).await;
                         receive(&raft, path, &body).await
                     });
                 }
-                let answer = receive(&raft, path, &body).await;
-                tokio::time::sleep(fate.back).await;
-                if !fate.answered {
+                let response = receive(&raft, path, &body).await;
+                tokio::time::sleep(delivery.response_delay).await;
+                if !delivery.response_arrives {
                     std::future::pending::<()>().await;
                 }
-                let why = "no answer that can be read".to_string();
-                answer
+                let why = "malformed response".to_string();
+                response
                     .and_then(Result::ok)
-                    .ok_or(HttpError::NoAnswer { at, why })
+                    .ok_or(HttpError::NoResponse { at, why })
             };
-            tokio::time::timeout(time, way).await.unwrap_or(Err(lost))
+            tokio::time::timeout(time, round_trip).await.unwrap_or(Err(lost))
         })
     }
 }

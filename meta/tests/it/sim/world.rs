@@ -1,8 +1,8 @@
-//! Nodes, the faults that befall them, and clients that go on asking.
+//! The simulation: nodes, injected faults, and clients that keep sending requests.
 
 use super::disk::Medium;
 use super::history::{Acknowledged, History, Read};
-use super::net::{Dice, Net};
+use super::net::{SimRng, Net};
 use catalog::{Change, Command, Proposal, Registration, TableId};
 use meta::MetaNode;
 use meta_client::protocol::Renew;
@@ -12,34 +12,34 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a change of the members may take once the faults have ended.
-const CALM_TIME: Duration = Duration::from_secs(600);
-/// How often a client tries one change, each time at another node.
+/// How long a membership change may take after the faults have stopped.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(600);
+/// Maximum number of attempts per change, each at a random node.
 const TRIES: u64 = 30;
 
-struct Place {
+struct SimNode {
     id: u64,
     name: String,
     medium: Medium,
     node: Option<MetaNode>,
 }
 
-/// What clients share with the world.
+/// The state shared between the clients and the simulation.
 #[derive(Clone)]
-struct Outside {
+struct ClientContext {
     running: Arc<Mutex<Vec<MetaNode>>>,
     history: Arc<Mutex<History>>,
-    /// Held while a node leaves and returns.
+    /// Held while a node is removed and added again.
     members: Arc<tokio::sync::Mutex<()>>,
     start: Instant,
 }
 
-/// A service and its surroundings.
+/// A simulated service with its network, disks and clients.
 pub struct World {
-    dice: Dice,
+    rng: SimRng,
     net: Net,
-    places: Vec<Place>,
-    outside: Outside,
+    places: Vec<SimNode>,
+    context: ClientContext,
     requests: u64,
 }
 
@@ -48,32 +48,32 @@ fn name(id: u64) -> String {
 }
 
 impl World {
-    /// Starts a service of so many nodes.
+    /// Starts a service with `nodes` nodes.
     pub async fn start(seed: u64, nodes: u64) -> World {
-        let outside = Outside {
+        let context = ClientContext {
             running: Arc::default(),
             history: Arc::default(),
             members: Arc::default(),
             start: Instant::now(),
         };
         let mut world = World {
-            dice: Dice::new(seed),
-            net: Net::new(Dice::new(seed ^ 0xffff)),
+            rng: SimRng::new(seed),
+            net: Net::new(SimRng::new(seed ^ 0xffff)),
             places: Vec::new(),
-            outside,
+            context,
             requests: 0,
         };
         for id in 1..=nodes {
-            world.places.push(Place {
+            world.places.push(SimNode {
                 id,
                 name: name(id),
                 medium: Medium::default(),
                 node: None,
             });
-            world.switch_on(id as usize - 1).await;
+            world.power_on(id as usize - 1).await;
         }
         let first = world.places[0].node.clone().unwrap();
-        first.found("n1").await.unwrap();
+        first.bootstrap("n1").await.unwrap();
         for id in 2..=nodes {
             let address = name(id);
             let add = MemberChange::Add { id, address };
@@ -86,81 +86,81 @@ impl World {
         world
     }
 
-    /// What was seen so far.
+    /// Returns the history so far.
     pub fn history(&self) -> MutexGuard<'_, History> {
-        self.outside.history.lock().unwrap()
+        self.context.history.lock().unwrap()
     }
 
-    async fn switch_on(&mut self, at: usize) {
+    async fn power_on(&mut self, at: usize) {
         let p = &mut self.places[at];
-        let (disk, line) = (Arc::new(p.medium.plug_in()), self.net.line(&p.name));
-        let node = MetaNode::start_over(p.id, disk, Some(line), None)
+        let (disk, transport) = (Arc::new(p.medium.attach()), self.net.transport(&p.name));
+        let node = MetaNode::start_with_transport(p.id, disk, Some(transport), None)
             .await
             .unwrap();
         self.net.connect(&p.name, node.raft().clone());
-        tokio::spawn(watch_applied(node.clone(), self.outside.history.clone()));
+        tokio::spawn(watch_applied(node.clone(), self.context.history.clone()));
         p.node = Some(node);
-        self.note_running();
+        self.update_running();
     }
 
-    async fn switch_off(&mut self, at: usize) {
+    async fn power_off(&mut self, at: usize) {
         let p = &mut self.places[at];
         self.net.disconnect(&p.name);
         p.medium.cut_power();
         if let Some(node) = p.node.take() {
             node.stop().await;
         }
-        self.note_running();
+        self.update_running();
     }
 
-    fn note_running(&self) {
+    fn update_running(&self) {
         let running = self.places.iter().filter_map(|p| p.node.clone()).collect();
-        *self.outside.running.lock().unwrap() = running;
+        *self.context.running.lock().unwrap() = running;
     }
 
-    /// One event, and some time.
+    /// Runs one random event, then advances the clock.
     pub async fn step(&mut self) {
         let n = self.places.len() as u64;
-        let at = self.dice.below(n) as usize;
-        match self.dice.below(20) {
-            0 | 1 if self.places[at].node.is_some() => self.switch_off(at).await,
+        let at = self.rng.below(n) as usize;
+        match self.rng.below(20) {
+            0 | 1 if self.places[at].node.is_some() => self.power_off(at).await,
             0..=4 => {
                 if let Some(off) = self.places.iter().position(|p| p.node.is_none()) {
-                    self.switch_on(off).await;
+                    self.power_on(off).await;
                 }
             }
             5 => {
                 let side = self.some_nodes();
-                self.net.cut_off(&side);
+                self.net.partition(&side);
             }
-            6 | 7 => self.net.cut_off(&BTreeSet::new()),
+            6 | 7 => self.net.partition(&BTreeSet::new()),
             8 => {
                 let slow = self.some_nodes();
                 self.net.set_slow(slow);
             }
             9 => {
-                let percent = self.dice.below(30);
-                self.net.lose(percent);
+                let percent = self.rng.below(30);
+                self.net.set_loss_percent(percent);
             }
             10..=12 => self.read(),
             13 => self.leave_and_return(at as u64 + 1),
             _ => self.change(),
         }
-        let pause = Duration::from_millis(20 + self.dice.below(600));
+        let pause = Duration::from_millis(20 + self.rng.below(600));
         tokio::time::sleep(pause).await;
     }
 
-    /// A node leaves the service and is taken in again, while everything else goes on. One at a time.
+    /// Removes a node from the service and adds it again in the background, one node at a time.
     fn leave_and_return(&mut self, id: u64) {
-        let Ok(turn) = self.outside.members.clone().try_lock_owned() else {
+        let Ok(guard) = self.context.members.clone().try_lock_owned() else {
             return;
         };
-        let (outside, back) = (
-            self.outside.clone(),
-            Dice::new(id ^ self.dice.below(1 << 30)),
+        let (context, back) = (
+            self.context.clone(),
+            SimRng::new(id ^ self.rng.below(1 << 30)),
         );
         tokio::spawn(async move {
-            let _turn = turn;
+            let _guard = guard;
             let address = name(id);
             let steps = [
                 MemberChange::Remove { id },
@@ -168,66 +168,66 @@ impl World {
                 MemberChange::Promote { id },
             ];
             for step in steps {
-                until_done(&outside, back.clone(), step).await;
+                until_done(&context, back.clone(), step).await;
             }
         });
     }
 
     fn some_nodes(&mut self) -> BTreeSet<String> {
-        let dice = &mut self.dice;
+        let rng = &mut self.rng;
         let names = self.places.iter().map(|p| p.name.clone());
-        names.filter(|_| dice.percent(40)).collect()
+        names.filter(|_| rng.percent(40)).collect()
     }
 
     fn change(&mut self) {
         self.requests += 1;
         let n = self.requests;
-        let change = match self.dice.below(4) {
+        let change = match self.rng.below(4) {
             0 => Change::Register(Registration {
-                name: format!("p{}", self.dice.below(4)),
+                name: format!("p{}", self.rng.below(4)),
                 address: format!("a{n}"),
                 version: "sim".to_string(),
                 peer: None,
                 number: 0,
-                mover: false,
+                resharding_worker: false,
             }),
             1 => Change::LeaseIds {
                 table: TableId(1),
-                at_least: self.dice.below(50),
-                count: 1 + self.dice.below(20),
+                at_least: self.rng.below(50),
+                count: 1 + self.rng.below(20),
             },
             2 => Change::Set {
                 name: "fence_after_ms".to_string(),
-                value: Some((5_000 + self.dice.below(9_000)).to_string()),
+                value: Some((5_000 + self.rng.below(9_000)).to_string()),
             },
             _ => Change::Catalog(Command::PutShard {
-                name: format!("s{}", self.dice.below(9)),
+                name: format!("s{}", self.rng.below(9)),
                 host: "h".to_string(),
-                port: 1 + self.dice.below(9) as u16,
+                port: 1 + self.rng.below(9) as u16,
             }),
         };
         let proposal = Proposal {
             request: format!("r{n}"),
             who: "sim".to_string(),
-            // Clocks jump by minutes and go back; nothing may depend on them.
-            at_ms: self.dice.below(600_000),
+            // Clocks jump forward and back by minutes. Nothing may depend on them.
+            at_ms: self.rng.below(600_000),
             expected_epoch: None,
             change,
         };
-        let dice = Dice::new(n ^ self.dice.below(1 << 30));
-        tokio::spawn(client(self.outside.clone(), dice, proposal));
+        let rng = SimRng::new(n ^ self.rng.below(1 << 30));
+        tokio::spawn(client(self.context.clone(), rng, proposal));
     }
 
     fn read(&mut self) {
-        let running = self.outside.running.lock().unwrap().clone();
+        let running = self.context.running.lock().unwrap().clone();
         for node in running {
-            let outside = self.outside.clone();
+            let context = self.context.clone();
             tokio::spawn(async move {
-                let from = outside.start.elapsed();
+                let from = context.start.elapsed();
                 let Ok(state) = node.read(false).await else {
                     return;
                 };
-                // Proxies that a read finds live on, for a while.
+                // Renew the newest incarnation, so that some proxies stay registered for a while.
                 if let Some(incarnation) = state.incarnations.keys().next_back() {
                     let renew = Renew {
                         incarnation: *incarnation,
@@ -237,31 +237,31 @@ impl World {
                 }
                 let read = Read {
                     from,
-                    until: outside.start.elapsed(),
+                    until: context.start.elapsed(),
                     epoch: state.catalog.epoch,
                     changes: state.changes,
                     incarnations: state.incarnations.keys().copied().collect(),
                     requests: state.requests.iter().map(|(r, _)| r.clone()).collect(),
                 };
-                outside.history.lock().unwrap().reads.push(read);
+                context.history.lock().unwrap().reads.push(read);
             });
         }
     }
 
-    /// The faults end, everybody is on, and clients finish.
-    pub async fn calm(&mut self) {
-        self.net.cut_off(&BTreeSet::new());
+    /// Stops all faults, starts all nodes, and lets the clients finish.
+    pub async fn heal(&mut self) {
+        self.net.partition(&BTreeSet::new());
         self.net.set_slow(BTreeSet::new());
-        self.net.lose(0);
+        self.net.set_loss_percent(0);
         for at in 0..self.places.len() {
             if self.places[at].node.is_none() {
-                self.switch_on(at).await;
+                self.power_on(at).await;
             }
         }
-        // Whoever is on the way out comes back.
-        let members = self.outside.members.clone();
+        // Wait until a node that is being removed has rejoined.
+        let members = self.context.members.clone();
         drop(
-            tokio::time::timeout(CALM_TIME, members.lock())
+            tokio::time::timeout(HEAL_TIMEOUT, members.lock())
                 .await
                 .unwrap(),
         );
@@ -270,8 +270,8 @@ impl World {
         tokio::time::sleep(Duration::from_secs(20)).await;
     }
 
-    /// Every node has the same catalog in the end, and the clients got somewhere.
-    pub async fn everybody_agrees(&self, seed: u64) {
+    /// Asserts that all nodes have the same catalog and that the clients made progress.
+    pub async fn assert_converged(&self, seed: u64) {
         let views: Vec<_> = self
             .places
             .iter()
@@ -288,57 +288,57 @@ impl World {
         let h = self.history();
         assert!(
             h.acknowledged.len() > 10,
-            "{} answers (seed {seed})",
+            "{} acknowledged changes (seed {seed})",
             h.acknowledged.len()
         );
         let last = h.reads.last().unwrap();
         assert_eq!(last.epoch, first.epoch, "seed {seed}");
     }
 
-    /// Ends it.
+    /// Stops all nodes.
     pub async fn stop(mut self) {
         for at in 0..self.places.len() {
-            self.switch_off(at).await;
+            self.power_off(at).await;
         }
     }
 }
 
-/// Asks one node after the other for a change of the members until one has made it, or it is made.
-async fn until_done(outside: &Outside, mut dice: Dice, step: MemberChange) {
+/// Retries a membership change on random nodes until it succeeds or is rejected as already done.
+async fn until_done(context: &ClientContext, mut rng: SimRng, step: MemberChange) {
     loop {
-        let running = outside.running.lock().unwrap().clone();
+        let running = context.running.lock().unwrap().clone();
         if !running.is_empty() {
-            let node = &running[dice.below(running.len() as u64) as usize];
+            let node = &running[rng.below(running.len() as u64) as usize];
             match node.members(step.clone(), false).await {
                 Ok(_) | Err(MetaError::Rejected(_)) => return,
                 Err(_) => {}
             }
         }
-        tokio::time::sleep(Duration::from_millis(100 + dice.below(400))).await;
+        tokio::time::sleep(Duration::from_millis(100 + rng.below(400))).await;
     }
 }
 
-/// Tries a change at one node after the other until it is answered; the request's number makes that safe.
-async fn client(outside: Outside, mut dice: Dice, proposal: Proposal) {
+/// Retries a change on random nodes until one responds. The request id makes the retries safe.
+async fn client(context: ClientContext, mut rng: SimRng, proposal: Proposal) {
     for _ in 0..TRIES {
-        let running = outside.running.lock().unwrap().clone();
+        let running = context.running.lock().unwrap().clone();
         if !running.is_empty() {
-            let node = &running[dice.below(running.len() as u64) as usize];
-            match node.carry_out(proposal.clone(), false).await {
-                Ok(answer) => {
+            let node = &running[rng.below(running.len() as u64) as usize];
+            match node.commit_proposal(proposal.clone(), false).await {
+                Ok(result) => {
                     let done = Acknowledged {
                         request: proposal.request,
-                        answer,
-                        at: outside.start.elapsed(),
+                        result,
+                        at: context.start.elapsed(),
                     };
-                    outside.history.lock().unwrap().acknowledged.push(done);
+                    context.history.lock().unwrap().acknowledged.push(done);
                     return;
                 }
                 Err(MetaError::Rejected(_)) => return,
                 Err(_) => {}
             }
         }
-        tokio::time::sleep(Duration::from_millis(50 + dice.below(300))).await;
+        tokio::time::sleep(Duration::from_millis(50 + rng.below(300))).await;
     }
 }
 

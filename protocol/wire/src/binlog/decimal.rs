@@ -1,18 +1,19 @@
-//! DECIMAL as rows of the log have it: nine digits in four bytes, the rest in as few as hold them, the
-//! highest first. The first bit is set unless the number is negative, whose bits are all turned.
+//! The binary DECIMAL format of row events: big-endian groups of nine digits in four bytes, leftover digits
+//! in as few bytes as possible. The first bit is set for non-negative numbers; negative numbers have all bits
+//! inverted.
 
 use crate::read::Malformed;
 
 const BYTES_OF_DIGITS: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 
-/// A DECIMAL of a column.
+/// A DECIMAL column value in binary format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decimal<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) form: DecimalForm,
 }
 
-/// Digits before and behind the point.
+/// Number of digits before and after the decimal point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct DecimalForm {
     whole: u8,
@@ -31,12 +32,12 @@ impl DecimalForm {
         Ok(Self { whole, scale })
     }
 
-    /// Bytes of each value.
+    /// Length of each value, in bytes.
     pub(super) fn len(self) -> usize {
         bytes_of(self.whole) + bytes_of(self.scale)
     }
 
-    /// Digits in each group of bytes: the odd ones are furthest from the point.
+    /// Number of digits in each group. Partial groups are furthest from the decimal point.
     fn groups(self) -> impl Iterator<Item = u8> {
         let full = |digits: u8| std::iter::repeat_n(9, usize::from(digits / 9));
         let whole = std::iter::once(self.whole % 9).chain(full(self.whole));
@@ -45,13 +46,13 @@ impl DecimalForm {
 }
 
 impl Decimal<'_> {
-    /// As SQL writes it.
+    /// Formats the value as an SQL literal.
     pub fn text(self) -> String {
         let is_negative = self.bytes.first().is_some_and(|b| b & 0x80 == 0);
-        let turned = if is_negative { 0xff } else { 0 };
+        let invert = if is_negative { 0xff } else { 0 };
         let mut bytes = self.bytes.iter().enumerate().map(|(i, b)| {
             let sign = if i == 0 { 0x80 } else { 0 };
-            b ^ sign ^ turned
+            b ^ sign ^ invert
         });
         let mut digits = String::new();
         for group in self.form.groups().filter(|n| *n > 0) {
@@ -73,8 +74,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_on_both_sides() {
-        // The example of MySQL's own comments.
+    fn decodes_integer_and_fraction_digits() {
+        // The example from the MySQL source comments.
         let form = DecimalForm::new(14, 4).unwrap();
         let positive = [0x81, 0x0d, 0xfb, 0x38, 0xd2, 0x04, 0xd2];
         assert_eq!(form.len(), positive.len());

@@ -1,16 +1,16 @@
-//! Which table a number means, and how its columns are written.
+//! Table map events: the table that a table id refers to, and the encoding of its columns.
 
 use super::values::{FieldValue, Layout};
 use crate::read::{Malformed, Reader};
 
-/// A table as the rows behind it are written.
+/// Describes the table of the row events that follow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableMap {
-    /// Its number, until another event gives it another meaning.
+    /// Table id, valid until another table map event reassigns it.
     pub table_id: u64,
-    /// The database.
+    /// Database name.
     pub database: Box<str>,
-    /// The table.
+    /// Table name.
     pub table: Box<str>,
     columns: Box<[Layout]>,
 }
@@ -25,16 +25,16 @@ impl TableMap {
         let table_id = table_id(&mut r)?;
         r.u16("flags")?;
         let mut name = || -> Result<Box<str>, Malformed> {
-            let len = r.u8("length of a name")?;
+            let len = r.u8("name length")?;
             let name = r.bytes(len.into(), "name")?;
-            r.u8("end of a name")?;
+            r.u8("name terminator")?;
             Ok(String::from_utf8_lossy(name).into())
         };
         let (database, table) = (name()?, name()?);
         let count = r.lenenc("column count")? as usize;
         let kinds = r.bytes(count, "column types")?;
-        let mut about = Reader::new(r.lenenc_bytes("column metadata")?);
-        let columns = kinds.iter().map(|kind| Layout::read(*kind, &mut about));
+        let mut metadata = Reader::new(r.lenenc_bytes("column metadata")?);
+        let columns = kinds.iter().map(|kind| Layout::read(*kind, &mut metadata));
         Ok(TableMap {
             table_id,
             database,
@@ -43,12 +43,12 @@ impl TableMap {
         })
     }
 
-    /// How many columns it has.
+    /// Number of columns.
     pub fn len(&self) -> usize {
         self.columns.len()
     }
 
-    /// True for a table without columns, which no server has.
+    /// True if the table has no columns, which never happens on a real server.
     pub fn is_empty(&self) -> bool {
         self.columns.is_empty()
     }

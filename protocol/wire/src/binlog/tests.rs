@@ -1,4 +1,4 @@
-//! Events as MariaDB 10.11 wrote them, of a table with a column of nearly every type.
+//! Tests on events captured from MariaDB 10.11, for a table with nearly every column type.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn bytes(hex: &str) -> Vec<u8> {
 
 fn map() -> TableMap {
     match event(&bytes(MAP), true).unwrap().content {
-        Content::TableMap(map) => map,
+        EventContent::TableMap(map) => map,
         other => panic!("{other:?}"),
     }
 }
@@ -36,7 +36,7 @@ fn keys_are_found_among_values_of_every_type() {
     let written = bytes(WRITE);
     let event = event(&written, true).unwrap();
     assert_eq!(event.next_position, Some(1018));
-    let Content::Rows(rows) = event.content else {
+    let EventContent::Rows(rows) = event.content else {
         panic!("{event:?}");
     };
     let mut seen = Vec::new();
@@ -60,18 +60,18 @@ fn keys_are_found_among_values_of_every_type() {
 }
 
 #[test]
-fn branches_are_called_as_their_end_calls_them() {
+fn prepared_xid_matches_the_xa_end_statement() {
     let (end, prepared) = (bytes(XA_END), bytes(PREPARED));
     let end = event(&end, true).unwrap().content;
     assert_eq!(
         end,
-        Content::Statement {
+        EventContent::Statement {
             database: b"bl",
             text: b"XA END X'6162',X'',1"
         }
     );
     let prepared = event(&prepared, true).unwrap().content;
-    assert_eq!(prepared, Content::Prepared(b"X'6162',X'',1".to_vec()));
+    assert_eq!(prepared, EventContent::Prepared(b"X'6162',X'',1".to_vec()));
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn damaged_events_are_errors() {
     let (map, written) = (map(), bytes(WRITE));
     for end in 0..written.len() {
         if let Ok(Event {
-            content: Content::Rows(rows),
+            content: EventContent::Rows(rows),
             ..
         }) = event(&written[..end], false)
         {
@@ -90,7 +90,7 @@ fn damaged_events_are_errors() {
         let mut damaged = written.clone();
         damaged[at] ^= 1 << bit;
         if let Ok(Event {
-            content: Content::Rows(rows),
+            content: EventContent::Rows(rows),
             ..
         }) = event(&damaged, true)
         {

@@ -1,64 +1,64 @@
-//! Values of rows: each as long as its type and the table's metadata say.
+//! Column values in row events. Their lengths follow from the column type and the table map's metadata.
 
 use super::decimal::{Decimal, DecimalForm};
 use crate::read::{Malformed, Reader};
 
-/// A value of a column.
+/// A column value in a row event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldValue<'a> {
     /// NULL.
     Null,
-    /// A whole number of so many bytes; whether it has a sign, the log does not say.
+    /// An integer. The binlog does not record whether it is signed.
     Integer {
-        /// The bytes, as an unsigned number.
+        /// The value, zero-extended.
         raw: u64,
-        /// How many there are.
+        /// Width in bytes.
         bytes: u8,
     },
-    /// A number with digits behind the point.
+    /// A DECIMAL.
     Decimal(Decimal<'a>),
-    /// Text in the column's character set, or bytes.
+    /// A string in the column's character set, or binary data.
     Bytes(&'a [u8]),
     /// Year, month, day.
     Date(u16, u8, u8),
     /// Year, month, day, hour, minute, second, microseconds.
     DateTime((u16, u8, u8), (u8, u8, u8), u32),
-    /// Seconds since 1970 and microseconds.
+    /// Unix seconds and microseconds.
     Timestamp(u32, u32),
-    /// Of a type that is not read.
+    /// A value of a type that is not decoded.
     Opaque,
 }
 
-/// How the values of a column are written.
+/// The encoding of a column's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
     Integer(u8),
     Decimal(DecimalForm),
     Date,
-    /// With so many digits behind the second.
+    /// The number is the fractional seconds precision.
     DateTime(u8),
     Timestamp(u8),
-    /// Behind a length of so many bytes.
-    Counted(u8),
-    /// The same, but nobody reads it.
-    OpaqueCounted(u8),
-    /// So many bytes that nobody reads.
+    /// Length-prefixed; the number is the width of the prefix in bytes.
+    LengthPrefixed(u8),
+    /// Length-prefixed and skipped.
+    OpaqueLengthPrefixed(u8),
+    /// This many bytes, skipped.
     Opaque(usize),
 }
 
-/// Bytes of so many digits behind the second.
+/// Bytes used for `digits` fractional seconds digits.
 fn fraction(digits: u8) -> usize {
     usize::from(digits.min(6)).div_ceil(2)
 }
 
-/// Bytes of the length in front of a text of at most so many.
-fn length_of(max: usize) -> u8 {
+/// Width of the length prefix of a string of at most `max` bytes.
+fn prefix_len(max: usize) -> u8 {
     if max > 255 { 2 } else { 1 }
 }
 
 impl Layout {
-    /// Of a type, with the metadata that it has.
-    pub(super) fn read(kind: u8, about: &mut Reader<'_>) -> Result<Layout, Malformed> {
+    /// Determines the layout of column type `kind`, consuming its metadata.
+    pub(super) fn read(kind: u8, metadata: &mut Reader<'_>) -> Result<Layout, Malformed> {
         const WHAT: &str = "column metadata";
         Ok(match kind {
             1 => Layout::Integer(1),
@@ -67,45 +67,45 @@ impl Layout {
             3 => Layout::Integer(4),
             8 => Layout::Integer(8),
             10 | 14 => Layout::Date,
-            // FLOAT and DOUBLE say how long they are.
-            4 | 5 => Layout::Opaque(about.u8(WHAT)?.into()),
+            // The metadata of FLOAT and DOUBLE is their length.
+            4 | 5 => Layout::Opaque(metadata.u8(WHAT)?.into()),
             6 => Layout::Opaque(0),
-            // TIMESTAMP, TIME, DATETIME and YEAR of old.
+            // Legacy TIMESTAMP, TIME, DATETIME and YEAR.
             7 => Layout::Timestamp(0),
             11 => Layout::Opaque(3),
             12 => Layout::Opaque(8),
             13 => Layout::Integer(1),
-            17 => Layout::Timestamp(about.u8(WHAT)?),
-            18 => Layout::DateTime(about.u8(WHAT)?),
-            19 => Layout::Opaque(3 + fraction(about.u8(WHAT)?)),
-            15 | 253 => Layout::Counted(length_of(about.u16(WHAT)?.into())),
+            17 => Layout::Timestamp(metadata.u8(WHAT)?),
+            18 => Layout::DateTime(metadata.u8(WHAT)?),
+            19 => Layout::Opaque(3 + fraction(metadata.u8(WHAT)?)),
+            15 | 253 => Layout::LengthPrefixed(prefix_len(metadata.u16(WHAT)?.into())),
             // MariaDB's compressed columns.
-            140 => Layout::OpaqueCounted(about.u8(WHAT)?),
-            141 => Layout::OpaqueCounted(length_of(about.u16(WHAT)?.into())),
+            140 => Layout::OpaqueLengthPrefixed(metadata.u8(WHAT)?),
+            141 => Layout::OpaqueLengthPrefixed(prefix_len(metadata.u16(WHAT)?.into())),
             16 => {
-                let (bits, bytes) = (about.u8(WHAT)?, about.u8(WHAT)?);
+                let (bits, bytes) = (metadata.u8(WHAT)?, metadata.u8(WHAT)?);
                 Layout::Opaque(usize::from(bytes) + usize::from(bits > 0))
             }
             246 => {
-                let (precision, scale) = (about.u8(WHAT)?, about.u8(WHAT)?);
+                let (precision, scale) = (metadata.u8(WHAT)?, metadata.u8(WHAT)?);
                 Layout::Decimal(DecimalForm::new(precision, scale)?)
             }
             // VECTOR, JSON, the BLOBs and GEOMETRY.
-            242 | 245 | 249..=252 | 255 => Layout::OpaqueCounted(about.u8(WHAT)?),
+            242 | 245 | 249..=252 | 255 => Layout::OpaqueLengthPrefixed(metadata.u8(WHAT)?),
             247 | 248 | 254 => {
-                let (real, len) = (about.u8(WHAT)?, about.u8(WHAT)?);
+                let (real, len) = (metadata.u8(WHAT)?, metadata.u8(WHAT)?);
                 match real {
-                    // ENUM: the number of the value.
+                    // ENUM: the index of the value.
                     247 if len <= 2 => Layout::Integer(len),
                     247 | 248 => Layout::Opaque(len.into()),
-                    // Two bits of the length of a long CHAR are hidden in the type.
+                    // Two bits of the length of a long CHAR are stored in the type byte.
                     _ => {
                         let high = usize::from((real & 0x30) ^ 0x30) << 4;
-                        Layout::Counted(length_of(high | usize::from(len)))
+                        Layout::LengthPrefixed(prefix_len(high | usize::from(len)))
                     }
                 }
             }
-            _ => return Err(Malformed("a column of an unknown type")),
+            _ => return Err(Malformed("unknown column type")),
         })
     }
 
@@ -124,7 +124,7 @@ impl Layout {
                 FieldValue::Date((n >> 9) as u16, (n >> 5 & 15) as u8, (n & 31) as u8)
             }
             Layout::DateTime(digits) => {
-                // The sign, 17 bits of year * 13 + month, and 5, 5, 6 and 6 of the rest.
+                // Bits: sign, 17 for year * 13 + month, then 5, 5, 6 and 6 for day, hour, minute and second.
                 let n = big_endian(r.bytes(5, "date and time")?) & 0x7f_ffff_ffff;
                 let micros = micros(r, digits)?;
                 let (months, day) = ((n >> 22) as u16, (n >> 17 & 31) as u8);
@@ -135,11 +135,11 @@ impl Layout {
                 let seconds = big_endian(r.bytes(4, "timestamp")?) as u32;
                 FieldValue::Timestamp(seconds, micros(r, digits)?)
             }
-            Layout::Counted(len) => {
+            Layout::LengthPrefixed(len) => {
                 let len = little_endian(r.bytes(len.into(), "length")?);
                 FieldValue::Bytes(r.bytes(len as usize, "text")?)
             }
-            Layout::OpaqueCounted(len) => {
+            Layout::OpaqueLengthPrefixed(len) => {
                 let len = little_endian(r.bytes(len.into(), "length")?);
                 r.bytes(len as usize, "value")?;
                 FieldValue::Opaque

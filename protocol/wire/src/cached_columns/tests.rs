@@ -1,4 +1,4 @@
-//! What is left out, however the bytes of an answer are cut.
+//! Tests which definitions are omitted, for any fragmentation of the response.
 
 use super::*;
 use crate::packet::put_packet;
@@ -16,14 +16,15 @@ fn packets(payloads: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// Executions of a statement that was prepared with the columns `a` and `b`: what is made, and what is sent.
+/// Checks executions of a statement prepared with columns `a` and `b`. Each is a pair of input and expected
+/// output.
 fn check(executions: &[[&[&[u8]]; 2]]) {
     for piece in [1, 2, 3, 7, 1 << 20] {
         let sent = SentColumns::new(&[b"a".to_vec(), b"b".to_vec()]);
-        for (n, [made, expected]) in executions.iter().enumerate() {
+        for (n, [input, expected]) in executions.iter().enumerate() {
             let (mut filter, mut out) = (ColumnsFilter::default(), Vec::new());
             filter.expect_results(false, Some(sent.clone()));
-            for bytes in packets(made).chunks(piece) {
+            for bytes in packets(input).chunks(piece) {
                 filter.pass(&mut bytes.to_vec(), &mut out).unwrap();
             }
             assert_eq!(out, packets(expected), "{n} in pieces of {piece}");
@@ -47,7 +48,7 @@ fn definitions_are_sent_when_they_change() {
 }
 
 #[test]
-fn what_the_client_has_is_not_certain_after_several_results_or_an_error() {
+fn cache_is_cleared_after_multiple_results_or_an_error() {
     let one: [&[&[u8]]; 2] = [
         &[&[2], b"a", b"b", END, END],
         &[&[2, 1], b"a", b"b", END, END],
@@ -64,8 +65,8 @@ fn what_the_client_has_is_not_certain_after_several_results_or_an_error() {
 }
 
 #[test]
-fn long_definitions_are_not_kept() {
-    let long = &[b'c'; KEPT_BYTES_MAX][..];
+fn large_definitions_are_not_cached() {
+    let long = &[b'c'; CACHED_BYTES_MAX][..];
     let one: [&[&[u8]]; 2] = [&[&[1], long, END, END], &[&[1, 1], long, END, END]];
     check(&[one, one]);
 }

@@ -1,33 +1,33 @@
-//! COM_STMT_BULK_EXECUTE: one statement with the parameters of many executions.
+//! COM_STMT_BULK_EXECUTE: executes one statement with many parameter rows.
 //!
-//! Source: MariaDB "COM_STMT_BULK_EXECUTE". Behind the types follow the rows; a byte ahead of each value says
-//! whether there is one.
+//! Source: MariaDB "COM_STMT_BULK_EXECUTE". The rows follow the types; an indicator byte before each value
+//! says whether it is present.
 
 use super::ClientCommand;
 use crate::command::execute::ParamList;
 use crate::read::{Malformed, Reader};
 use crate::value::read_param;
 
-/// The types of the parameters are there.
+/// Flag: the parameter types are included.
 const SEND_TYPES: u16 = 128;
 
-/// The body of COM_STMT_BULK_EXECUTE, behind the command byte.
+/// The body of COM_STMT_BULK_EXECUTE, after the command byte.
 #[derive(Debug, Clone, Copy)]
 pub struct BulkExecute<'a> {
     /// Client's statement id.
     pub id: u32,
-    /// Two bytes a parameter, if sent this time.
+    /// Two bytes per parameter, if the types were sent.
     pub types: Option<&'a [u8]>,
-    /// The rows, one behind the other.
+    /// The concatenated parameter rows.
     pub rows: &'a [u8],
 }
 
-/// A value that is left to the table.
+/// Why a parameter row cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BulkError {
-    /// DEFAULT or IGNORE stands in place of a value.
+    /// The row has a DEFAULT or IGNORE indicator instead of a value.
     Indicator,
-    /// The bytes end too early.
+    /// The row is truncated or invalid.
     Malformed(Malformed),
 }
 
@@ -54,7 +54,7 @@ impl<'a> BulkExecute<'a> {
     }
 }
 
-/// Takes one row off the front; `None` behind the last.
+/// Reads the next parameter row; `None` after the last.
 pub fn next_row(rows: &mut Reader<'_>, types: &[u8]) -> Result<Option<ParamList>, BulkError> {
     if rows.is_empty() {
         return Ok(None);
@@ -71,14 +71,14 @@ pub fn next_row(rows: &mut Reader<'_>, types: &[u8]) -> Result<Option<ParamList>
             }
             1 => None,
             2 | 3 => return Err(BulkError::Indicator),
-            _ => return Err(Malformed("indicator of a parameter").into()),
+            _ => return Err(Malformed("parameter indicator").into()),
         };
         out.push(kind, value, false);
     }
     Ok(Some(out))
 }
 
-/// Appends the command for server statement `id`, with all types and rows as a client sent them.
+/// Appends the command for server statement `id`, with the types and rows as the client sent them.
 pub fn put(out: &mut Vec<u8>, id: u32, types: &[u8], rows: &[u8]) {
     let (id, flags) = (id.to_le_bytes(), SEND_TYPES.to_le_bytes());
     ClientCommand::StmtBulkExecute.put(out, &[&id, &flags, types, rows]);
@@ -92,7 +92,7 @@ mod tests {
     use crate::value::ParamValue;
 
     #[test]
-    fn rows_follow_each_other() {
+    fn bulk_rows_round_trip() {
         let types = [t::LONG, 0, t::VAR_STRING, 0];
         let rows = b"\x00\x07\x00\x00\x00\x00\x02hi\x00\x08\x00\x00\x00\x01";
         let mut out = Vec::new();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_an_error() {
+    fn missing_values_are_errors() {
         assert!(BulkExecute::decode(&[1, 0, 0, 0, 128, 0], 1).is_err());
         assert!(BulkExecute::decode(&[1, 0, 0, 0, 0, 0], 1).is_err());
         let types = [t::LONG, 0];

@@ -1,4 +1,4 @@
-//! COM_CHANGE_USER: another login on the same connection.
+//! COM_CHANGE_USER: authenticates again on the same connection.
 
 use super::ClientCommand;
 use crate::caps::{CLIENT_CONNECT_ATTRS, CLIENT_PLUGIN_AUTH};
@@ -13,7 +13,7 @@ pub fn put(out: &mut Vec<u8>, user: &str, auth: &[u8], collation: u16, plugin: &
     ClientCommand::ChangeUser.put(out, &parts);
 }
 
-/// Reads a body; what a client's capabilities say is there follows the database.
+/// Decodes a body. The client's capabilities determine which fields follow the database name.
 pub fn decode(body: &[u8], capabilities: u64) -> Result<HandshakeResponse, Malformed> {
     let mut r = Reader::new(body);
     let user = text(r.null_bytes("user name")?, "user name is not utf-8")?;

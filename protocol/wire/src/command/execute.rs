@@ -1,7 +1,7 @@
 //! COM_STMT_EXECUTE and its parameters.
 //!
-//! Source: MySQL "COM_STMT_EXECUTE". A client that executes twice may leave the types out the second
-//! time (`new-params-bound` = 0); a shared server statement must always be given them.
+//! Source: MySQL "COM_STMT_EXECUTE". A client may omit the types after the first execution
+//! (`new-params-bound` = 0), but a shared server statement must always receive them.
 
 use super::ClientCommand;
 use crate::column::{ResultColumn, column_type as t};
@@ -10,22 +10,22 @@ use crate::value::{ParamValue, read_param};
 use smallvec::SmallVec;
 use std::ops::Range;
 
-/// The body of COM_STMT_EXECUTE, behind the command byte.
+/// The body of COM_STMT_EXECUTE, after the command byte.
 #[derive(Debug, Clone, Copy)]
 pub struct Execute<'a> {
     /// Client's statement id.
     pub id: u32,
     /// CURSOR_TYPE_* flags.
     pub flags: u8,
-    /// One bit a parameter.
+    /// One bit per parameter.
     pub null_bitmap: &'a [u8],
-    /// Two bytes a parameter, if sent this time.
+    /// Two bytes per parameter, if the types were sent.
     pub types: Option<&'a [u8]>,
-    /// The values, one behind the other.
+    /// The concatenated parameter values.
     pub values: &'a [u8],
 }
 
-/// The statement id alone.
+/// Decodes only the statement id of a body.
 pub fn statement_id(body: &[u8]) -> Result<u32, Malformed> {
     Reader::new(body).u32("statement id")
 }
@@ -54,19 +54,19 @@ impl<'a> Execute<'a> {
     }
 }
 
-/// One parameter: where its bytes are, and its type.
+/// The type of a parameter and the location of its value.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BoundParam {
     /// The two type bytes.
     pub kind: [u8; 2],
     /// Range in the values; `None` is NULL or sent as long data.
     pub at: Option<Range<usize>>,
-    /// True if the value came by COM_STMT_SEND_LONG_DATA.
+    /// True if the value was sent with COM_STMT_SEND_LONG_DATA.
     pub long: bool,
 }
 
-/// Finds every parameter. `long(i)` tells which came as long data (they have no bytes here). Bytes behind the
-/// last one are left alone, as servers do.
+/// Locates every parameter in `values`. `long(i)` is true for parameters sent as long data, which have no
+/// bytes here. Trailing bytes are ignored, as servers do.
 pub fn locate_params(
     null_bitmap: &[u8],
     types: &[u8],
@@ -100,7 +100,7 @@ pub fn locate_params(
 }
 
 impl BoundParam {
-    /// The value in `values`; `None` if it came as long data.
+    /// Decodes the value from `values`; `None` if it was sent as long data.
     pub fn value<'a>(&self, values: &'a [u8]) -> Result<Option<ParamValue<'a>>, Malformed> {
         match &self.at {
             None if self.long => Ok(None),
@@ -114,7 +114,7 @@ impl BoundParam {
     }
 }
 
-/// A parameter list that is being put together for a server statement.
+/// Builds the parameter list for a server statement.
 #[derive(Debug, Default)]
 pub struct ParamList {
     count: usize,
@@ -143,12 +143,12 @@ impl ParamList {
         self.push(kind, Some(&value.to_le_bytes()), false);
     }
 
-    /// Parameters so far.
+    /// Number of parameters.
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// True if there is none yet.
+    /// True if there are no parameters.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -170,19 +170,19 @@ impl ParamList {
     }
 }
 
-/// An execution of a server's statement. Types always go along: another session may have executed it with
-/// others.
+/// A COM_STMT_EXECUTE to send to a server. Types are always included, because another session may have
+/// executed the statement with different types.
 #[derive(Debug, Clone, Copy)]
 pub struct Execution<'a> {
     /// The server's statement id.
     pub id: u32,
     /// CURSOR_TYPE_* flags.
     pub flags: u8,
-    /// One bit a parameter.
+    /// One bit per parameter.
     pub nulls: &'a [u8],
-    /// Two bytes a parameter.
+    /// Two bytes per parameter.
     pub types: &'a [u8],
-    /// The values, one behind the other.
+    /// The concatenated parameter values.
     pub values: &'a [u8],
 }
 
@@ -201,7 +201,7 @@ impl Execution<'_> {
     }
 }
 
-/// The type under which a value of a column is sent back.
+/// The parameter type with which a value of this result column is sent back to a server.
 pub fn param_kind(column: &ResultColumn) -> [u8; 2] {
     const UNSIGNED: u16 = 0x20;
     let kind = match column.kind {
@@ -209,9 +209,9 @@ pub fn param_kind(column: &ResultColumn) -> [u8; 2] {
         t::YEAR => t::SHORT,
         t::TINY | t::SHORT | t::LONG | t::LONGLONG | t::FLOAT | t::DOUBLE => column.kind,
         t::DATE | t::DATETIME | t::TIMESTAMP | t::TIME | t::NEWDECIMAL => column.kind,
-        // MySQL calls it binary, and takes it as text alone.
+        // MySQL reports JSON as binary but accepts it only as a string.
         t::JSON => t::VAR_STRING,
-        // Bytes as they are, or text in the connection's character set.
+        // Binary data, or a string in the connection's character set.
         _ if column.collation == 63 => t::BLOB,
         _ => t::VAR_STRING,
     };
@@ -219,7 +219,7 @@ pub fn param_kind(column: &ResultColumn) -> [u8; 2] {
     [kind, if unsigned { 0x80 } else { 0 }]
 }
 
-/// True for kinds whose values have their length in front.
+/// True for parameter types whose values are length-prefixed.
 pub fn has_length(kind: u8) -> bool {
     matches!(kind, t::NEWDECIMAL | t::BLOB | t::VAR_STRING)
 }
@@ -230,7 +230,7 @@ mod tests {
     use crate::column::column_type as t;
 
     #[test]
-    fn a_list_reads_back() {
+    fn param_list_round_trips() {
         let mut list = ParamList::default();
         list.push([t::LONG, 0], Some(&7u32.to_le_bytes()), false);
         list.push([t::VAR_STRING, 0], None, false);
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn short_bodies_are_errors_and_long_ones_are_not() {
+    fn truncated_bodies_are_errors_and_trailing_bytes_are_ignored() {
         assert!(Execute::decode(&[1, 0, 0], 0).is_err());
         assert!(Execute::decode(&[1, 0, 0, 0, 0, 1, 0, 0, 0], 1).is_err());
         assert!(locate_params(&[0], &[t::LONG, 0], &[1, 2], |_| false).is_err());

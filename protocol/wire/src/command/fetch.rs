@@ -1,14 +1,14 @@
-//! COM_STMT_FETCH: the next rows of a cursor.
+//! COM_STMT_FETCH: fetches the next rows of a cursor.
 
 use super::ClientCommand;
 use crate::read::{Malformed, Reader};
 
-/// What a body asks for.
+/// The body of COM_STMT_FETCH.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fetch {
-    /// The statement whose cursor it is.
+    /// Id of the statement that owns the cursor.
     pub id: u32,
-    /// How many rows at most.
+    /// Maximum number of rows.
     pub rows: u32,
 }
 
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_reads_back() {
+    fn fetch_round_trips() {
         let fetch = Fetch { id: 3, rows: 500 };
         let mut out = Vec::new();
         fetch.put(&mut out);

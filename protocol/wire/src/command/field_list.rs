@@ -1,9 +1,9 @@
-//! COM_FIELD_LIST: columns of a table, as old clients ask for them.
+//! COM_FIELD_LIST: the legacy command that lists the columns of a table.
 
 use super::ClientCommand;
 use crate::read::{Malformed, Reader};
 
-/// The table whose columns a body asks for; a pattern may follow it.
+/// Decodes the table name from a body, ignoring the pattern that may follow.
 pub fn table(body: &[u8]) -> Result<&[u8], Malformed> {
     Reader::new(body).null_bytes("table")
 }

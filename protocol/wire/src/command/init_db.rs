@@ -1,4 +1,4 @@
-//! COM_INIT_DB: another current database.
+//! COM_INIT_DB: changes the current database.
 
 use super::ClientCommand;
 

@@ -1,4 +1,4 @@
-//! COM_PING: is the server there?
+//! COM_PING: checks that the server is alive.
 
 use super::ClientCommand;
 

@@ -1,4 +1,4 @@
-//! COM_STMT_PREPARE and its answer.
+//! COM_STMT_PREPARE and its response.
 //!
 //! Source: MySQL "COM_STMT_PREPARE Response".
 
@@ -21,25 +21,25 @@ pub struct Prepared {
     pub params: Vec<Vec<u8>>,
     /// Column definitions.
     pub columns: Vec<Vec<u8>>,
-    /// Warnings of the preparation.
+    /// Warning count.
     pub warnings: u16,
 }
 
-/// The fixed part of the answer.
+/// COM_STMT_PREPARE_OK, the first packet of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PrepareOk {
     /// The server's statement id.
     pub id: u32,
-    /// Columns of its result.
+    /// Number of result columns.
     pub columns: u16,
-    /// Its parameters.
+    /// Number of parameters.
     pub params: u16,
-    /// Warnings.
+    /// Warning count.
     pub warnings: u16,
 }
 
 impl PrepareOk {
-    /// Reads the first payload of the answer.
+    /// Decodes the first payload of the response.
     pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
         let mut r = Reader::new(payload);
         if r.u8("prepare header")? != 0 {
@@ -59,7 +59,7 @@ impl PrepareOk {
 }
 
 impl Prepared {
-    /// Appends the whole answer for a client that knows the statement as `id`.
+    /// Appends the complete response, with the client's statement `id`.
     pub fn encode(
         &self,
         out: &mut Vec<u8>,
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answer_has_the_eofs_that_the_client_expects() {
+    fn response_has_the_eofs_that_the_client_expects() {
         let p = Prepared {
             id: 3,
             params: vec![vec![1]],

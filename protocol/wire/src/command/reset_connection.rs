@@ -1,4 +1,4 @@
-//! COM_RESET_CONNECTION: the state of a session as after its login.
+//! COM_RESET_CONNECTION: resets the session to its state after login.
 
 use super::ClientCommand;
 

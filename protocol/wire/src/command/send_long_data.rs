@@ -1,16 +1,16 @@
-//! COM_STMT_SEND_LONG_DATA: a parameter's bytes ahead of the execution. It has no answer.
+//! COM_STMT_SEND_LONG_DATA: sends a parameter value before the execution. The command has no response.
 
 use super::ClientCommand;
 use crate::read::{Malformed, Reader};
 
-/// A piece of a parameter.
+/// One chunk of a parameter value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LongDataPiece<'a> {
-    /// The statement.
+    /// Statement id.
     pub id: u32,
-    /// Number of the parameter, from 0.
+    /// Zero-based parameter index.
     pub parameter: u16,
-    /// Its bytes; further pieces are appended.
+    /// The data, which is appended to earlier chunks.
     pub bytes: &'a [u8],
 }
 
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_piece_reads_back() {
+    fn long_data_round_trips() {
         let piece = LongDataPiece {
             id: 7,
             parameter: 258,

@@ -1,9 +1,9 @@
-//! COM_SET_OPTION: whether one COM_QUERY may hold several statements.
+//! COM_SET_OPTION: enables or disables multiple statements in one COM_QUERY.
 
 use super::ClientCommand;
 use crate::read::{Malformed, Reader};
 
-/// What a body asks for: several statements, or one.
+/// Decodes a body; true if it enables multiple statements.
 pub fn multi_statements(body: &[u8]) -> Result<bool, Malformed> {
     match Reader::new(body).u16("option")? {
         0 => Ok(true),
@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_reads_back() {
+    fn option_round_trips() {
         for on in [true, false] {
             let mut out = Vec::new();
             put(&mut out, on);

@@ -1,4 +1,4 @@
-//! COM_STMT_CLOSE: forgets a prepared statement. It has no answer.
+//! COM_STMT_CLOSE: deallocates a prepared statement. The command has no response.
 
 use super::ClientCommand;
 

@@ -1,4 +1,4 @@
-//! COM_STMT_RESET: a prepared statement's long data and cursor go.
+//! COM_STMT_RESET: discards a prepared statement's long data and closes its cursor.
 
 use super::ClientCommand;
 

@@ -1,4 +1,4 @@
-//! The framer must find the same ends however the bytes are cut.
+//! The framer must find the same boundaries for any fragmentation of the input.
 
 use super::*;
 use crate::column::ResultColumn;
@@ -7,7 +7,7 @@ use crate::packet::{put_packet, put_packet_with};
 use crate::reply::ErrPacket;
 use crate::resultset::{ResultSet, RowFormat};
 
-/// Feeds `bytes` in pieces of `piece`; returns passed bytes, controls and whether it ended.
+/// Feeds `bytes` in chunks of `piece` bytes; returns the forwarded bytes, the control packets and the framer.
 fn feed(mut f: Framer, bytes: &[u8], piece: usize) -> (Vec<u8>, Vec<Control>, Framer) {
     let (mut passed, mut controls, mut carry) = (Vec::new(), Vec::new(), Vec::new());
     for chunk in bytes.chunks(piece) {
@@ -26,7 +26,7 @@ fn feed(mut f: Framer, bytes: &[u8], piece: usize) -> (Vec<u8>, Vec<Control>, Fr
             }
         }
     }
-    // What ends in the middle of a packet leaves that.
+    // Input that ends inside a packet leaves those bytes unconsumed.
     assert!(carry.is_empty() || !f.is_done(), "left over: {carry:?}");
     (passed, controls, f)
 }
@@ -41,7 +41,7 @@ fn result(caps: u64, status: u16) -> Vec<u8> {
 }
 
 #[test]
-fn result_sets_end_where_they_end() {
+fn finds_the_end_of_result_sets() {
     for (caps, deprecate) in [(0, false), (CLIENT_DEPRECATE_EOF, true)] {
         let bytes = result(caps, 2);
         for piece in [1, 2, 3, 7, 1000] {
@@ -69,7 +69,7 @@ fn several_results_and_an_error() {
 }
 
 #[test]
-fn prepare_answers_of_every_shape() {
+fn prepare_responses_of_every_shape() {
     let def = || {
         let mut b = Vec::new();
         ResultColumn::text("a", 1).encode(&mut b, 0);
@@ -86,20 +86,20 @@ fn prepare_answers_of_every_shape() {
     ] {
         for deprecate in [true, false] {
             let mk = |n| (0..n).map(|_| def()).collect();
-            let answer = Prepared {
+            let response = Prepared {
                 id: 1,
                 params: mk(p),
                 columns: mk(c),
                 warnings: 0,
             };
             let (mut bytes, mut seq) = (Vec::new(), 1);
-            answer.encode(&mut bytes, &mut seq, 1, deprecate, 2);
+            response.encode(&mut bytes, &mut seq, 1, deprecate, 2);
             for piece in [1, 6, 1000].into_iter().filter(|n| *n > 1 || p < 100) {
                 let (passed, _, f) = feed(Framer::new(Expect::Prepare, deprecate), &bytes, piece);
                 assert_eq!(passed, bytes);
                 assert!(f.is_done(), "{p} {c} {deprecate} {piece}");
             }
-            // It ends with the last byte, and not with the packet's first.
+            // The response ends with the last byte of its last packet, not the first.
             let (_, _, f) = feed(
                 Framer::new(Expect::Prepare, deprecate),
                 &bytes[..bytes.len() - 1],
@@ -137,7 +137,7 @@ fn a_row_of_more_than_16_mib_is_one_row() {
 }
 
 #[test]
-fn numbers_are_rewritten() {
+fn sequence_numbers_are_rewritten() {
     let bytes = result(CLIENT_DEPRECATE_EOF, 2);
     let mut f = Framer::new(Expect::Result, true);
     f.renumber_from(40);
@@ -148,7 +148,7 @@ fn numbers_are_rewritten() {
 }
 
 #[test]
-fn lies_are_errors_not_panics() {
+fn malformed_packets_do_not_panic() {
     for bad in [
         &[0, 0, 0, 1][..],
         &[1, 0, 0, 1, 0x00],
@@ -164,7 +164,7 @@ fn lies_are_errors_not_panics() {
 }
 
 #[test]
-fn a_pause_parts_columns_from_rows_however_bytes_are_cut() {
+fn pause_separates_columns_from_rows_for_any_fragmentation() {
     for (caps, deprecate) in [(0, false), (CLIENT_DEPRECATE_EOF, true)] {
         let bytes = result(caps, 2);
         for piece in 1..bytes.len() {
@@ -193,10 +193,10 @@ fn a_pause_parts_columns_from_rows_however_bytes_are_cut() {
 }
 
 #[test]
-fn an_empty_packet_is_an_error_whatever_comes_behind_it() {
-    for behind in [&[][..], &[0xff], &[0xff, 0xff, 0xff]] {
+fn an_empty_packet_is_an_error_whatever_follows() {
+    for following in [&[][..], &[0xff], &[0xff, 0xff, 0xff]] {
         let mut bytes = vec![0, 0, 0, 1];
-        bytes.extend_from_slice(behind);
+        bytes.extend_from_slice(following);
         assert!(Framer::new(Expect::Result, true).step(&mut bytes).is_err());
     }
 }

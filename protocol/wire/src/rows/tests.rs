@@ -1,10 +1,10 @@
-//! Rows are read as they were written, and lies are refused.
+//! Rows round-trip, and malformed input is refused.
 
 use super::*;
 use crate::caps::CLIENT_DEPRECATE_EOF;
 use crate::resultset::{ResultSet, RowFormat};
 
-fn answer(deprecate_eof: bool) -> Vec<u8> {
+fn response(deprecate_eof: bool) -> Vec<u8> {
     let mut set = ResultSet::with_text_columns(&["a", "b"]);
     set.row(["1", "one"]);
     set.rows.push(vec![None, Some(String::new())]);
@@ -19,7 +19,7 @@ fn answer(deprecate_eof: bool) -> Vec<u8> {
     out
 }
 
-/// All items, with the answer coming in pieces of `size` bytes.
+/// Collects all events while feeding the response in chunks of `size` bytes.
 fn items(bytes: &[u8], deprecate_eof: bool, size: usize) -> Vec<RowEvent> {
     let mut reader = RowReader::new(deprecate_eof, 1 << 30);
     let (mut buf, mut out) = (Vec::new(), Vec::new());
@@ -49,9 +49,9 @@ fn items(bytes: &[u8], deprecate_eof: bool, size: usize) -> Vec<RowEvent> {
 }
 
 #[test]
-fn an_answer_reads_alike_however_it_is_cut() {
+fn fragmentation_does_not_change_the_events() {
     for deprecate_eof in [false, true] {
-        let bytes = answer(deprecate_eof);
+        let bytes = response(deprecate_eof);
         let whole = items(&bytes, deprecate_eof, bytes.len());
         assert_eq!(whole.len(), 5);
         assert_eq!(whole[0], RowEvent::Columns);
@@ -63,7 +63,7 @@ fn an_answer_reads_alike_however_it_is_cut() {
 }
 
 #[test]
-fn errors_and_answers_without_rows() {
+fn errors_and_responses_without_rows() {
     let mut err = Vec::new();
     let packet = ErrPacket::new(1146, "42S02", "no table");
     crate::packet::put_packet_with(&mut err, &mut 1, |b| packet.encode(b));

@@ -1,9 +1,9 @@
-//! Executions of statements that no server prepares: their values become literals in the text.
+//! Executes statements that are not prepared on a server, by inlining their parameters as literals.
 
 use crate::command::malformed::malformed_execute;
-use crate::exec::bound::Bound;
+use crate::exec::bound::BoundStatement;
 use crate::exec::{self, Run};
-use crate::session::{Done, Session, Stop};
+use crate::session::{ExecResult, Session, ExecError};
 use crate::statement::{self, typed_values};
 use errors::PrepareError;
 use router::Refusal;
@@ -16,26 +16,26 @@ use sql::{LexMode, Lexed};
 use wire::column::column_type;
 use wire::value::ParamValue;
 
-/// Places of values in the text of such a statement.
-pub(in crate::command) fn places(lexed: &Lexed) -> usize {
-    let places = lexed.tokens.iter();
-    places.filter(|t| t.kind == TokenKind::Param).count()
+/// Counts the `?` placeholders in a statement.
+pub(in crate::command) fn count_placeholders(lexed: &Lexed) -> usize {
+    let tokens = lexed.tokens.iter();
+    tokens.filter(|t| t.kind == TokenKind::Param).count()
 }
 
-/// Runs the text with the values in it.
-pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &Bound<'_>) -> Done {
+/// Substitutes the parameter values into the text and runs the result.
+pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_>) -> ExecResult {
     let mode = s.client.settings.mode;
     let mut splices = Splices::default();
     let tokens = &run.lexed.tokens;
-    let places = (1..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param);
+    let placeholders = (1..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param);
     let values = (0..bound.params.len()).map(|n| value(bound, n));
     let mut values = values.collect::<Result<Vec<_>, _>>()?;
-    let refusal = |place| PrepareError::ParameterOfQuery { place };
+    let refusal = |place| PrepareError::ParameterInQuery { place };
     Box::pin(typed_values::fit(s, (run.text, &mut values), run, refusal)).await?;
-    for (at, value) in places.zip(values) {
+    for (at, value) in placeholders.zip(values) {
         let counts = [&b"LIMIT"[..], b"OFFSET"].map(|w| is_word(run.text, tokens[at - 1], w));
         let literal = match value {
-            // Drivers that send every value as a text do so for a number of rows too.
+            // Drivers that send every value as a string do so for LIMIT and OFFSET too.
             ParameterValue::Text(digits) if counts.contains(&true) && is_number(&digits) => digits,
             value => literal(value, mode),
         };
@@ -45,7 +45,7 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &Bound<'_>) -> Don
     let mut lexed = Lexed::default();
     let flavor = s.worker.flavor.get();
     lexed.read(&text, mode, flavor).map_err(Refusal::syntax)?;
-    // Types may have been asked for: tables can have moved meanwhile.
+    // Tables may have been resharded while a shard was asked for the parameter types.
     let catalog = s.worker.catalog();
     let plan = exec::plan(&s.worker, &s.client, &catalog, &text, &mut lexed);
     let with_values = Run {
@@ -68,10 +68,10 @@ fn literal(value: ParameterValue, mode: LexMode) -> Vec<u8> {
     }
 }
 
-fn value(bound: &Bound<'_>, n: usize) -> Result<ParameterValue, Stop> {
+fn value(bound: &BoundStatement<'_>, n: usize) -> Result<ParameterValue, ExecError> {
     let missing = || {
-        let detail = "a value is missing".to_string();
-        Stop::from(PrepareError::WrongArguments { detail })
+        let detail = "a parameter value is missing".to_string();
+        ExecError::from(PrepareError::WrongArguments { detail })
     };
     let param = bound.params.get(n).ok_or_else(missing)?;
     let value = param.value(bound.values).map_err(malformed_execute)?;
@@ -87,11 +87,11 @@ fn value(bound: &Bound<'_>, n: usize) -> Result<ParameterValue, Stop> {
         ParamValue::Null => b"NULL".to_vec(),
         ParamValue::Int(n) => n.to_string().into(),
         ParamValue::UInt(n) => n.to_string().into(),
-        // With an exponent it is a double; without one it would be a decimal.
+        // The exponent makes the literal a DOUBLE rather than a DECIMAL.
         ParamValue::Double(d) => format!("{d:e}").into(),
         ParamValue::Decimal(digits) if is_number(digits) => digits.to_vec(),
         ParamValue::Decimal(_) => {
-            let detail = "a value of type DECIMAL is no number".to_string();
+            let detail = "a DECIMAL parameter is not a valid number".to_string();
             return Err(PrepareError::WrongArguments { detail }.into());
         }
         ParamValue::Bytes(text) => return Ok(ParameterValue::Text(text.to_vec())),
@@ -115,7 +115,7 @@ fn value(bound: &Bound<'_>, n: usize) -> Result<ParameterValue, Stop> {
     }))
 }
 
-/// A DECIMAL is sent as text, which must not become a part of the statement unless it is a number.
+/// Validates a DECIMAL parameter. It arrives as a string, which must not be inlined unless it is a number.
 fn is_number(text: &[u8]) -> bool {
     let is_of_number = |b: &u8| b.is_ascii_digit() || b"+-.eE".contains(b);
     text.iter().all(is_of_number) && str::from_utf8(text).is_ok_and(|t| t.parse::<f64>().is_ok())
@@ -128,7 +128,7 @@ fn fraction(micros: u32) -> String {
     }
 }
 
-/// A TIME as it is sent: its length, then sign, days, hours, minutes, seconds and microseconds.
+/// Formats a binary-protocol TIME (length, sign, days, hours, minutes, seconds, microseconds) as a literal.
 fn time(sent: &[u8]) -> String {
     let byte = |i: usize| u32::from(sent.get(i).copied().unwrap_or(0));
     let four = |i: usize| (0..4).map(|n| byte(i + n) << (8 * n)).sum::<u32>();
@@ -141,7 +141,8 @@ fn time(sent: &[u8]) -> String {
     )
 }
 
-/// Without `_binary`, MySQL would compare it with a number as the number that its bits are.
+/// Formats a binary literal. Without `_binary`, MySQL would treat it as an integer when comparing it with a
+/// number.
 fn hex(bytes: &[u8]) -> Vec<u8> {
     let digits = bytes.iter().map(|b| format!("{b:02x}"));
     format!("_binary x'{}'", digits.collect::<String>()).into()

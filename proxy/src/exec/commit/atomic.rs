@@ -1,146 +1,148 @@
-//! Modes `xa` and `compensating`: drives [`txn::commit`] over the branches' connections.
+//! Two-phase commit for the `xa` and `compensating` modes: drives [`txn::commit`] over the branches'
+//! connections.
 
 use super::provisional;
 use crate::metrics::count;
 use crate::session::branch::Branch;
-use crate::session::waiting::{unless_ended, unless_gone};
-use crate::session::{Session, Stop};
+use crate::session::waiting::{cancellable, cancellable_with_grace};
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
 use errors::TransactionError;
 use shard::{CallStep, ServerConn, ShardError};
 use std::time::{Duration, Instant};
-use txn::commit::{BranchAnswer, Commit, CommitStep, CommitVerdict};
+use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict};
 use txn::recovery::Decision;
 use txn::{Gid, Xid};
 
-/// Between two attempts to reach a home shard that was lost.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// Between two attempts to commit a branch whose server has not noticed yet that its connection is lost.
-const COMMIT_AGAIN: Duration = Duration::from_millis(10);
+/// Delay between attempts to reach a lost coordinator shard.
+const COORDINATOR_RETRY: Duration = Duration::from_millis(100);
+/// Delay between attempts to commit a branch whose server has not yet noticed that its connection is lost.
+const COMMIT_RETRY: Duration = Duration::from_millis(10);
 
-/// What a round sends to each of its branches.
+/// The request that one round of the protocol sends to each of its branches.
 #[derive(Clone, Copy)]
-enum Request {
+enum CommitRequest {
     Prepare,
     Decide(Gid),
     Commit,
     RollBack,
 }
 
-impl Request {
+impl CommitRequest {
     fn step(self) -> CallStep {
         match self {
-            Request::Prepare => CallStep::Prepare,
-            Request::Decide(_) => CallStep::Decide,
-            Request::Commit => CallStep::Commit,
-            Request::RollBack => CallStep::RollBack,
+            CommitRequest::Prepare => CallStep::Prepare,
+            CommitRequest::Decide(_) => CallStep::Decide,
+            CommitRequest::Commit => CallStep::Commit,
+            CommitRequest::RollBack => CallStep::RollBack,
         }
     }
 }
 
-/// Commits the branches, all or none. False if some may be left to recovery.
-pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> Result<bool, Stop> {
-    let home = gid.home();
+/// Commits the branches atomically. Returns false if some may be left to recovery.
+pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> Result<bool, ExecError> {
+    let coordinator = gid.coordinator();
     let state = |b: &Branch| txn::commit::Branch {
         shard: b.shard,
         wrote: b.wrote,
     };
-    let others = branches.iter().filter(|b| b.shard != home).map(state);
-    let at_home = branches.iter().find(|b| b.shard == home).map(state);
-    // It was lost, and the transaction with it.
-    let at_home = at_home.ok_or(TransactionError::LostBranch)?;
-    let (mut commit, mut step) = Commit::begin(at_home, others.collect());
-    // Snapshots of all shards are taken while no commit is `passing`.
-    let (mut ended, mut passing) = (None, None);
-    // Branches that have committed before home, and are undone if it does not follow.
+    let participants = branches.iter().filter(|b| b.shard != coordinator).map(state);
+    let coordinator_branch = branches.iter().find(|b| b.shard == coordinator).map(state);
+    // The coordinator's branch was lost, and the transaction with it.
+    let coordinator_branch = coordinator_branch.ok_or(TransactionError::LostBranch)?;
+    let (mut commit, mut step) = Commit::begin(coordinator_branch, participants.collect());
+    // Consistent snapshots are taken only while no commit holds a `gate_permit`.
+    let (mut ended, mut gate_permit) = (None, None);
+    // Participants that committed before the coordinator, and are compensated if it does not commit.
     let (mut provisional, mut undone) = (Vec::new(), Ok(()));
     let began = Instant::now();
     let verdict = loop {
         let (mut list, request) = match step {
             CommitStep::Done(verdict) => break verdict,
             CommitStep::Prepare(list) => {
-                provisional = provisional::kept(branches, &list);
+                provisional = provisional::compensable(branches, &list);
                 if !provisional.is_empty() {
-                    passing = Some(s.worker.shared.commits.pass().await);
+                    gate_permit = Some(s.worker.shared.commits.pass().await);
                 }
-                (list, Request::Prepare)
+                (list, CommitRequest::Prepare)
             }
             CommitStep::Decide => {
-                if passing.is_none() {
-                    passing = Some(s.worker.shared.commits.pass().await);
+                if gate_permit.is_none() {
+                    gate_permit = Some(s.worker.shared.commits.pass().await);
                 }
-                (vec![home], Request::Decide(gid))
+                (vec![coordinator], CommitRequest::Decide(gid))
             }
-            CommitStep::CommitAlone(list) | CommitStep::Commit(list) => (list, Request::Commit),
-            CommitStep::RollBack(list) => (list, Request::RollBack),
-            CommitStep::Ask => {
+            CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => (list, CommitRequest::Commit),
+            CommitStep::RollBack(list) => (list, CommitRequest::RollBack),
+            CommitStep::QueryDecision => {
                 if !provisional.is_empty() {
-                    // Recovery locks their rows for as long as home is away.
-                    s.worker.shared.recovery.hurry(gid);
+                    // Recovery keeps their rows locked while the coordinator is unreachable.
+                    s.worker.shared.recovery.expedite(gid);
                 }
-                step = Box::pin(ask(s, gid, &mut commit, began, ended.is_some())).await;
+                step = Box::pin(resolve_lost_commit(s, gid, &mut commit, began, ended.is_some())).await;
                 continue;
             }
         };
-        if matches!(request, Request::Commit | Request::RollBack) {
+        if matches!(request, CommitRequest::Commit | CommitRequest::RollBack) {
             list.retain(|shard| !provisional.contains(shard));
         }
-        let (answers, ended_now) = round(s, branches, &list, request).await;
+        let (responses, ended_now) = run_round(s, branches, &list, request).await;
         ended = ended.or(ended_now);
         match request {
-            Request::Prepare => {
-                provisional = provisional::committed(branches, provisional, &answers);
+            CommitRequest::Prepare => {
+                provisional = provisional::retain_committed(branches, provisional, &responses);
             }
-            Request::RollBack => undone = Box::pin(provisional::undo(s, gid, &provisional)).await,
-            Request::Decide(_) | Request::Commit => {}
+            CommitRequest::RollBack => undone = Box::pin(provisional::undo(s, gid, &provisional)).await,
+            CommitRequest::Decide(_) | CommitRequest::Commit => {}
         }
-        step = commit.next(&answers);
+        step = commit.next(&responses);
     };
     if let CommitVerdict::Committed { late } = &verdict
         && !late.is_empty()
     {
         Box::pin(commit_late(s, gid, late, branches)).await;
     }
-    drop(passing);
+    drop(gate_permit);
     s.branches.calls.begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
-        provisional::forget(s, gid, branches);
+        provisional::release_undo_log(s, gid, branches);
     }
-    let is_whole = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
-    conclude(s, gid, verdict, (ended, undone)).map(|()| is_whole)
+    let is_complete = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
+    conclude(s, gid, verdict, (ended, undone)).map(|()| is_complete)
 }
 
-/// What follows when the answer of home to a COMMIT that `began` then was lost.
-async fn ask(
+/// Determines the next step after the coordinator's response to a COMMIT started at `began` was lost.
+async fn resolve_lost_commit(
     s: &mut Session,
     gid: Gid,
     commit: &mut Commit,
     began: Instant,
     is_ended: bool,
 ) -> CommitStep {
-    let answer = match is_ended {
-        false => ask_home(s, gid).await,
-        true => BranchAnswer::Lost(ENDED.to_string()),
+    let response = match is_ended {
+        false => query_decision(s, gid).await,
+        true => BranchResponse::Lost(SESSION_ENDED.to_string()),
     };
-    // While this proxy was held up, others may have completed the transaction and forgotten its decision:
-    // then home says "aborted" too, now or to whoever asks later. Branches that still wait are left to
-    // recovery, as theirs is kept.
-    let may_be_forgotten = began.elapsed() > s.worker.shared.transactions.decisions_relied_on();
-    if matches!(answer, BranchAnswer::Aborted | BranchAnswer::Lost(_)) && may_be_forgotten {
-        let why = "its answer was lost, and the decision may be forgotten by now \
-                   (transactions.decisions_kept_s); the other shards end as it did";
-        let (shard, why) = (gid.home(), why.to_string());
+    // While this proxy was stalled, others may have completed the transaction and purged its decision. The
+    // coordinator then also reports "aborted", now or on any later query. Branches that are still in doubt
+    // are left to recovery, because their decision is retained.
+    let may_be_purged = began.elapsed() > s.worker.shared.transactions.decision_trust_period();
+    if matches!(response, BranchResponse::Aborted | BranchResponse::Lost(_)) && may_be_purged {
+        let why = "its response was lost, and the decision may have been purged by now \
+                   (transactions.decision_retention_s); the other shards will have the same outcome";
+        let (shard, why) = (gid.coordinator(), why.to_string());
         return CommitStep::Done(CommitVerdict::Unknown { shard, why });
     }
-    commit.next(&[(gid.home(), answer)])
+    commit.next(&[(gid.coordinator(), response)])
 }
 
-/// Time for a server to close a lost connection. An XA COMMIT that meets MariaDB in the middle of that is
-/// answered with OK and commits nothing (docs/reference/mysql-compatibility.md). This makes it rare, not impossible.
-const CLOSING: Duration = Duration::from_millis(100);
+/// Time allowed for a server to close a lost connection. An XA COMMIT that reaches MariaDB while it is
+/// closing the connection returns OK but commits nothing (docs/reference/mysql-compatibility.md). The delay
+/// makes this rare, not impossible.
+const CLOSE_DELAY: Duration = Duration::from_millis(100);
 
-/// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads
-/// what it wrote. A shard that is down or cannot be reached is left to recovery.
+/// Commits prepared branches that lost their connections over new ones, so that a client that gets OK can
+/// read its writes. A shard that is down or unreachable is left to recovery.
 async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch]) {
     let prepared = branches
         .iter()
@@ -154,178 +156,178 @@ async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch
         {
             return Ok(());
         }
-        tokio::time::sleep(CLOSING).await;
+        tokio::time::sleep(CLOSE_DELAY).await;
         let mut conn = worker.own_conn(&catalog, shard).await?;
         while !txn::driver::commit_prepared(&mut conn, Xid { gid, shard }).await? {
-            tokio::time::sleep(COMMIT_AGAIN).await;
+            tokio::time::sleep(COMMIT_RETRY).await;
         }
         Ok(())
     };
     let all = async {
         for branch in prepared {
             if let Err(error) = commit(branch.shard).await {
-                tracing::debug!(%gid, %error, "a branch was not committed over another connection");
+                tracing::debug!(%gid, %error, "failed to commit a prepared branch on a new connection");
             }
         }
     };
     let bounded = tokio::time::timeout(worker.shared.transactions.decision_wait(), all);
-    // Whatever ends the wait, the transaction is committed and recovery does the rest.
-    let _ = unless_gone(worker, &s.io, &s.client.info, bounded).await;
+    // However the wait ends, the transaction is committed and recovery completes it.
+    let _ = cancellable_with_grace(worker, &s.io, &s.client.info, bounded).await;
 }
 
-const ENDED: &str = "the session was ended before it answered";
+const SESSION_ENDED: &str = "the session was terminated before the shard responded";
 
-/// Sends the request to each branch of the list. Those that have not answered when the session ends count as
+/// Sends the request to each listed branch. Branches that have not responded when the session ends count as
 /// lost.
-async fn round(
+async fn run_round(
     s: &Session,
     branches: &mut [Branch],
     list: &[ShardId],
-    request: Request,
-) -> (Vec<(ShardId, BranchAnswer)>, Option<Stop>) {
+    request: CommitRequest,
+) -> (Vec<(ShardId, BranchResponse)>, Option<ExecError>) {
     s.branches.calls.begin_step(request.step());
-    let mut answers = Vec::new();
-    let asked = all_at_once(branches, list, request, &mut answers);
+    let mut responses = Vec::new();
+    let pending = send_and_collect(branches, list, request, &mut responses);
     let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
     let waited = match request {
-        Request::Prepare => unless_ended(worker, io, info, asked).await,
-        // What is decided cannot be taken back any more.
-        _ => unless_gone(worker, io, info, asked).await,
+        CommitRequest::Prepare => cancellable(worker, io, info, pending).await,
+        // A decision cannot be revoked, so KILL QUERY does not interrupt the wait.
+        _ => cancellable_with_grace(worker, io, info, pending).await,
     };
-    let missing = list.iter().skip(answers.len());
+    let missing = list.iter().skip(responses.len());
     let missing: Vec<_> = missing
-        .map(|shard| (*shard, BranchAnswer::Lost(ENDED.to_string())))
+        .map(|shard| (*shard, BranchResponse::Lost(SESSION_ENDED.to_string())))
         .collect();
-    answers.extend(missing);
-    (answers, waited.err())
+    responses.extend(missing);
+    (responses, waited.err())
 }
 
-/// Sends the request to each branch of the list, then reads the answers: all are on their way at once.
-async fn all_at_once(
+/// Sends the request to all listed branches before reading any response, so that they run in parallel.
+async fn send_and_collect(
     branches: &mut [Branch],
     list: &[ShardId],
-    request: Request,
-    answers: &mut Vec<(ShardId, BranchAnswer)>,
+    request: CommitRequest,
+    responses: &mut Vec<(ShardId, BranchResponse)>,
 ) {
     let mut sent = Vec::new();
     for shard in list {
         let branch = branches.iter_mut().find(|b| b.shard == *shard);
-        sent.push(match branch.map(Branch::clean) {
-            // Its server has closed it: the request can have done nothing, which is worth knowing.
+        sent.push(match branch.map(Branch::idle_conn) {
+            // The server has closed the connection, so the request certainly has no effect.
             Some(Ok(conn)) if conn.is_stale() => {
-                Err(BranchAnswer::Refused(conn.lost().to_string()))
+                Err(BranchResponse::Refused(conn.lost().to_string()))
             }
             Some(Ok(conn)) => {
                 let sent = send(conn, request).await;
-                sent.map_err(|e| BranchAnswer::Lost(e.to_string()))
+                sent.map_err(|e| BranchResponse::Lost(e.to_string()))
             }
-            Some(Err(e)) => Err(BranchAnswer::Refused(e.to_string())),
-            None => Err(BranchAnswer::Refused(ENDED.to_string())),
+            Some(Err(e)) => Err(BranchResponse::Refused(e.to_string())),
+            None => Err(BranchResponse::Refused(SESSION_ENDED.to_string())),
         });
     }
     for (shard, sent) in list.iter().zip(sent) {
         let branch = branches.iter_mut().find(|b| b.shard == *shard);
-        let answer = match (sent, branch.map(|b| b.lease.conn())) {
-            (Ok(()), Some(Ok(conn))) => answer(conn, request).await,
-            (Ok(()), _) => BranchAnswer::Lost(ENDED.to_string()),
-            (Err(answer), _) => answer,
+        let response = match (sent, branch.map(|b| b.lease.conn())) {
+            (Ok(()), Some(Ok(conn))) => read_response(conn, request).await,
+            (Ok(()), _) => BranchResponse::Lost(SESSION_ENDED.to_string()),
+            (Err(response), _) => response,
         };
-        answers.push((*shard, answer));
+        responses.push((*shard, response));
     }
 }
 
-async fn send(conn: &mut ServerConn, request: Request) -> Result<(), ShardError> {
+async fn send(conn: &mut ServerConn, request: CommitRequest) -> Result<(), ShardError> {
     match request {
-        Request::Prepare => conn.send_prepare().await,
-        Request::Decide(gid) => conn.send_decision(&gid.to_string()).await,
-        Request::Commit => conn.send_commit().await,
-        Request::RollBack => conn.send_rollback().await,
+        CommitRequest::Prepare => conn.send_prepare().await,
+        CommitRequest::Decide(gid) => conn.send_decision(&gid.to_string()).await,
+        CommitRequest::Commit => conn.send_commit().await,
+        CommitRequest::RollBack => conn.send_rollback().await,
     }
 }
 
-async fn answer(conn: &mut ServerConn, request: Request) -> BranchAnswer {
+async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchResponse {
     let done = match request {
-        Request::Prepare => conn.prepared().await,
-        Request::RollBack => conn.rolled_back().await,
-        Request::Decide(_) | Request::Commit => match (conn.committed().await, request) {
+        CommitRequest::Prepare => conn.prepared().await,
+        CommitRequest::RollBack => conn.rolled_back().await,
+        CommitRequest::Decide(_) | CommitRequest::Commit => match (conn.committed().await, request) {
             (Ok(Ok(())), _) => Ok(()),
-            // The decision was sent with it, and may be there.
-            (Ok(Err(err)), Request::Decide(_)) => return BranchAnswer::Lost(err.message),
-            (Ok(Err(err)), _) => return BranchAnswer::Refused(err.message),
+            // The decision was sent with the COMMIT and may have been recorded.
+            (Ok(Err(err)), CommitRequest::Decide(_)) => return BranchResponse::Lost(err.message),
+            (Ok(Err(err)), _) => return BranchResponse::Refused(err.message),
             (Err(e), _) => Err(e),
         },
     };
     match done {
-        Ok(()) => BranchAnswer::Done,
-        // What went ahead was refused, so that the request did not run.
-        Err(ShardError::Server { err, .. }) => BranchAnswer::Refused(err.message),
-        Err(e) => BranchAnswer::Lost(e.to_string()),
+        Ok(()) => BranchResponse::Done,
+        // A statement sent ahead of the request failed, so the request did not run.
+        Err(ShardError::Server { err, .. }) => BranchResponse::Refused(err.message),
+        Err(e) => BranchResponse::Lost(e.to_string()),
     }
 }
 
-/// Asks home over another connection whether it has committed, for as long as the configuration says.
-async fn ask_home(s: &mut Session, gid: Gid) -> BranchAnswer {
+/// Queries the coordinator for its decision on a new connection, retrying until the configured timeout.
+async fn query_decision(s: &mut Session, gid: Gid) -> BranchResponse {
     let worker = s.worker.clone();
     let (limit, began) = (worker.shared.transactions.decision_wait(), Instant::now());
-    let asking = async {
+    let polling = async {
         loop {
-            let home = worker.own_conn(&worker.catalog(), gid.home()).await;
-            let asked = match home {
-                Ok(mut home) => txn::driver::ask(&mut home, gid).await,
+            let coordinator = worker.own_conn(&worker.catalog(), gid.coordinator()).await;
+            let decision = match coordinator {
+                Ok(mut coordinator) => txn::driver::force_decision(&mut coordinator, gid).await,
                 Err(e) => Err(e),
             };
-            match asked {
-                Ok(Decision::Committed) => return BranchAnswer::Committed,
-                Ok(Decision::Aborted) => return BranchAnswer::Aborted,
-                Err(why) if began.elapsed() >= limit => return BranchAnswer::Lost(why.to_string()),
-                Err(_) => tokio::time::sleep(ASK_AGAIN).await,
+            match decision {
+                Ok(Decision::Committed) => return BranchResponse::Committed,
+                Ok(Decision::Aborted) => return BranchResponse::Aborted,
+                Err(why) if began.elapsed() >= limit => return BranchResponse::Lost(why.to_string()),
+                Err(_) => tokio::time::sleep(COORDINATOR_RETRY).await,
             }
         }
     };
-    let asked = unless_gone(&s.worker, &s.io, &s.client.info, asking).await;
-    asked.unwrap_or_else(|_| BranchAnswer::Lost(ENDED.to_string()))
+    let decision = cancellable_with_grace(&s.worker, &s.io, &s.client.info, polling).await;
+    decision.unwrap_or_else(|_| BranchResponse::Lost(SESSION_ENDED.to_string()))
 }
 
-/// What the client is told, and what recovery has to do.
+/// Turns the verdict into the client's result, and alerts recovery to any work that remains.
 fn conclude(
     s: &Session,
     gid: Gid,
     verdict: CommitVerdict,
-    (ended, undone): (Option<Stop>, Result<(), String>),
-) -> Result<(), Stop> {
+    (ended, undone): (Option<ExecError>, Result<(), String>),
+) -> Result<(), ExecError> {
     let shared = &s.worker.shared;
     let error = match verdict {
         CommitVerdict::Committed { late } => {
             count(&shared.metrics.commits);
             if !late.is_empty() {
-                tracing::warn!(%gid, "a branch of a committed transaction is left to recovery");
-                shared.recovery.hurry(gid);
+                tracing::warn!(%gid, "a branch of a committed transaction was left to recovery");
+                shared.recovery.expedite(gid);
             }
-            // It is done, whoever wanted it ended.
+            // The commit succeeded, even if the statement was killed.
             return match ended {
-                Some(Stop::Gone) => Err(Stop::Gone),
+                Some(ExecError::Gone) => Err(ExecError::Gone),
                 _ => Ok(()),
             };
         }
         CommitVerdict::RolledBack(cause) => {
             count(&shared.metrics.commits_refused);
-            shared.recovery.hurry(gid);
+            shared.recovery.expedite(gid);
             match undone {
                 Ok(()) => TransactionError::RolledBack { cause },
                 Err(why) => {
                     let gid = gid.to_string();
-                    TransactionError::NotUndoneYet { gid, cause, why }
+                    TransactionError::CompensationPending { gid, cause, why }
                 }
             }
         }
         CommitVerdict::InDoubt(cause) => {
             count(&shared.metrics.commits_in_doubt);
-            shared.recovery.hurry(gid);
+            shared.recovery.expedite(gid);
             let gid = gid.to_string();
             tracing::warn!(
                 gid,
                 cause,
-                "a transaction is in doubt until its home shard answers"
+                "transaction is in doubt until its coordinator shard responds"
             );
             TransactionError::InDoubt { gid, cause }
         }
@@ -335,7 +337,7 @@ fn conclude(
         }
     };
     match ended {
-        Some(Stop::Gone) => Err(Stop::Gone),
+        Some(ExecError::Gone) => Err(ExecError::Gone),
         _ => Err(error.into()),
     }
 }

@@ -1,84 +1,86 @@
-//! Mode `compensating`: a branch that is not home commits first, and is undone if home does not follow.
+//! Provisional commits of the `compensating` mode: a participant commits first, and is compensated if the
+//! coordinator does not commit.
 
 use crate::session::Session;
 use crate::session::branch::Branch;
 use catalog::ShardId;
 use std::time::{Duration, Instant};
 use txn::Gid;
-use txn::commit::BranchAnswer;
-use txn::undo::driver::Undoing;
-use txn::undo::finish::Finished;
-use txn::undo::{Others, Undone};
+use txn::commit::BranchResponse;
+use txn::undo::driver::UndoConnection;
+use txn::undo::finish::CommittedBranch;
+use txn::undo::{ConflictPolicy, UndoOutcome};
 
-/// Between two attempts to undo, while somebody else has locks there.
-const TRY_AGAIN: Duration = Duration::from_millis(50);
+/// Delay between compensation attempts while another session holds locks on the rows.
+const UNDO_RETRY: Duration = Duration::from_millis(50);
 
-/// Branches of a list whose changes can be undone: to prepare them is to commit them.
-pub(super) fn kept(branches: &[Branch], list: &[ShardId]) -> Vec<ShardId> {
-    let of_list = branches.iter().filter(|b| list.contains(&b.shard));
-    let kept = of_list.filter(|b| b.lease.is_kept());
-    kept.map(|b| b.shard).collect()
+/// Returns the listed branches that have an undo log. Preparing such a branch commits it provisionally.
+pub(super) fn compensable(branches: &[Branch], list: &[ShardId]) -> Vec<ShardId> {
+    let listed = branches.iter().filter(|b| list.contains(&b.shard));
+    let undo_logged = listed.filter(|b| b.lease.is_undo_logged());
+    undo_logged.map(|b| b.shard).collect()
 }
 
-/// Those of them that have committed by now, or may have. Nothing more is sent to them.
-pub(super) fn committed(
+/// Narrows the compensable branches to those that have, or may have, committed. They get no further requests.
+pub(super) fn retain_committed(
     branches: &mut [Branch],
-    mut kept: Vec<ShardId>,
-    answers: &[(ShardId, BranchAnswer)],
+    mut shards: Vec<ShardId>,
+    responses: &[(ShardId, BranchResponse)],
 ) -> Vec<ShardId> {
-    let has_not = |shard: &ShardId| {
-        let mut answers = answers.iter();
-        answers.any(|(s, a)| s == shard && matches!(a, BranchAnswer::Refused(_)))
+    let was_refused = |shard: &ShardId| {
+        let mut responses = responses.iter();
+        responses.any(|(s, a)| s == shard && matches!(a, BranchResponse::Refused(_)))
     };
-    kept.retain(|shard| !has_not(shard));
-    for branch in branches.iter_mut().filter(|b| kept.contains(&b.shard)) {
+    shards.retain(|shard| !was_refused(shard));
+    for branch in branches.iter_mut().filter(|b| shards.contains(&b.shard)) {
         if let Ok(conn) = branch.lease.conn() {
             conn.leave_provisional();
         }
     }
-    kept
+    shards
 }
 
-/// Undoes what these shards have committed; an error in words if something stays. Home is rolled back.
+/// Compensates the provisional commits on these shards, after the coordinator has rolled back. Returns a
+/// description of the problem if any change remains.
 pub(super) async fn undo(s: &Session, gid: Gid, shards: &[ShardId]) -> Result<(), String> {
     let until = Instant::now() + s.worker.shared.transactions.decision_wait();
     for shard in shards {
         loop {
             let why = match undo_on(s, gid, *shard).await {
-                Ok(Undone::Complete { .. } | Undone::Settled) => break,
-                Ok(blocked @ (Undone::Blocked { .. } | Undone::Failed(_))) => {
+                Ok(UndoOutcome::Complete { .. } | UndoOutcome::NothingToUndo) => break,
+                Ok(blocked @ (UndoOutcome::Blocked { .. } | UndoOutcome::Failed(_))) => {
                     return Err(blocked.to_string());
                 }
-                Ok(Undone::Again(why)) | Err(why) => why,
+                Ok(UndoOutcome::Retry(why)) | Err(why) => why,
             };
             if Instant::now() > until {
                 return Err(why);
             }
-            // Recovery may hold the rows, and is to look again.
-            s.worker.shared.recovery.hurry(gid);
-            tokio::time::sleep(TRY_AGAIN).await;
+            // Recovery may hold locks on the rows; make it poll again.
+            s.worker.shared.recovery.expedite(gid);
+            tokio::time::sleep(UNDO_RETRY).await;
         }
     }
     Ok(())
 }
 
-async fn undo_on(s: &Session, gid: Gid, shard: ShardId) -> Result<Undone, String> {
+async fn undo_on(s: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutcome, String> {
     let (catalog, known) = (s.worker.catalog(), s.worker.shared.shards());
     let handle = known.get(catalog.shard_name(shard));
-    let handle = handle.ok_or("a shard is not there any more")?;
-    let opened = Undoing::open(handle.strongest()).await;
+    let handle = handle.ok_or("the shard is no longer in the cluster")?;
+    let opened = UndoConnection::open(handle.privileged_login()).await;
     let mut undoing = opened.map_err(|e| e.to_string())?;
-    let undone = undoing.undo(gid.bytes(), Others::Stay).await;
+    let undone = undoing.undo(gid.bytes(), ConflictPolicy::Block).await;
     undone.map_err(|e| e.to_string())
 }
 
-/// What was kept of a transaction that stays is not needed any more.
-pub(super) fn forget(s: &Session, gid: Gid, branches: &mut [Branch]) {
-    for branch in branches.iter_mut().filter(|b| !b.kept.is_empty()) {
-        s.worker.shared.recovery.finished.add(Finished {
+/// Queues the undo log of a committed transaction for purging.
+pub(super) fn release_undo_log(s: &Session, gid: Gid, branches: &mut [Branch]) {
+    for branch in branches.iter_mut().filter(|b| !b.undo_tables.is_empty()) {
+        s.worker.shared.recovery.purge_queue.add(CommittedBranch {
             gid,
             shard: branch.shard,
-            tables: std::mem::take(&mut branch.kept),
+            tables: std::mem::take(&mut branch.undo_tables),
         });
     }
 }

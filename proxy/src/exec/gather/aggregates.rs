@@ -1,12 +1,12 @@
-//! Copies of what shards have aggregated.
+//! Loads partial aggregates from the shards into temporary tables.
 
-use super::copying::{Copying, Locking, Progress, reads_of};
-use super::fill::{Budget, from_shards};
-use super::scratch::Scratch;
-use super::select::Selected;
+use super::copying::{Fetcher, Locking, Progress, count_reads};
+use super::fill::{Budget, copy_from_shards};
+use super::scratch::GatherConn;
+use super::select::ShardQuery;
 use super::source::Sources;
-use crate::exec::bound::Bound;
-use crate::session::Stop;
+use crate::exec::bound::BoundStatement;
+use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
@@ -14,50 +14,51 @@ use catalog::Catalog;
 use router::plan::merge::PartialRoute;
 use shard::Batch;
 
-/// Fills the tables of aggregates with what shards select under the session's settings, and makes the copies
-/// that are needed besides, from one read view. Gives the bytes; `None` if shards warn.
-pub(in crate::exec) async fn aggregates(
+/// Loads the partial aggregates, which the shards compute under the session's settings, and gathers any other
+/// tables that the statement needs, all from one read view. Returns the bytes copied, or `None` if a shard
+/// raises a warning.
+pub(in crate::exec) async fn load_aggregates(
     (worker, client, branches): (&Worker, &ClientState, &mut Branches),
-    scratch: &mut Scratch,
-    (catalog, route, bound): (&Catalog, &PartialRoute, Option<&Bound<'_>>),
+    gather: &mut GatherConn,
+    (catalog, route, bound): (&Catalog, &PartialRoute, Option<&BoundStatement<'_>>),
     time: Option<&str>,
-) -> Result<Option<usize>, Stop> {
+) -> Result<Option<usize>, ExecError> {
     let mut budget = Budget::new(worker);
-    let reads = route.parts.len() + route.copies.as_ref().map_or(0, |c| reads_of(c).0);
+    let reads = route.parts.len() + route.gather.as_ref().map_or(0, |c| count_reads(c).0);
     let sources = Sources::new(worker, client, branches, (reads, true));
-    let mut sources = match route.copies {
-        Some(_) => sources.naming_tables(),
+    let mut sources = match route.gather {
+        Some(_) => sources.with_default_database(),
         None => sources.for_client_text(),
     };
     let work = async {
-        sources.compute(route.copies.is_some());
+        sources.use_session_settings(route.gather.is_some());
         for part in &route.parts {
-            let query = Selected {
+            let query = ShardQuery {
                 order: &[],
                 shards: &part.shards,
                 select: &part.select,
-                own: &[],
+                per_shard: &[],
                 params: &part.params,
                 time,
-                of_view: false,
+                reads_view: false,
             };
             let batch = Batch::new(&part.table, &part.columns);
-            if from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await? > 0 {
-                return Ok::<_, Stop>(false);
+            if copy_from_shards(&mut sources, gather, batch, (query, bound), &mut budget).await? > 0 {
+                return Ok::<_, ExecError>(false);
             }
         }
-        if let Some(rest) = &route.copies {
-            let mut copying = Copying::new((catalog, rest, bound), Locking::NOTHING, time);
+        if let Some(rest) = &route.gather {
+            let mut fetcher = Fetcher::new((catalog, rest, bound), Locking::NOTHING, time);
             let reading = (&mut sources, &mut budget);
-            let ended = copying.advance(client, reading, scratch).await?;
+            let ended = fetcher.advance(client, reading, gather).await?;
             return Ok(matches!(ended, Progress::Done));
         }
         Ok(true)
     };
-    let is_quiet = work.await?;
-    match is_quiet {
+    let has_no_warnings = work.await?;
+    match has_no_warnings {
         true => sources.close().await?,
         false => sources.abandon().await,
     }
-    Ok(is_quiet.then_some(budget.bytes))
+    Ok(has_no_warnings.then_some(budget.bytes))
 }

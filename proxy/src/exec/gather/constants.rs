@@ -1,37 +1,38 @@
-//! A text constant of a view is compared in the collation of the column beside it. Its copy is a column too,
-//! and of two columns a binary collation decides, or a character set that has all letters of the other.
+//! Detects collation changes caused by materializing a view. A string constant in a view is compared in the
+//! collation of the other operand. In a temporary table it is a column, and between two columns a binary
+//! collation or the superset character set wins.
 
 use super::source::Sources;
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::Catalog;
 use catalog::definition::Column;
 use errors::ReadError;
 use router::Refusal;
-use router::plan::gather::{Copied, GatherRoute};
+use router::plan::gather::{GatherTableRoute, GatherRoute};
 
-/// Refuses a statement in which the copy of a constant could decide a comparison.
+/// Refuses a statement in which a view's materialized constant could determine the collation of a comparison.
 pub(super) async fn check(
     sources: &mut Sources<'_>,
     catalog: &Catalog,
     route: &GatherRoute,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     for view in route.tables.iter().filter(|t| t.table.is_view) {
         let (name, Some(shard)) = (&view.table.name, view.shards.first()) else {
             continue;
         };
-        for own in texts(catalog, view) {
-            let mut others = route.tables.iter().flat_map(|t| texts(catalog, t));
-            let Some(other) = others.find(|c| decides(&own.collation, &c.collation)) else {
+        for constant in string_columns(catalog, view) {
+            let mut others = route.tables.iter().flat_map(|t| string_columns(catalog, t));
+            let Some(other) = others.find(|c| collation_wins(&constant.collation, &c.collation)) else {
                 continue;
             };
             let conn = sources.conn(*shard).await?;
             let view = name.quoted();
-            let asked = conn.only_reading(async |c| c.is_constant_text(&view, &own.name).await);
+            let asked = conn.ignoring_state_changes(async |c| c.is_constant_text(&view, &constant.name).await);
             if asked.await? {
                 let why = format!(
-                    "its constant {} would no longer give way to the collation of {}; write COLLATE {} \
-                     behind it in the view",
-                    own.name, other.name, other.collation
+                    "its constant column {} would override the collation of {}; add COLLATE {} to the \
+                     constant in the view",
+                    constant.name, other.name, other.collation
                 );
                 let table = name.to_string();
                 return Err(Refusal::from(ReadError::GatherDefinition { table, why }).into());
@@ -41,20 +42,20 @@ pub(super) async fn check(
     Ok(())
 }
 
-/// The text columns that the statement may use.
-fn texts<'c>(catalog: &'c Catalog, of: &'c Copied) -> impl Iterator<Item = &'c Column> {
+/// Returns the string columns of a table that the statement may use.
+fn string_columns<'c>(catalog: &'c Catalog, of: &'c GatherTableRoute) -> impl Iterator<Item = &'c Column> {
     let table = catalog.tables.get(&of.table.name).into_iter();
     let columns = table.flat_map(|t| &t.definition.columns);
-    columns.filter(|c| !c.collation.is_empty() && of.table.keeps(&c.name))
+    columns.filter(|c| !c.collation.is_empty() && of.table.needs_column(&c.name))
 }
 
-/// True if a server takes the first of two columns' collations without a word.
-fn decides(own: &str, other: &str) -> bool {
+/// True if a server silently picks collation `constant` when it compares two columns with these collations.
+fn collation_wins(constant: &str, other: &str) -> bool {
     let width = |collation: &str| match collation.split('_').next() {
         Some("utf8mb4") => 2,
         Some("utf8mb3" | "utf8") => 1,
         _ => 0,
     };
-    own != other
-        && (width(own) > width(other) || width(own) == width(other) && own.contains("_bin"))
+    constant != other
+        && (width(constant) > width(other) || width(constant) == width(other) && constant.contains("_bin"))
 }

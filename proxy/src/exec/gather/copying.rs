@@ -1,73 +1,74 @@
-//! The reads that fill the copies, one after the other in the order of their schedule.
+//! Runs the reads that load the temporary tables, one at a time in schedule order.
 
-use super::fill::{Budget, from_shards, lock_of, stand_ins};
-use super::objection::is_about_values;
+use super::fill::{Budget, copy_from_shards, lock_of, create_tables};
+use super::objection::is_expression_error;
 use super::reduce;
 use super::reference_locks;
-use super::scratch::Scratch;
-use super::select::Selected;
+use super::scratch::GatherConn;
+use super::select::ShardQuery;
 use super::source::Sources;
-use crate::exec::bound::Bound;
-use crate::session::Stop;
+use crate::exec::bound::BoundStatement;
+use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use catalog::{Catalog, ShardId, TableName};
 use router::plan::gather::GatherRoute;
-use router::plan::gather::estimate::Locks;
+use router::plan::gather::estimate::LockScope;
 use router::plan::gather::first_locked::FirstRowsRead;
-use router::plan::gather::free_rows::FreeRows;
-use router::plan::gather::schedule::{FetchStep, Schedule, TableRead};
-use router::plan::staged::{Staged, TargetShadow};
+use router::plan::gather::free_rows::ReferenceRowLocker;
+use router::plan::gather::schedule::{FetchStep, FetchSchedule, TableRead};
+use router::plan::staged::{StagedWrite, StagingDefinition};
 use schema::indexes::indexes;
 use shard::Batch;
 
-/// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards.
+/// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards yet.
 const NO_SUCH_INDEX: u16 = 1176;
 
-/// How the statement locks its rows.
+/// The locking behavior of a gather.
 #[derive(Clone, Copy)]
 pub(super) struct Locking<'r> {
-    /// It decides the order of the tables.
-    pub locks: Locks,
-    /// The change that the rows are read for.
-    pub staged: Option<&'r Staged>,
-    /// The rows are read without locks all the same, to see which they are.
-    pub is_trial: bool,
+    /// What the reads lock, which determines the order of the tables.
+    pub locks: LockScope,
+    /// The staged write that the rows are read for, if any.
+    pub staged: Option<&'r StagedWrite>,
+    /// A dry run reads without locks, only to find out which rows are needed.
+    pub is_dry_run: bool,
 }
 
 impl Locking<'_> {
     pub(super) const NOTHING: Self = Self {
-        locks: Locks::Nothing,
+        locks: LockScope::Nothing,
         staged: None,
-        is_trial: false,
+        is_dry_run: false,
     };
 }
 
-/// Why copying has stopped.
+/// The reason why [`Fetcher::advance`] returned.
 pub(super) enum Progress {
-    /// All rows are there.
+    /// All rows have been copied.
     Done,
-    /// A shard has warned of a condition on this table, or failed at it.
-    Objected(TableName),
-    /// This read should lock the next rows first; copying goes on with or without [`Copying::keep_to`].
+    /// A predicate pushed down for this table raised a warning or an error on a shard.
+    PushdownFailed(TableName),
+    /// The caller should lock the next table's first rows with this read. Fetching then resumes, with or
+    /// without a call to [`Fetcher::restrict_to`].
     FirstRows(FirstRowsRead),
 }
 
-/// The copies of one route while they are made.
-pub(super) struct Copying<'r> {
-    statement: (&'r Catalog, &'r GatherRoute, Option<&'r Bound<'r>>),
+/// Fetches the tables of one route into temporary tables.
+pub(super) struct Fetcher<'r> {
+    statement: (&'r Catalog, &'r GatherRoute, Option<&'r BoundStatement<'r>>),
     locking: Locking<'r>,
     time: Option<&'r str>,
-    schedule: Schedule<'r>,
-    /// The read whose first rows are being locked.
+    schedule: FetchSchedule<'r>,
+    /// The suspended read whose first rows are being locked.
     next: Option<TableRead<'r>>,
-    /// The stand-ins of tables that the statement may change.
-    pub targets: Vec<(TableName, TargetShadow)>,
+    /// The temporary tables for the tables that the statement may modify.
+    pub targets: Vec<(TableName, StagingDefinition)>,
 }
 
-impl<'r> Copying<'r> {
-    /// `time` is NOW() for all shards.
+impl<'r> Fetcher<'r> {
+    /// Creates a fetcher. `time` is the value of NOW() on all shards.
     pub(super) fn new(
-        statement: (&'r Catalog, &'r GatherRoute, Option<&'r Bound<'r>>),
+        statement: (&'r Catalog, &'r GatherRoute, Option<&'r BoundStatement<'r>>),
         locking: Locking<'r>,
         time: Option<&'r str>,
     ) -> Self {
@@ -75,48 +76,49 @@ impl<'r> Copying<'r> {
             statement,
             locking,
             time,
-            schedule: Schedule::new(statement.1, locking.locks),
+            schedule: FetchSchedule::new(statement.1, locking.locks),
             next: None,
             targets: Vec::new(),
         }
     }
 
-    /// The shards that [`Progress::FirstRows`] is about.
+    /// Returns the shards of the read that [`Progress::FirstRows`] suspended.
     pub(super) fn next_shards(&self) -> &[ShardId] {
         self.next.as_ref().map_or(&[], |read| &read.shards)
     }
 
-    /// The answer to [`Progress::FirstRows`].
-    pub(super) fn keep_to(&mut self, first: &FirstRowsRead, rows: &[(ShardId, String)]) {
+    /// Restricts the read that [`Progress::FirstRows`] suspended to the locked `rows`.
+    pub(super) fn restrict_to(&mut self, first: &FirstRowsRead, rows: &[(ShardId, String)]) {
         self.next
             .iter_mut()
-            .for_each(|read| read.keep_to(first, rows));
+            .for_each(|read| read.restrict_to(first, rows));
     }
 
-    /// Makes all stand-ins, and fills those whose rows come from shards.
+    /// Creates all temporary tables and loads those whose rows come from shards. Resumes after
+    /// [`Progress::FirstRows`].
     pub(super) async fn advance(
         &mut self,
         client: &ClientState,
         (sources, budget): (&mut Sources<'_>, &mut Budget),
-        scratch: &mut Scratch,
-    ) -> Result<Progress, Stop> {
+        gather: &mut GatherConn,
+    ) -> Result<Progress, ExecError> {
         let (catalog, route, _) = self.statement;
         let mut resumed = self.next.take().map(FetchStep::Copy);
         if resumed.is_none() {
-            (scratch.searches, scratch.partitions) =
+            (gather.searches, gather.partitions) =
                 (route.searches.clone(), route.partition_clauses());
             super::constants::check(sources, catalog, route).await?;
-            self.targets = stand_ins(sources, scratch, route, self.locking.staged).await?;
+            self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
         }
         loop {
             let is_new = resumed.is_none();
             let (read, is_estimate) = match resumed.take().or_else(|| self.schedule.step()) {
                 None => return Ok(Progress::Done),
                 Some(FetchStep::Keys(source, link)) => {
-                    let keys = reduce::keys((sources.worker, client), scratch, source, link);
+                    let keys = reduce::keys((sources.worker, client), gather, source, link);
                     let keys = keys.await?;
-                    let packet = scratch.conn()?.packet_bytes_max().await?;
-                    self.schedule.note_keys(link, keys.as_ref(), packet);
+                    let packet = gather.conn()?.packet_bytes_max().await?;
+                    self.schedule.record_keys(link, keys.as_ref(), packet);
                     continue;
                 }
                 Some(FetchStep::Estimate(read)) => (read, true),
@@ -124,102 +126,103 @@ impl<'r> Copying<'r> {
             };
             if is_new
                 && !is_estimate
-                && sources.stay_with_session()
+                && sources.uses_session_conns()
                 && let Some(first) = read.first_rows_read(catalog, self.lock_of(&read))
             {
                 self.next = Some(read);
                 return Ok(Progress::FirstRows(first));
             }
-            let asked = self
-                .ask((sources, budget), scratch, &read, is_estimate)
+            let result = self
+                .execute_read((sources, budget), gather, &read, is_estimate)
                 .await;
-            let objects = asked
+            let pushdown_failed = result
                 .as_ref()
-                .map_or_else(is_about_values, |warnings| *warnings > 0);
-            let lacks_index = matches!(&asked, Err(Stop::Server(e)) if e.code == NO_SUCH_INDEX);
-            if objects && read.copied.needs_session()
+                .map_or_else(is_expression_error, |warnings| *warnings > 0);
+            let lacks_index = matches!(&result, Err(ExecError::Server(e)) if e.code == NO_SUCH_INDEX);
+            if pushdown_failed && read.copied.needs_session()
                 || lacks_index && read.wants_indexes(self.locking.locks)
             {
-                return Ok(Progress::Objected(read.copied.table.name.clone()));
+                return Ok(Progress::PushdownFailed(read.copied.table.name.clone()));
             }
-            asked?;
+            result?;
         }
     }
 
     fn lock_of(&self, read: &TableRead<'r>) -> &'r [u8] {
-        match self.locking.is_trial {
+        match self.locking.is_dry_run {
             true => b"",
             false => lock_of(read.copied, self.locking.staged),
         }
     }
 
-    /// Copies the rows of a read, or asks how many they are. Gives the number of warnings.
-    async fn ask(
+    /// Copies the rows of a read, or only estimates their number. Returns the warning count.
+    async fn execute_read(
         &mut self,
         (sources, budget): (&mut Sources<'_>, &mut Budget),
-        scratch: &mut Scratch,
+        gather: &mut GatherConn,
         read: &TableRead<'r>,
         is_estimate: bool,
-    ) -> Result<u32, Stop> {
+    ) -> Result<u32, ExecError> {
         let (table, needs_session) = (&read.copied.table, read.copied.needs_session());
         let (lock, mut known) = (self.lock_of(read), Vec::new());
         if let Some(shard) = read.shards.first()
             && read.wants_indexes(self.locking.locks)
-            // A search fails where its own index may not be used.
-            && scratch.searches.is_empty()
+            // A full-text search fails if index hints exclude its index.
+            && gather.searches.is_empty()
         {
-            sources.compute(false);
+            sources.use_session_settings(false);
             let create = sources.definition(*shard, &table.name).await?;
             known = indexes(&create, sources.worker.flavor.get());
         }
         match needs_session {
-            true => sources.compute_conditions(),
-            false => sources.compute(table.has_computed_columns),
+            true => sources.use_predicate_settings(),
+            false => sources.use_session_settings(table.has_computed_columns),
         }
         let ((catalog, _, bound), time) = (self.statement, self.time.filter(|_| needs_session));
         let locks = !is_estimate && !lock.is_empty();
-        let claimed = match FreeRows::of(read, catalog, lock).filter(|_| locks) {
+        let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
-                reference_locks::claim(sources, (read, free), &known, (time, bound)).await?
+                reference_locks::lock_same_rows(sources, (read, free), &known, (time, bound)).await?
             }
             None => None,
         };
         let read = claimed.as_ref().unwrap_or(read);
-        let (columns, order) = scratch.columns_of(&table.name);
-        // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
+        let (columns, order) = gather.loaded_columns(&table.name);
+        // EXPLAIN needs the locking clause too: a non-locking read would establish the transaction's
+        // snapshot.
         let with_lock = |select: Vec<u8>| [&select[..], b" ", lock].concat();
         let select = with_lock(read.select(columns, &order, &known));
-        let own = read.selects_of_locked(columns, &order);
-        let own = Vec::from_iter(own.map(|(shard, select)| (shard, with_lock(select))));
-        let query = Selected {
+        let per_shard = read.selects_of_locked(columns, &order);
+        let per_shard = Vec::from_iter(per_shard.map(|(shard, select)| (shard, with_lock(select))));
+        let query = ShardQuery {
             shards: &read.shards,
             select: &select,
-            own: &own,
+            per_shard: &per_shard,
             params: read.params(),
             order: &order,
             time,
-            of_view: table.is_view,
+            reads_view: table.is_view,
         };
         if is_estimate {
             let estimate = reduce::estimate(sources, (query, bound)).await?;
-            self.schedule.note_estimate(estimate);
+            self.schedule.record_estimate(estimate);
             return Ok(0);
         }
         let batch = Batch::new(&table.name, columns);
-        let warnings = from_shards(sources, scratch, batch, (query, bound), budget).await?;
+        let warnings = copy_from_shards(sources, gather, batch, (query, bound), budget).await?;
         if locks && claimed.is_none() && !read.copied.also_locked_on.is_empty() {
-            // The first rows of another shard could be others.
-            let (columns, _) = scratch.columns_of(&table.name);
+            // With LIMIT, another shard could lock different rows.
+            let (columns, _) = gather.loaded_columns(&table.name);
             let select = &with_lock(read.without_limit().select(columns, &[], &known));
-            let query = Selected { select, ..query };
-            reference_locks::repeat(sources, &read.copied.also_locked_on, (&query, bound)).await?;
+            let query = ShardQuery { select, ..query };
+            reference_locks::repeat_on_shards(sources, &read.copied.also_locked_on, (&query, bound)).await?;
         }
         Ok(warnings)
     }
 }
 
-/// How many reads there are, and whether one has conditions.
-pub(super) fn reads_of(route: &GatherRoute) -> (usize, bool) {
+/// Returns the number of reads, and whether any of them has predicates.
+pub(super) fn count_reads(route: &GatherRoute) -> (usize, bool) {
     let fetches = || route.tables.iter().flat_map(|t| &t.fetches);
     let filtered = fetches().any(|f| f.filter.is_some() || !f.links.is_empty());
     (fetches().count(), filtered)

@@ -1,24 +1,24 @@
-//! Copies rows of every table into its stand-in.
+//! Creates the temporary tables of a gather and copies rows from the shards into them.
 
-use super::in_order::InOrder;
-use super::objection::is_about_values;
-use super::scratch::Scratch;
-use super::select::Selected;
+use super::in_order::KeyOrderMerge;
+use super::objection::is_expression_error;
+use super::scratch::GatherConn;
+use super::select::ShardQuery;
 use super::source::Sources;
-use super::unshown::{self, Unshown};
-use crate::exec::bound::Bound;
+use super::unshown::{self, InexactDdl};
+use crate::exec::bound::BoundStatement;
 use crate::exec::streams::{ServerConns, Streams};
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::steps::Steps;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
-use router::plan::gather::{Copied, GatherRoute, GatherTable};
-use router::plan::staged::{Staged, StagedEffect, TargetShadow};
+use router::plan::gather::{GatherTableRoute, GatherRoute, GatherTable};
+use router::plan::staged::{StagedWrite, StagedEffect, StagingDefinition};
 use schema::exact;
-use schema::shadow::{Shadow, ViewColumns, shadow, shadow_of_view};
-use schema::target::{TargetUse, target};
+use schema::shadow::{TempTableDefinition, ViewColumns, temp_table_for_table, temp_table_for_view};
+use schema::target::{StagingMode, staging_table};
 use shard::{Batch, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use std::time::Duration;
 /// ER_BAD_FIELD_ERROR.
 const UNKNOWN_COLUMN: u16 = 1054;
 
-/// How much may be copied, and how much was.
+/// The row and byte limits of a gather, and the amounts used so far.
 pub(super) struct Budget {
     bytes_max: usize,
     rows_max: u64,
@@ -45,7 +45,7 @@ impl Budget {
         }
     }
 
-    fn spend(&mut self, bytes: usize) -> Result<(), Stop> {
+    fn spend(&mut self, bytes: usize) -> Result<(), ExecError> {
         (self.bytes, self.rows) = (self.bytes + bytes, self.rows + 1);
         let (what, setting, max) = if self.bytes > self.bytes_max {
             ("bytes", "gather_bytes_max", self.bytes_max as u64)
@@ -58,155 +58,157 @@ impl Budget {
     }
 }
 
-/// Ends the copying of rows when it has taken as long as it may.
-pub(in crate::exec) async fn in_time<T>(
+/// Runs `work` under `pool.gather_timeout_ms`; 0 means no limit.
+pub(in crate::exec) async fn with_gather_timeout<T>(
     (worker, steps): (&Worker, &Steps),
-    work: impl Future<Output = Result<T, Stop>>,
-) -> Result<T, Stop> {
+    work: impl Future<Output = Result<T, ExecError>>,
+) -> Result<T, ExecError> {
     match worker.shared.pool.gather_timeout_ms {
         0 => work.await,
         ms => {
-            let late = || Refusal::from(ReadError::GatherTime { ms }).into();
+            let late = || Refusal::from(ReadError::GatherTimeout { ms }).into();
             steps.within(Duration::from_millis(ms), late, work).await
         }
     }
 }
 
-/// What was copied.
-pub(in crate::exec) struct Filled {
+/// The result of copying a statement's rows.
+pub(in crate::exec) struct Gathered {
     pub bytes: usize,
-    /// The stand-ins of tables that the statement may change.
-    pub targets: Vec<(TableName, TargetShadow)>,
+    /// The temporary tables for the tables that the statement may modify.
+    pub targets: Vec<(TableName, StagingDefinition)>,
 }
 
-/// Makes them all, without rows; returns those of tables that the statement may change.
-pub(super) async fn stand_ins(
+/// Creates all temporary tables, empty. Returns those for the tables that the statement may modify.
+pub(super) async fn create_tables(
     sources: &mut Sources<'_>,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &GatherRoute,
-    staged: Option<&Staged>,
-) -> Result<Vec<(TableName, TargetShadow)>, Stop> {
+    staged: Option<&StagedWrite>,
+) -> Result<Vec<(TableName, StagingDefinition)>, ExecError> {
     let (mut targets, flavor) = (Vec::new(), sources.worker.flavor.get());
     for copied in &route.tables {
         let (table, name) = (&copied.table, &copied.table.name);
         let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
-        // How many digits a view's quotient has is a setting.
-        sources.compute(table.is_view);
+        // The scale of a division in a view depends on a session setting.
+        sources.use_session_settings(table.is_view);
         if !copied.partitions.is_empty() {
-            // A name that no partition has is an error also where no rows are needed.
+            // An unknown partition name is an error even if no rows are needed.
             let conn = sources.conn(*first).await?;
             conn.check_readable(&copied.on_shards()).await?;
         }
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
-            let create = create_of(sources, *first, name).await?;
-            let target = target_of((&create, flavor), name, staged)?;
-            scratch
+            let create = read_table_ddl(sources, *first, name).await?;
+            let target = target_definition((&create, flavor), name, staged)?;
+            gather
                 .create(name, &target.columns, &target.create)
                 .await?;
             targets.push((name.clone(), target));
         } else {
-            let shadow = shadow_of(sources, *first, table).await?;
-            scratch.create_shadow(table, shadow, flavor).await?;
+            let shadow = read_only_definition(sources, *first, table).await?;
+            gather.create_shadow(table, shadow, flavor).await?;
         }
     }
     Ok(targets)
 }
 
-/// How a server locks the rows of a table: as the query says, or on its way to a change.
-pub(super) fn lock_of<'c>(copied: &'c Copied, staged: Option<&Staged>) -> &'c [u8] {
+/// Returns the locking clause for a table: the query's own, or else the one that the staged write implies.
+pub(super) fn lock_of<'c>(copied: &'c GatherTableRoute, staged: Option<&StagedWrite>) -> &'c [u8] {
     match staged {
         Some(staged) if copied.lock.is_empty() => staged.lock_of(&copied.table.name),
         _ => &copied.lock,
     }
 }
 
-fn no_stand_in(name: &TableName, why: String) -> Stop {
+fn temp_table_error(name: &TableName, why: String) -> ExecError {
     let table = name.to_string();
     Refusal::from(ReadError::GatherDefinition { table, why }).into()
 }
 
-/// The stand-in of a table that the statement changes.
-pub(in crate::exec) fn target_of(
+/// Derives the temporary table definition for a table that the statement modifies.
+pub(in crate::exec) fn target_definition(
     create: (&str, Flavor),
     name: &TableName,
-    staged: &Staged,
-) -> Result<TargetShadow, Stop> {
+    staged: &StagedWrite,
+) -> Result<StagingDefinition, ExecError> {
     let change = match staged.effect {
-        StagedEffect::Changed if staged.row_by_row.is_some() => TargetUse::UpdateInTurns,
-        StagedEffect::Changed => TargetUse::Update,
-        StagedEffect::Added(_) => TargetUse::Insert,
+        StagedEffect::Changed if staged.row_by_row.is_some() => StagingMode::UpdateRowByRow,
+        StagedEffect::Changed => StagingMode::Update,
+        StagedEffect::Added(_) => StagingMode::Insert,
     };
-    target(create, &name.database, &name.table, change).map_err(|why| no_stand_in(name, why))
+    staging_table(create, &name.database, &name.table, change).map_err(|why| temp_table_error(name, why))
 }
 
-/// What SHOW CREATE TABLE says, and what it does not show.
-pub(in crate::exec) async fn create_of(
+/// Returns a table's CREATE TABLE statement, including characters that SHOW CREATE TABLE cannot show.
+pub(in crate::exec) async fn read_table_ddl(
     sources: &mut Sources<'_>,
     shard: ShardId,
     name: &TableName,
-) -> Result<String, Stop> {
+) -> Result<String, ExecError> {
     let shown = sources.definition(shard, name).await?;
     match exact::may_be_inexact(&shown) {
-        true => exactly(sources, shard, name, &shown).await,
+        true => exact_ddl(sources, shard, name, &shown).await,
         false => Ok(shown),
     }
 }
 
-/// The same for a table of which that was `shown`.
-async fn exactly(
+/// Returns the exact CREATE TABLE statement of a table for which SHOW CREATE TABLE returned `shown`.
+async fn exact_ddl(
     sources: &mut Sources<'_>,
     shard: ShardId,
     name: &TableName,
     shown: &str,
-) -> Result<String, Stop> {
+) -> Result<String, ExecError> {
     let read = match schema::shown::is_temporary_table(shown) {
         true => exact::definition(sources.conn(shard).await?, name).await,
-        false => unshown::exactly(sources.worker, (shard, name), Unshown::Table(shown)).await,
+        false => unshown::exact_ddl(sources.worker, (shard, name), InexactDdl::Table(shown)).await,
     };
-    read.map_err(|e| not_shown(name, &e))
+    read.map_err(|e| inexact_ddl_error(name, &e))
 }
 
-fn not_shown(name: &TableName, error: &ShardError) -> Stop {
-    let why = format!("its definition has a ? that may stand for another letter ({error})");
-    no_stand_in(name, why)
+fn inexact_ddl_error(name: &TableName, error: &ShardError) -> ExecError {
+    let why = format!("its definition contains a ? that may replace another character ({error})");
+    temp_table_error(name, why)
 }
 
-/// The stand-in of a table that is only read, as a shard defines it.
-async fn shadow_of(
+/// Derives the temporary table definition for a table or view that is only read, from its definition on
+/// `shard`.
+async fn read_only_definition(
     sources: &mut Sources<'_>,
     shard: ShardId,
     table: &GatherTable,
-) -> Result<Shadow, Stop> {
+) -> Result<TempTableDefinition, ExecError> {
     let (name, flavor) = (&table.name, sources.worker.flavor.get());
-    let keeps = |c: &str| table.keeps(c);
+    let keeps = |c: &str| table.needs_column(c);
     if !table.is_view {
-        let (of, shows) = ((&*name.database, &*name.table), |c: &str| table.shows(c));
-        let made = |create: &str| {
-            shadow((create, flavor), of, keeps, shows).map_err(|why| no_stand_in(name, why))
+        let (of, shows) = ((&*name.database, &*name.table), |c: &str| table.needs_index_on(c));
+        let derive = |create: &str| {
+            temp_table_for_table((create, flavor), of, keeps, shows).map_err(|why| temp_table_error(name, why))
         };
         let shown = sources.definition(shard, name).await?;
-        let shadow = made(&shown)?;
+        let shadow = derive(&shown)?;
         return match exact::may_be_inexact(&shadow.create) {
-            true => made(&exactly(sources, shard, name, &shown).await?),
+            true => derive(&exact_ddl(sources, shard, name, &shown).await?),
             false => Ok(shadow),
         };
     }
     let (conn, view) = (sources.conn(shard).await?, name.quoted());
-    let rows = conn.only_reading(async |conn| conn.column_definitions(&view).await);
+    let rows = conn.ignoring_state_changes(async |conn| conn.column_definitions(&view).await);
     let rows = rows.await?;
     let is_outdated = |row: &Vec<String>| match &row[..] {
-        [c, kind, ..] => keeps(c) && (kind == "json") != table.as_bytes.is_document(c),
+        [c, kind, ..] => keeps(c) && (kind == "json") != table.encoding.is_document(c),
         _ => false,
     };
     if rows.iter().any(is_outdated) {
-        let why = "a column has become JSON, or ceased to be, since the view was made (ALTER VIEW renews it)";
-        return Err(no_stand_in(name, why.to_string()));
+        let why = "a column has changed to or from JSON since the view was created (run ALTER VIEW to \
+            refresh it)";
+        return Err(temp_table_error(name, why.to_string()));
     }
     let merges = async |conn: &mut ServerConn| conn.merges_view(name, flavor.mariadb).await;
-    if table.must_be_merged && !conn.only_reading(merges).await? {
-        let why = "the rows behind this view cannot be locked through it (ALGORITHM = TEMPTABLE, on MySQL \
-                   also an outer join); name its tables in the statement";
-        return Err(no_stand_in(name, why.to_string()));
+    if table.must_be_merged && !conn.ignoring_state_changes(merges).await? {
+        let why = "the rows of the base tables cannot be locked through this view (ALGORITHM = TEMPTABLE, \
+            or an outer join on MySQL); use the base tables in the statement";
+        return Err(temp_table_error(name, why.to_string()));
     }
     let may_be_json = |row: &&Vec<String>| {
         let is_text =
@@ -214,11 +216,11 @@ async fn shadow_of(
         is_text && flavor.mariadb
     };
     let texts = Vec::from_iter(rows.iter().filter(may_be_json).map(|row| &*row[0]));
-    let json = conn.only_reading(async |conn| conn.json_columns(&view, &texts).await);
+    let json = conn.ignoring_state_changes(async |conn| conn.json_columns(&view, &texts).await);
     let json = json.await?;
     let read = async |conn: &mut ServerConn| schema::read::table(conn, name).await;
     let defined = match table.shows_defaults {
-        true => conn.only_reading(read).await?,
+        true => conn.ignoring_state_changes(read).await?,
         false => None,
     };
     let columns = ViewColumns {
@@ -226,27 +228,26 @@ async fn shadow_of(
         json: &json,
         with_defaults: defined.as_ref().map_or(&[], |t| &t.definition.columns),
     };
-    let shadow = shadow_of_view(columns, (&name.database, &name.table), keeps);
-    let mut shadow = shadow.map_err(|why| no_stand_in(name, why))?;
+    let shadow = temp_table_for_view(columns, (&name.database, &name.table), keeps);
+    let mut shadow = shadow.map_err(|why| temp_table_error(name, why))?;
     if exact::may_be_inexact(&shadow.create) {
-        let create = Unshown::View(&shadow.create);
-        let create = unshown::exactly(sources.worker, (shard, name), create).await;
-        shadow.create = create.map_err(|e| not_shown(name, &e))?;
+        let create = InexactDdl::View(&shadow.create);
+        let create = unshown::exact_ddl(sources.worker, (shard, name), create).await;
+        shadow.create = create.map_err(|e| inexact_ddl_error(name, &e))?;
     }
     Ok(shadow)
 }
 
-/// Copies what shards select: all work at once, and their rows are taken as they come. Gives the number of
-/// warnings.
-pub(super) async fn from_shards(
+/// Runs `query` on its shards in parallel and inserts the rows as they arrive. Returns the warning count.
+pub(super) async fn copy_from_shards(
     sources: &mut Sources<'_>,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     batch: Batch,
-    (query, bound): (Selected<'_>, Option<&Bound<'_>>),
+    (query, bound): (ShardQuery<'_>, Option<&BoundStatement<'_>>),
     budget: &mut Budget,
-) -> Result<u32, Stop> {
+) -> Result<u32, ExecError> {
     let mut streams = Streams::default();
-    // All before one is asked: what cannot be had must not leave others at work.
+    // Acquire all connections first, so that a failure does not leave queries running on other shards.
     for &shard in query.shards {
         sources.conn(shard).await?;
     }
@@ -256,77 +257,77 @@ pub(super) async fn from_shards(
             if let Some(time) = query.time {
                 conn.plan_clock(time);
             }
-            let own = query.own.iter().find(|(of, _)| *of == shard);
-            let select = own.map_or(query.select, |(_, select)| select);
+            let per_shard = query.per_shard.iter().find(|(of, _)| *of == shard);
+            let select = per_shard.map_or(query.select, |(_, select)| select);
             let stream = query.start(conn, select, bound).await?;
             streams.add(shard, stream);
         }
-        copy(sources, (&mut streams, query.order), scratch, batch, budget).await
+        copy(sources, (&mut streams, query.order), gather, batch, budget).await
     };
-    let copied: Result<(), Stop> = work.await;
-    let copied = copied.map_err(|stop| of_structure(sources.worker, &streams, stop));
-    if copied.is_err() && sources.stay_with_session() {
-        // A transaction goes on after an error of a statement: no answer may stay due on its connections.
+    let copied: Result<(), ExecError> = work.await;
+    let copied = copied.map_err(|error| map_schema_mismatch(sources.worker, &streams, error));
+    if copied.is_err() && sources.uses_session_conns() {
+        // A transaction survives a statement error, so no response may stay pending on its connections.
         for n in 0..streams.len() {
             streams.drain(n, sources).await?;
         }
-        // Copying may begin again after some errors, but not where another shard has had a deadlock.
+        // The copy can be retried after some errors, but not if another shard has reported a deadlock.
         let mut errors = (0..streams.len()).filter_map(|n| match streams.get(n).1.end() {
-            Some(StreamEnd::Err(err)) => Some(Stop::Server(err.clone())),
+            Some(StreamEnd::Err(err)) => Some(ExecError::Server(err.clone())),
             _ => None,
         });
-        let is_own = |stop: &Stop| !matches!(stop, Stop::Server(_)) || is_about_values(stop);
-        if copied.as_ref().is_err_and(is_own)
-            && let Some(graver) = errors.find(|e| !is_about_values(e))
+        let may_be_replaced = |error: &ExecError| !matches!(error, ExecError::Server(_)) || is_expression_error(error);
+        if copied.as_ref().is_err_and(may_be_replaced)
+            && let Some(worse) = errors.find(|e| !is_expression_error(e))
         {
-            return Err(graver);
+            return Err(worse);
         }
     }
     copied?;
     Ok(streams.warnings())
 }
 
-/// The columns are those of the first shard: one that lacks some has not followed an ALTER TABLE yet, and the
-/// client has named none of them.
-fn of_structure(worker: &Worker, streams: &Streams, stop: Stop) -> Stop {
+/// Turns an unknown-column error into a schema mismatch. The column list comes from the first shard, not from
+/// the client, so a shard that lacks a column has not applied an ALTER TABLE yet.
+fn map_schema_mismatch(worker: &Worker, streams: &Streams, error: ExecError) -> ExecError {
     let is_ours = |text: &str| text.ends_with("in 'SELECT'") || text.ends_with("in 'field list'");
-    match &stop {
-        Stop::Server(err) if err.code == UNKNOWN_COLUMN && is_ours(&err.message) => {}
-        _ => return stop,
+    match &error {
+        ExecError::Server(err) if err.code == UNKNOWN_COLUMN && is_ours(&err.message) => {}
+        _ => return error,
     }
     let failed = |n: &usize| matches!(streams.get(*n).1.end(), Some(StreamEnd::Err(_)));
     let Some(n) = (0..streams.len()).find(failed) else {
-        return stop;
+        return error;
     };
     let shard = worker.catalog().shard_name(streams.get(n).0).to_string();
-    AvailabilityError::OtherStructure { shard }.into()
+    AvailabilityError::SchemaMismatch { shard }.into()
 }
 
 async fn copy(
     sources: &mut Sources<'_>,
     streams: (&mut Streams, &[usize]),
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     mut batch: Batch,
     budget: &mut Budget,
-) -> Result<(), Stop> {
-    let copied = rows(sources, streams, scratch, &mut batch, budget).await;
-    // Whatever became of the rows: no answer may stay due on a connection that goes on.
-    let finished = batch.finish(scratch.conn()?).await;
-    // A server keeps megabytes for a statement of so many parameters.
-    batch.close(scratch.conn()?);
+) -> Result<(), ExecError> {
+    let copied = insert_rows(sources, streams, gather, &mut batch, budget).await;
+    // Even after an error, no response may stay pending on a connection that is reused.
+    let finished = batch.finish(gather.conn()?).await;
+    // A server holds megabytes for a prepared statement with this many parameters.
+    batch.close(gather.conn()?);
     copied?;
     finished?;
     Ok(())
 }
 
-async fn rows(
+async fn insert_rows(
     sources: &mut Sources<'_>,
     (streams, order): (&mut Streams, &[usize]),
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     batch: &mut Batch,
     budget: &mut Budget,
-) -> Result<(), Stop> {
-    let mut merge = InOrder::new(order, streams);
+) -> Result<(), ExecError> {
+    let mut merge = KeyOrderMerge::new(order, streams);
     while let Some(n) = merge.next(streams, sources).await? {
         let (shard, stream) = streams.get(n);
         let row = stream.row();
@@ -337,10 +338,10 @@ async fn rows(
         if let Some(why) = batch.inexact() {
             return Err(ReadError::InexactJson { why }.into());
         }
-        if batch.may_be_full() && batch.is_full_for(scratch.conn()?).await? {
+        if batch.may_be_full() && batch.is_full_for(gather.conn()?).await? {
             sources.check_interruption()?;
-            batch.send(scratch.conn()?).await?;
+            batch.send(gather.conn()?).await?;
         }
     }
-    Ok(batch.send(scratch.conn()?).await?)
+    Ok(batch.send(gather.conn()?).await?)
 }

@@ -1,25 +1,26 @@
-//! Before the first rows of a table are copied with locks, a merged read finds and locks the first of all
-//! shards: each shard would lock as many as LIMIT says.
+//! Locks the first rows across all shards with a merged read, before a locking read with LIMIT copies them.
+//! Otherwise every shard would lock LIMIT rows.
 
-use super::objection::is_about_values;
+use super::objection::is_expression_error;
 use crate::exec::{Run, in_place, merge};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
 use errors::TransactionError;
 use router::plan::gather::first_locked::FirstRowsRead;
-use router::{Forward, Operator};
+use router::{QueryPlan, Operator};
 
-/// Gives the shard and the key of each row; `None` if each shard has to lock its first rows.
+/// Locks the rows and returns the shard and key of each, or `None` if every shard must lock its own first
+/// rows.
 pub(super) async fn lock(
     s: &mut Session,
     read: &FirstRowsRead,
     run: Run<'_>,
-) -> Result<Option<Vec<(ShardId, String)>>, Stop> {
-    let is_readable = s.client.settings.strings.keeps_text(&read.text);
+) -> Result<Option<Vec<(ShardId, String)>>, ExecError> {
+    let is_readable = s.client.settings.strings.preserves_text(&read.text);
     if !is_readable || !s.branches.in_transaction() || s.branches.locked().next().is_some() {
         return Ok(None);
     }
-    let lock = async |s: &mut Session, f: &Forward, run: Run<'_>| {
+    let lock = async |s: &mut Session, f: &QueryPlan, run: Run<'_>| {
         let Ok(Operator::Merge(route)) = f.route(&run.route_context(s)).map(Operator::unresolved)
         else {
             return Ok(None);
@@ -27,10 +28,10 @@ pub(super) async fn lock(
         merge::lock_first_rows(s, &route, read.may_tie, run).await
     };
     match Box::pin(in_place::run(s, (&read.text, &read.params), run, lock)).await {
-        Some(Err(stop)) if is_about_values(&stop) => match s.branches.in_transaction() {
-            // The read that copies the rows meets it again, and knows what to do.
+        Some(Err(error)) if is_expression_error(&error) => match s.branches.in_transaction() {
+            // The read that copies the rows hits the same error and handles it.
             true => Ok(None),
-            // Another shard has ended the transaction meanwhile.
+            // Another shard has rolled the transaction back in the meantime.
             false => Err(TransactionError::Deadlock.into()),
         },
         locked => Ok(locked.transpose()?.flatten()),

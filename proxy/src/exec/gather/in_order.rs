@@ -1,8 +1,8 @@
-//! The order in which the rows of several shards go into a copy. One without a primary key keeps them as they
-//! come, so they must come in the order of that key: it decides ties, as it does on one server.
+//! Merges rows from several shards in primary key order. A temporary table without a key stores rows in
+//! insertion order, and that order must break ties as the primary key does on a single server.
 
 use crate::exec::streams::{ServerConns, Streams};
-use crate::session::Stop;
+use crate::session::ExecError;
 use router::args::ParamRef;
 use shard::RowStream;
 use smallvec::SmallVec;
@@ -13,48 +13,48 @@ use wire::resultset::RowFormat;
 
 type Key = SmallVec<[i128; 2]>;
 
-/// A merge of streams that are sorted by some columns of whole numbers.
-pub(super) struct InOrder<'k> {
-    /// Their places in a row; none to take rows as they come.
+/// A k-way merge of streams that are sorted by integer columns.
+pub(super) struct KeyOrderMerge<'k> {
+    /// The indexes of the key columns; empty to take rows as they arrive.
     columns: &'k [usize],
-    /// The current rows that were not taken yet, with their streams.
+    /// The key and stream index of each current row that has not been returned yet.
     heads: BinaryHeap<Reverse<(Key, usize)>>,
-    /// Streams that must move on before a row can be chosen.
-    taken: Vec<usize>,
+    /// Streams that must advance before the next row can be chosen.
+    consumed: Vec<usize>,
 }
 
-impl<'k> InOrder<'k> {
+impl<'k> KeyOrderMerge<'k> {
     pub(super) fn new(columns: &'k [usize], streams: &Streams) -> Self {
         Self {
             columns,
             heads: BinaryHeap::new(),
-            taken: (0..streams.len()).collect(),
+            consumed: (0..streams.len()).collect(),
         }
     }
 
-    /// The stream whose current row is the next one; `None` when all are over.
+    /// Returns the index of the stream whose current row is next, or `None` when all streams have ended.
     pub(super) async fn next(
         &mut self,
         streams: &mut Streams,
         conns: &mut impl ServerConns,
-    ) -> Result<Option<usize>, Stop> {
+    ) -> Result<Option<usize>, ExecError> {
         if self.columns.is_empty() {
             return streams.next_of_any(conns).await;
         }
-        while let Some(n) = self.taken.pop() {
+        while let Some(n) = self.consumed.pop() {
             if streams.next_of(n, conns).await? {
                 let (shard, stream) = streams.get(n);
                 let Some(key) = self.key(stream) else {
                     return Err(conns
                         .server_conn(shard)?
-                        .broken("a key that is no number")
+                        .broken("non-integer value in an integer key")
                         .into());
                 };
                 self.heads.push(Reverse((key, n)));
             }
         }
         let next = self.heads.pop().map(|Reverse((_, n))| n);
-        self.taken.extend(next);
+        self.consumed.extend(next);
         Ok(next)
     }
 

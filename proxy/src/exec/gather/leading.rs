@@ -1,196 +1,199 @@
-//! A join with LIMIT gets the first rows of its leading table, and more of them until they are enough.
+//! Limit pushdown for joins: copies the first rows of the leading table, and more on each pass until the
+//! result is complete.
 //!
-//! A statement that locks does so without locks first. It then locks as many leading rows as that has taken,
-//! and their partners: what a server locks that walks the table in this order. The trial is a guess; only
-//! the locked rows count. With SKIP LOCKED there is no trial: only a lock shows whether a row is free.
+//! A locking statement starts with a dry run without locks. It then locks as many leading rows as the dry run
+//! needed, plus their join partners, as a server does that scans the table in this order. The dry run is only
+//! a guess; the result comes from the locked rows. SKIP LOCKED has no dry run, because only a lock shows
+//! whether a row is free.
 
 use super::copying::Locking;
-use super::fill::Filled;
-use super::pass::{self, Passed};
+use super::fill::Gathered;
+use super::pass::{self, PassOutcome};
 use super::probe;
-use super::scratch::{Scratch, copying};
+use super::scratch::{GatherConn, copy_settings};
 use crate::exec::Run;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use errors::{Cause, ReadError};
 use router::plan::gather::GatherRoute;
-use router::plan::gather::estimate::Locks;
+use router::plan::gather::estimate::LockScope;
 use router::plan::gather::leading::{LeadingRoute, LeadingRows};
 use std::collections::HashMap;
 
-/// Leading rows of the first pass without locks, at least.
-const FIRST_ROWS: u64 = 64;
-/// Each further pass takes so many times as many.
+/// Minimum number of leading rows in the first non-locking pass.
+const INITIAL_ROWS: u64 = 64;
+/// Factor by which the number of leading rows grows with each pass.
 const GROWTH: u64 = 8;
-/// Passes of one search, and times that rows are locked, before all rows are copied.
+/// Maximum passes per search, and maximum locking attempts, before all rows are copied.
 const PASSES_MAX: u32 = 3;
-/// Another table is read first if it has no more than so many rows for each that is wanted.
-const FEW_FOR_EACH: u64 = 16;
-/// With SKIP LOCKED a pass takes one more row at least for so many that have given nothing.
-const IN_VAIN_FOR_EACH: u64 = 4;
-/// Passes with SKIP LOCKED before all rows are copied; the last has passed about 10,000 rows.
-const SKIPPING_PASSES_MAX: u32 = 40;
+/// Another table is read first if it has at most this many rows per wanted row.
+const SMALL_TABLE_FACTOR: u64 = 16;
+/// With SKIP LOCKED, a pass adds at least one leading row per this many that produced no result.
+const MISSES_PER_EXTRA_ROW: u64 = 4;
+/// Maximum passes with SKIP LOCKED before all rows are copied. The last one covers about 10,000 rows.
+const SKIP_LOCKED_PASSES_MAX: u32 = 40;
 
-/// What a pass has shown.
-enum Shown {
-    /// Its copies give the answer, which takes so many leading rows.
-    Enough(Filled, u64),
-    /// They give so many rows of the answer.
+/// Whether a pass copied enough leading rows.
+enum PassResult {
+    /// The temporary tables give the full result, which needs this many leading rows.
+    Enough(Gathered, u64),
+    /// The temporary tables give only this many result rows.
     TooFew(u64),
-    /// First rows are of no use: there are warnings, errors or too many partners.
-    Useless,
+    /// Limit pushdown does not work here: there are warnings, errors or too many join partners.
+    Unusable,
     NotTried,
 }
 
-/// `None` if all rows have to be copied.
+/// Copies only the rows that a join with LIMIT needs. Returns `None` if all rows must be copied.
 pub(super) async fn copy(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
-) -> Result<Option<Filled>, Stop> {
+) -> Result<Option<Gathered>, ExecError> {
     if route.tables.iter().any(|t| t.skips_locked()) {
-        return skipping(s, scratch, (route, locking), run).await;
+        return copy_skip_locked(s, gather, (route, locking), run).await;
     }
-    // Other connections would wait for the session's own locks on tables, where rows need none.
-    if locking.locks == Locks::Nothing || s.branches.locked().next().is_some() {
-        return Ok(match search(s, scratch, (route, locking), run).await? {
-            (Shown::Enough(filled, _), _) => Some(filled),
+    // Under LOCK TABLES, other connections would wait for the session's own locks, and rows need no locks.
+    if locking.locks == LockScope::Nothing || s.branches.locked().next().is_some() {
+        return Ok(match search(s, gather, (route, locking), run).await? {
+            (PassResult::Enough(gathered, _), _) => Some(gathered),
             _ => None,
         });
     }
-    let trial = Locking {
-        is_trial: true,
+    let dry_run = Locking {
+        is_dry_run: true,
         ..locking
     };
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
     for attempt in 0..PASSES_MAX {
-        let (shown, mut part) = search(s, scratch, (route, trial), run).await?;
-        part.rows = match shown {
-            Shown::Enough(_, rows) => rows,
-            Shown::NotTried => wanted * GROWTH.pow(attempt),
-            Shown::TooFew(_) | Shown::Useless => break,
+        let (verdict, mut part) = search(s, gather, (route, dry_run), run).await?;
+        part.rows = match verdict {
+            PassResult::Enough(_, rows) => rows,
+            PassResult::NotTried => wanted * GROWTH.pow(attempt),
+            PassResult::TooFew(_) | PassResult::Unusable => break,
         };
-        match shown_by(s, scratch, (route, locking), part, run).await? {
-            Shown::Enough(filled, _) => return Ok(Some(filled)),
-            Shown::TooFew(_) => {}
-            Shown::Useless | Shown::NotTried => break,
+        match run_pass(s, gather, (route, locking), part, run).await? {
+            PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
+            PassResult::TooFew(_) => {}
+            PassResult::Unusable | PassResult::NotTried => break,
         }
     }
     Ok(None)
 }
 
-/// Each pass adds as many free leading rows as the answer lacks: other sessions would skip any further one.
-async fn skipping(
+/// Adds on each pass only as many unlocked leading rows as the result lacks, because other sessions would
+/// skip any extra row.
+async fn copy_skip_locked(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
-) -> Result<Option<Filled>, Stop> {
+) -> Result<Option<Gathered>, ExecError> {
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
     let mut part = LeadingRows {
         rows: wanted,
-        yields_to: FEW_FOR_EACH * wanted,
+        yields_to: SMALL_TABLE_FACTOR * wanted,
     };
-    for _ in 0..SKIPPING_PASSES_MAX {
-        let found = match shown_by(s, scratch, (route, locking), part, run).await? {
-            Shown::Enough(filled, _) => return Ok(Some(filled)),
-            Shown::TooFew(found) => found,
-            Shown::Useless | Shown::NotTried => break,
+    for _ in 0..SKIP_LOCKED_PASSES_MAX {
+        let found = match run_pass(s, gather, (route, locking), part, run).await? {
+            PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
+            PassResult::TooFew(found) => found,
+            PassResult::Unusable | PassResult::NotTried => break,
         };
-        let in_vain = part.rows.saturating_sub(found);
-        part.rows += wanted.saturating_sub(found).max(in_vain / IN_VAIN_FOR_EACH);
+        let misses = part.rows.saturating_sub(found);
+        part.rows += wanted.saturating_sub(found).max(misses / MISSES_PER_EXTRA_ROW);
     }
     Ok(None)
 }
 
-/// Passes with more and more rows; gives what the last one has shown, and its rows.
+/// Runs passes with a growing number of leading rows. Returns the verdict and the size of the last pass.
 async fn search(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
-) -> Result<(Shown, LeadingRows), Stop> {
+) -> Result<(PassResult, LeadingRows), ExecError> {
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
-    let rows = FIRST_ROWS.max(2 * wanted);
-    let yields_to = FEW_FOR_EACH * if locking.is_trial { wanted } else { rows };
+    let rows = INITIAL_ROWS.max(2 * wanted);
+    let yields_to = SMALL_TABLE_FACTOR * if locking.is_dry_run { wanted } else { rows };
     let mut part = LeadingRows { rows, yields_to };
     for _ in 1..PASSES_MAX {
-        match shown_by(s, scratch, (route, locking), part, run).await? {
-            Shown::TooFew(_) => part.rows *= GROWTH,
-            shown => return Ok((shown, part)),
+        match run_pass(s, gather, (route, locking), part, run).await? {
+            PassResult::TooFew(_) => part.rows *= GROWTH,
+            verdict => return Ok((verdict, part)),
         }
         part.yields_to = part.yields_to.max(part.rows);
     }
     Ok((
-        shown_by(s, scratch, (route, locking), part, run).await?,
+        run_pass(s, gather, (route, locking), part, run).await?,
         part,
     ))
 }
 
-async fn shown_by(
+async fn run_pass(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (route, locking): (&GatherRoute, Locking<'_>),
     part: LeadingRows,
     run: Run<'_>,
-) -> Result<Shown, Stop> {
-    let filled = match pass::run(s, scratch, (&route.led_by(part), locking), run).await {
-        Ok(Passed::Filled(filled)) => filled,
-        Ok(Passed::Objected(_)) => return Ok(Shown::Useless),
-        Ok(Passed::NotTried) => return Ok(Shown::NotTried),
-        // What a server has against the statement, it says again.
-        Err(Stop::Server(_)) if locking.is_trial => return Ok(Shown::NotTried),
-        Err(Stop::Error(e)) if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) => {
-            return Ok(Shown::Useless);
+) -> Result<PassResult, ExecError> {
+    let gathered = match pass::run(s, gather, (&route.with_leading_rows(part), locking), run).await {
+        Ok(PassOutcome::Gathered(gathered)) => gathered,
+        Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
+        Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
+        // If the statement itself is at fault, the server reports the error again later.
+        Err(ExecError::Server(_)) if locking.is_dry_run => return Ok(PassResult::NotTried),
+        Err(ExecError::Error(e)) if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) => {
+            return Ok(PassResult::Unusable);
         }
-        Err(stop) => return Err(stop),
+        Err(error) => return Err(error),
     };
     match &route.leading {
         Some(leading) => {
             check(
                 s,
-                scratch,
+                gather,
                 (leading, part.rows),
-                (filled, locking.is_trial),
+                (gathered, locking.is_dry_run),
                 run,
             )
             .await
         }
-        None => Ok(Shown::Useless),
+        None => Ok(PassResult::Unusable),
     }
 }
 
-/// Asks the copies whether the answer comes from the first `rows` of the leading table.
+/// Queries the temporary tables to see whether the result comes from the first `rows` of the leading table.
 async fn check(
     s: &Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (leading, rows): (&LeadingRoute, u64),
-    (filled, is_trial): (Filled, bool),
+    (gathered, is_dry_run): (Gathered, bool),
     run: Run<'_>,
-) -> Result<Shown, Stop> {
-    let (own, select) = (copying(&s.worker), leading.first_keys(rows));
-    scratch.conn()?.plan_session(&own, None);
-    let Some(first) = probe::values(s, scratch, (select.as_bytes(), &[]), None).await? else {
-        return Ok(Shown::Useless);
+) -> Result<PassResult, ExecError> {
+    let (settings, select) = (copy_settings(&s.worker), leading.first_keys(rows));
+    gather.conn()?.plan_session(&settings, None);
+    let Some(first) = probe::query_rows(s, gather, (select.as_bytes(), &[]), None).await? else {
+        return Ok(PassResult::Unusable);
     };
     let are_all = (first.len() as u64) < rows;
-    if are_all && !is_trial {
-        return Ok(Shown::Enough(filled, rows));
+    if are_all && !is_dry_run {
+        return Ok(PassResult::Enough(gathered, rows));
     }
-    scratch.conn_for(&s.client)?;
-    let answer = (&leading.answer.text[..], &leading.answer.params[..]);
-    let answer = probe::values(s, scratch, answer, run.bound).await?;
-    scratch.conn()?.plan_session(&own, None);
-    let Some(answer) = answer else {
-        return Ok(Shown::Useless);
+    gather.conn_for(&s.client)?;
+    let result = (&leading.result_keys.text[..], &leading.result_keys.params[..]);
+    let result = probe::query_rows(s, gather, result, run.bound).await?;
+    gather.conn()?.plan_session(&settings, None);
+    let Some(result) = result else {
+        return Ok(PassResult::Unusable);
     };
-    let places: HashMap<_, _> = first.iter().zip(1..).collect();
-    let last = answer
+    let positions: HashMap<_, _> = first.iter().zip(1..).collect();
+    let last = result
         .last()
-        .filter(|_| answer.len() as u64 == leading.wanted);
-    Ok(match last.and_then(|key| places.get(key)) {
-        Some(place) => Shown::Enough(filled, *place),
-        None if are_all => Shown::Enough(filled, rows),
-        None => Shown::TooFew(answer.iter().filter(|key| places.contains_key(key)).count() as u64),
+        .filter(|_| result.len() as u64 == leading.wanted);
+    Ok(match last.and_then(|key| positions.get(key)) {
+        Some(position) => PassResult::Enough(gathered, *position),
+        None if are_all => PassResult::Enough(gathered, rows),
+        None => PassResult::TooFew(result.iter().filter(|key| positions.contains_key(key)).count() as u64),
     })
 }

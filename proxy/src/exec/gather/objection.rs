@@ -1,11 +1,11 @@
-//! Errors that a shard has for a condition which was sent ahead. The statement itself may never come to that
-//! row, so the rows are read again without the condition.
+//! Recognizes errors raised by a pushed-down predicate. The statement itself may never evaluate the predicate
+//! on that row, so the table is read again without it.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use std::ops::RangeInclusive;
 
-/// Errors about values whose SQLSTATE does not say so: arguments, collations, dates, regular expressions.
-const OF_VALUES: [RangeInclusive<u16>; 6] = [
+/// Value errors that their SQLSTATE does not identify: arguments, collations, dates, regular expressions.
+const VALUE_ERRORS: [RangeInclusive<u16>; 6] = [
     1210..=1210,
     1267..=1271,
     1300..=1300,
@@ -14,16 +14,16 @@ const OF_VALUES: [RangeInclusive<u16>; 6] = [
     3854..=3854,
 ];
 
-/// ER_NO_DB_ERROR. A server that lacks a built-in function takes it for a stored one, and rows are read on
-/// connections without a database.
+/// ER_NO_DB_ERROR. A server treats an unknown built-in function as a stored function, and rows are read on
+/// connections without a default database.
 const NO_DATABASE: u16 = 1046;
 
-/// True for an error of an expression, which ends its statement and nothing else.
-pub(super) fn is_about_values(stop: &Stop) -> bool {
-    let Stop::Server(err) = stop else {
+/// True for an expression error, which fails its statement but leaves the transaction intact.
+pub(super) fn is_expression_error(error: &ExecError) -> bool {
+    let ExecError::Server(err) = error else {
         return false;
     };
     matches!(&err.sqlstate[..], [b'2', b'2', ..] | [b'4', b'2', ..])
         || err.code == NO_DATABASE
-        || OF_VALUES.iter().any(|codes| codes.contains(&err.code))
+        || VALUE_ERRORS.iter().any(|codes| codes.contains(&err.code))
 }

@@ -1,17 +1,17 @@
-//! A gather on the session's own connection, where its temporary tables or its named locks are.
+//! Runs a gather on the session's pinned connection, which holds its temporary tables or named locks.
 
-use super::answer::answer;
+use super::answer::run_statement;
 use super::rows;
-use super::scratch::{Scratch, keep_out_of_the_log};
+use super::scratch::{GatherConn, check_binlog_format};
 use crate::exec::Run;
-use crate::session::transaction::{Open, Transaction};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::transaction::{OpenTransaction, Transaction};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::{AvailabilityError, ReadError};
 use router::plan::gather::GatherRoute;
 use shard::Begin;
 
-/// Rows are read over other connections: these see nothing of a transaction, wait for its locks, and have no
-/// moment in common.
+/// True if the rows can be read on other connections. Those would not see a transaction's changes, would wait
+/// for its locks, and share no snapshot.
 pub(in crate::exec) fn is_possible(s: &Session) -> bool {
     s.client.settings.autocommit
         && !s.client.transactions.consistent_read
@@ -19,75 +19,76 @@ pub(in crate::exec) fn is_possible(s: &Session) -> bool {
         && s.branches.locked().next().is_none()
 }
 
-/// Runs a read with GET_LOCK or the like.
+/// Runs a read that calls GET_LOCK or another named-lock function.
 pub(super) async fn with_named_locks(
     s: &mut Session,
     route: &GatherRoute,
     statement: Run<'_>,
-) -> Done {
+) -> ExecResult {
     if !is_possible(s) {
         return Err(ReadError::NamedLock.into());
     }
-    let variables = statement.plan.traits.reads_user_variables;
-    let keeper = s
+    let variables = statement.plan.flags.reads_user_variables;
+    let branch = s
         .branches
-        .acquire_to_read(&s.worker, &s.client, route.scratch, variables);
-    keeper.await?.pins.named_locks = true;
+        .acquire_to_read(&s.worker, &s.client, route.gather_shard, variables);
+    branch.await?.pins.named_locks = true;
     run(s, route, statement).await
 }
 
-/// Copies the rows to the session's connection to the route's shard, and runs the statement there.
-pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> Done {
-    let home = route.scratch;
-    let conn = s.branches.held(home)?.conn()?;
-    keep_out_of_the_log(conn, &s.worker, home).await?;
+/// Copies the rows to the session's connection on the gather shard and runs the statement there.
+pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
+    let shard = route.gather_shard;
+    let conn = s.branches.held(shard)?.conn()?;
+    check_binlog_format(conn, &s.worker, shard).await?;
     let lost = AvailabilityError::Disconnected;
-    let branch = s.branches.take(home).ok_or(lost)?;
-    // Until it is back, the session has lost what it has there.
+    let branch = s.branches.take(shard).ok_or(lost)?;
+    // Until the connection is returned, the session's state on it counts as lost.
     let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
-    let mut scratch = Scratch::of_session(s, branch)?;
-    // Who ends it in the middle of an answer ends the connection with it.
+    let mut gather = GatherConn::from_session(s, branch)?;
+    // Interrupting the statement in the middle of a response also closes the connection.
     let pinned = |s: &Session| s.branches.iter().filter(|b| !b.pins.is_empty()).count();
     let pinned_before = pinned(s);
-    let filled = fill(s, &mut scratch, route, run).await;
+    let gathered = fill(s, &mut gather, route, run).await;
     let had_lost = had_lost || pinned(s) < pinned_before;
-    let done = match filled {
-        Ok(()) => answer(s, &mut scratch, run).await,
-        Err(stop) => Err(stop),
+    let result = match gathered {
+        Ok(()) => run_statement(s, &mut gather, run).await,
+        Err(error) => Err(error),
     };
-    if let Some(branch) = scratch.give_back(&s.worker).await {
+    if let Some(branch) = gather.into_branch(&s.worker).await {
         s.branches.put(branch);
         s.branches.lost_locks = had_lost;
     }
-    done.map(|outcome| Outcome {
+    result.map(|outcome| Outcome {
         shards: route.shards(),
         ..outcome
     })
 }
 
-/// Shared locks hold until all rows are read. That takes a transaction, whose waits are watched for deadlocks
-/// too; on the shard of the copies it has another connection.
+/// Loads the temporary tables. Shared locks must last until all rows are read, which needs a transaction; its
+/// lock waits are monitored for deadlocks, and it uses a second connection on the gather shard.
 async fn fill(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &GatherRoute,
     run: Run<'_>,
-) -> Result<(), Stop> {
-    let shares = route.locks_rows() && !run.plan.traits.locking;
+) -> Result<(), ExecError> {
+    let shares = route.locks_rows() && !run.plan.flags.locking;
     if shares {
-        s.branches.transaction = Transaction::Open(Open::by(Begin {
+        s.branches.transaction = Transaction::Open(OpenTransaction::by(Begin {
             snapshot: false,
             read_only: Some(true),
         }));
     }
-    let filled = rows::copy(s, scratch, (route, None), run).await;
+    let gathered = rows::copy(s, gather, (route, None), run).await;
     if shares {
         s.branches.rollback_all().await;
-        if filled.is_ok() {
-            // Its connections go to other sessions, whose waits must not count as those of this statement.
+        if gathered.is_ok() {
+            // The connections go to other sessions, whose lock waits must not be attributed to this
+            // statement.
             s.branches.watch = None;
         }
         s.branches.release_idle();
     }
-    filled.map(drop)
+    gathered.map(drop)
 }

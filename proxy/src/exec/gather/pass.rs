@@ -1,62 +1,63 @@
-//! One pass: all copies of a route are made anew.
+//! A gather pass: recreates and loads all temporary tables of a route.
 
-use super::copying::{Copying, Locking, Progress, reads_of};
-use super::fill::{Budget, Filled};
+use super::copying::{Fetcher, Locking, Progress, count_reads};
+use super::fill::{Budget, Gathered};
 use super::first_locked;
 use super::probe;
-use super::scratch::Scratch;
+use super::scratch::GatherConn;
 use super::source::Sources;
 use crate::exec::Run;
 use crate::exec::isolation::isolation_variable;
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use catalog::TableName;
 use router::plan::gather::GatherRoute;
 use std::time::Duration;
 
-/// How a pass has ended.
-pub(super) enum Passed {
-    /// With all its rows.
-    Filled(Filled),
-    /// A shard has warned of a condition on this table or failed at it, or the copy may judge it otherwise.
-    Objected(TableName),
-    /// A trial has got no connections in time.
+/// The outcome of a gather pass.
+pub(super) enum PassOutcome {
+    /// All rows were copied.
+    Gathered(Gathered),
+    /// A predicate pushed down for this table raised a warning or an error on a shard, or may evaluate
+    /// differently on the temporary table.
+    PushdownFailed(TableName),
+    /// A dry run could not get its connections in time.
     NotTried,
 }
 
 pub(super) async fn run(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
-) -> Result<Passed, Stop> {
-    let (time, isolation) = (scratch.time.clone(), isolation_variable(s));
-    let mut copying = Copying::new((run.catalog, route, run.bound), locking, time.as_deref());
+) -> Result<PassOutcome, ExecError> {
+    let (time, isolation) = (gather.time.clone(), isolation_variable(s));
+    let mut fetcher = Fetcher::new((run.catalog, route, run.bound), locking, time.as_deref());
     let mut budget = Budget::new(&s.worker);
-    scratch.clear(&s.worker).await?;
+    gather.clear(&s.worker).await?;
     let steps = s.branches.steps.clone();
     loop {
-        let (worker, client, thread) = (&*s.worker, &s.client, scratch.thread());
-        let sources = Sources::new(worker, client, &mut s.branches, reads_of(route));
+        let (worker, client, thread) = (&*s.worker, &s.client, gather.thread());
+        let sources = Sources::new(worker, client, &mut s.branches, count_reads(route));
         let mut sources = match locking.staged {
-            _ if locking.is_trial => sources.beside_transaction(isolation),
-            // What the shards need for changes, they need before the transaction uses the tables.
+            _ if locking.is_dry_run => sources.outside_transaction(isolation),
+            // Connections must be set up for writing before the transaction uses the tables.
             Some(_) => sources.writing(),
             None => sources,
         };
         let work = async {
-            if locking.is_trial && !connect(&mut sources, route).await {
+            if locking.is_dry_run && !connect(&mut sources, route).await {
                 return Ok(None);
             }
-            let progress = copying
-                .advance(client, (&mut sources, &mut budget), scratch)
+            let progress = fetcher
+                .advance(client, (&mut sources, &mut budget), gather)
                 .await?;
             match &progress {
                 Progress::Done => sources.close().await?,
-                Progress::Objected(_) => sources.abandon().await,
+                Progress::PushdownFailed(_) => sources.abandon().await,
                 Progress::FirstRows(_) => {
-                    // As above: the merged read would take its connections for reading alone.
-                    for shard in copying
+                    // As above: the merged read would acquire its connections for reading only.
+                    for shard in fetcher
                         .next_shards()
                         .iter()
                         .filter(|_| locking.staged.is_some())
@@ -65,41 +66,42 @@ pub(super) async fn run(
                     }
                 }
             }
-            Ok::<_, Stop>(Some(progress))
+            Ok::<_, ExecError>(Some(progress))
         };
-        let done = steps.wait((worker, &s.io, client), thread, work).await;
+        let result = steps.wait((worker, &s.io, client), thread, work).await;
         drop(sources);
-        match s.branches.after_steps(client, done).await? {
-            None => return Ok(Passed::NotTried),
+        match s.branches.after_steps(client, result).await? {
+            None => return Ok(PassOutcome::NotTried),
             Some(Progress::Done) => break,
-            Some(Progress::Objected(table)) => return Ok(Passed::Objected(table)),
+            Some(Progress::PushdownFailed(table)) => return Ok(PassOutcome::PushdownFailed(table)),
             Some(Progress::FirstRows(read)) => {
                 let info = s.client.info.clone();
                 if let Some(rows) = steps.lend(info, first_locked::lock(s, &read, run)).await? {
-                    copying.keep_to(&read, &rows);
+                    fetcher.restrict_to(&read, &rows);
                 }
             }
         }
     }
-    if let Some(table) = probe::cut_in_repeated_hour(s, scratch, route).await? {
-        return Ok(Passed::Objected(table));
+    if let Some(table) = probe::find_repeated_hour(s, gather, route).await? {
+        return Ok(PassOutcome::PushdownFailed(table));
     }
-    let views = scratch.compute_views(&s.worker, &s.client, (run.catalog, route));
-    unless_ended(&s.worker, &s.io, &s.client.info, views).await??;
-    let (bytes, targets) = (budget.bytes, copying.targets);
-    Ok(Passed::Filled(Filled { bytes, targets }))
+    let views = gather.compute_views(&s.worker, &s.client, (run.catalog, route));
+    cancellable(&s.worker, &s.io, &s.client.info, views).await??;
+    let (bytes, targets) = (budget.bytes, fetcher.targets);
+    Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
 }
 
-/// Those who have the connections may all wait for one more.
+/// Acquires a dry run's connections with a timeout, because all holders of pooled connections may be waiting
+/// for one more. Returns false on failure.
 async fn connect(sources: &mut Sources<'_>, route: &GatherRoute) -> bool {
-    let wait = Duration::from_millis(sources.worker.shared.pool.first_rows_wait_ms);
+    let wait = Duration::from_millis(sources.worker.shared.pool.probe_wait_ms);
     let all = async {
         let mut shards = Vec::from_iter(route.tables.iter().flat_map(|t| &t.shards));
         shards.sort_unstable();
         for &shard in shards {
             sources.conn(shard).await?;
         }
-        Ok::<_, Stop>(())
+        Ok::<_, ExecError>(())
     };
     matches!(tokio::time::timeout(wait, all).await, Ok(Ok(())))
 }

@@ -1,32 +1,33 @@
-//! Small queries on the copies that show whether the statement can run on them.
+//! Small queries on the temporary tables that check whether the statement can run on them.
 
-use super::scratch::{Scratch, copying};
+use super::scratch::{GatherConn, copy_settings};
 use super::select::start;
-use crate::exec::bound::Bound;
-use crate::session::waiting::{Ending, unless_ended};
-use crate::session::{Session, Stop};
+use crate::exec::bound::BoundStatement;
+use crate::session::waiting::{StatementCanceller, cancellable};
+use crate::session::{Session, ExecError};
 use catalog::TableName;
 use router::plan::gather::GatherRoute;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
 
-/// A table of which rows stayed behind in favour of one that the copy may not accept.
-pub(in crate::exec) async fn cut_in_repeated_hour(
+/// Finds a table whose pushed-down LIMIT or DISTINCT dropped rows in favor of one that the temporary table
+/// may reject, because its TIMESTAMP is in a repeated daylight saving hour.
+pub(in crate::exec) async fn find_repeated_hour(
     s: &Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     route: &GatherRoute,
-) -> Result<Option<TableName>, Stop> {
+) -> Result<Option<TableName>, ExecError> {
     for copied in &route.tables {
-        let Some(select) = copied.repeated_hour_query() else {
+        let Some(select) = copied.ambiguous_timestamp_query() else {
             continue;
         };
-        let own = copying(&s.worker);
-        let mut in_zone = (*own).clone();
+        let settings = copy_settings(&s.worker);
+        let mut in_zone = (*settings).clone();
         in_zone.restore("time_zone", &s.client.settings.all);
-        scratch
+        gather
             .conn()?
             .plan_session(&s.worker.intern(in_zone), None);
-        let found = values(s, scratch, (select.as_bytes(), &[]), None).await?;
-        scratch.conn()?.plan_session(&own, None);
+        let found = query_rows(s, gather, (select.as_bytes(), &[]), None).await?;
+        gather.conn()?.plan_session(&settings, None);
         if found.is_none_or(|rows| !rows.is_empty()) {
             return Ok(Some(copied.table.name.clone()));
         }
@@ -34,27 +35,27 @@ pub(in crate::exec) async fn cut_in_repeated_hour(
     Ok(None)
 }
 
-/// The values of a query with one column and a LIMIT; `None` if it warns or fails.
-pub(super) async fn values(
+/// Returns the raw rows of a single-column query with LIMIT, or `None` if it raises a warning or fails.
+pub(super) async fn query_rows(
     s: &Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (select, params): (&[u8], &[u16]),
-    bound: Option<&Bound<'_>>,
-) -> Result<Option<Vec<Vec<u8>>>, Stop> {
-    let (_, login) = scratch.origin()?;
-    let conn = scratch.conn()?;
-    let ending = Ending::with_client(login, conn.thread_id);
+    bound: Option<&BoundStatement<'_>>,
+) -> Result<Option<Vec<Vec<u8>>>, ExecError> {
+    let (_, login) = gather.pool_and_login()?;
+    let conn = gather.conn()?;
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
     let started = start(conn, select, (params, bound));
-    let rows = match unless_ended(&s.worker, &s.io, &s.client.info, started).await? {
-        Err(Stop::Server(_)) => return Ok(None),
+    let rows = match cancellable(&s.worker, &s.io, &s.client.info, started).await? {
+        Err(ExecError::Server(_)) => return Ok(None),
         rows => rows?,
     };
     Ok(ending
-        .waits(&s.io, &s.client.info, quiet_rows(conn, rows))
+        .wait(&s.io, &s.client.info, rows_unless_warned(conn, rows))
         .await?)
 }
 
-async fn quiet_rows(
+async fn rows_unless_warned(
     conn: &mut ServerConn,
     mut rows: RowStream,
 ) -> Result<Option<Vec<Vec<u8>>>, ShardError> {
@@ -62,6 +63,6 @@ async fn quiet_rows(
     while rows.next(conn).await? {
         all.push(rows.row().to_vec());
     }
-    let is_quiet = matches!(rows.end(), Some(StreamEnd::Rows(end)) if end.warnings == 0);
-    Ok(is_quiet.then_some(all))
+    let has_no_warnings = matches!(rows.end(), Some(StreamEnd::Rows(end)) if end.warnings == 0);
+    Ok(has_no_warnings.then_some(all))
 }

@@ -1,16 +1,15 @@
-//! What servers are asked so that fewer rows are copied: how many rows a read would give, and which values a
-//! copy has.
+//! Queries for semi-join reduction: row estimates from the shards, and join keys from the temporary tables.
 
-use super::scratch::{Scratch, copying};
-use super::select::Selected;
+use super::scratch::{GatherConn, copy_settings};
+use super::select::ShardQuery;
 use super::source::Sources;
-use crate::exec::bound::Bound;
-use crate::session::Stop;
+use crate::exec::bound::BoundStatement;
+use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use router::analyze::link::Link;
+use router::analyze::link::SemiJoin;
 use router::args::ParamRef;
-use router::plan::gather::Copied;
+use router::plan::gather::GatherTableRoute;
 use router::plan::gather::estimate::ReadEstimate;
 use router::plan::gather::key_set::KeySet;
 use router::plan::gather::schedule::KEY_SET_BYTES_MAX;
@@ -18,19 +17,19 @@ use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
-/// The values that the copy of a table has in the column of a link; `None` if they are too many.
+/// Returns the values of a join column in the temporary table of `source`, or `None` if there are too many.
 pub(super) async fn keys(
     (worker, client): (&Worker, &ClientState),
-    scratch: &mut Scratch,
-    source: &Copied,
-    link: &Link,
-) -> Result<Option<KeySet>, Stop> {
-    let (select, max) = source.values_of(link, worker.shared.pool.gather_keys_max);
-    // PAD_CHAR_TO_FULL_LENGTH decides what the value of a CHAR is.
-    let mut settings = (*copying(worker)).clone();
+    gather: &mut GatherConn,
+    source: &GatherTableRoute,
+    link: &SemiJoin,
+) -> Result<Option<KeySet>, ExecError> {
+    let (select, max) = source.lookup_keys_query(link, worker.shared.pool.gather_keys_max);
+    // PAD_CHAR_TO_FULL_LENGTH affects the value of a CHAR column.
+    let mut settings = (*copy_settings(worker)).clone();
     let mode = client.settings.all.get("sql_mode");
     settings.set("sql_mode", mode.unwrap_or("DEFAULT"));
-    let conn = scratch.conn()?;
+    let conn = gather.conn()?;
     conn.plan_session(&worker.intern(settings), None);
     conn.query(select.as_bytes()).await?;
     conn.flush().await?;
@@ -45,26 +44,26 @@ pub(super) async fn keys(
             values.push(value.map(<[u8]>::to_vec));
         }
     }
-    conn.plan_session(&copying(worker), None);
+    conn.plan_session(&copy_settings(worker), None);
     check_end(&rows)?;
     let are_all = values.len() <= max && bytes <= KEY_SET_BYTES_MAX;
     let values = values.into_iter().flatten().collect();
     Ok(KeySet::new(link.kind, values).filter(|_| are_all))
 }
 
-/// How many rows a SELECT would give on all its shards, by what the first and the last of them expect.
+/// Estimates the rows that a SELECT returns on all its shards, from EXPLAIN on the first and the last shard.
 pub(super) async fn estimate(
     sources: &mut Sources<'_>,
-    (query, bound): (Selected<'_>, Option<&Bound<'_>>),
-) -> Result<ReadEstimate, Stop> {
-    let explain = ReadEstimate::question(query.select);
+    (query, bound): (ShardQuery<'_>, Option<&BoundStatement<'_>>),
+) -> Result<ReadEstimate, ExecError> {
+    let explain = ReadEstimate::explain_sql(query.select);
     let shards = query.shards;
     let mut largest = ReadEstimate::default();
     for shard in shards.iter().step_by(shards.len().saturating_sub(1).max(1)) {
         let conn = sources.conn(*shard).await?;
         let mut rows = query.start(conn, &explain, bound).await?;
         while rows.next(conn).await? {
-            largest = std::cmp::max_by_key(largest, expected(&rows), |e| e.rows());
+            largest = std::cmp::max_by_key(largest, read_estimate(&rows), |e| e.rows());
         }
         check_end(&rows)?;
     }
@@ -72,8 +71,8 @@ pub(super) async fn estimate(
     Ok(largest)
 }
 
-/// What the current line of an EXPLAIN expects.
-fn expected(plan: &RowStream) -> ReadEstimate {
+/// Reads the estimate in the current row of an EXPLAIN result.
+fn read_estimate(plan: &RowStream) -> ReadEstimate {
     let (columns, format) = (plan.columns(), RowFormat::Binary);
     let cell = |name: &str| {
         let n = columns.iter().position(|c| c.name == name)?;
@@ -84,7 +83,7 @@ fn expected(plan: &RowStream) -> ReadEstimate {
         Some(ParamRef::Bytes(text)) => std::str::from_utf8(text).unwrap_or_default(),
         _ => "",
     };
-    // A number on MySQL, a text on MariaDB; NULL where no row can be.
+    // An integer on MySQL, a string on MariaDB; NULL if no row can match.
     let read = match cell("rows") {
         Some(ParamRef::Int(n)) => u64::try_from(n).unwrap_or(0),
         _ => text("rows").parse().unwrap_or(0),
@@ -97,9 +96,9 @@ fn expected(plan: &RowStream) -> ReadEstimate {
     }
 }
 
-fn check_end(rows: &RowStream) -> Result<(), Stop> {
+fn check_end(rows: &RowStream) -> Result<(), ExecError> {
     match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
         _ => Ok(()),
     }
 }

@@ -1,14 +1,14 @@
-//! Rows of a reference table that are copied with an exclusive lock are locked on all other shards too,
-//! behind the one that they come from: shared locks are taken on any shard.
+//! Exclusive locks on gathered reference table rows. A shared lock may be taken on any shard, so the rows are
+//! locked on their source shard first and then on all others.
 
-use super::select::Selected;
+use super::select::ShardQuery;
 use super::source::Sources;
-use crate::exec::bound::Bound;
-use crate::session::Stop;
+use crate::exec::bound::BoundStatement;
+use crate::session::ExecError;
 use catalog::ShardId;
 use errors::ReadError;
 use router::Refusal;
-use router::plan::gather::free_rows::FreeRows;
+use router::plan::gather::free_rows::ReferenceRowLocker;
 use router::plan::gather::schedule::TableRead;
 use router::plan::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use shard::{RowStream, StreamEnd};
@@ -16,65 +16,67 @@ use std::collections::HashSet;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
-/// Has these shards run the locking read too.
-pub(super) async fn repeat(
+/// Repeats a locking read on each of `shards`.
+pub(super) async fn repeat_on_shards(
     sources: &mut Sources<'_>,
     shards: &[ShardId],
-    query: (&Selected<'_>, Option<&Bound<'_>>),
-) -> Result<(), Stop> {
+    query: (&ShardQuery<'_>, Option<&BoundStatement<'_>>),
+) -> Result<(), ExecError> {
     for shard in shards {
-        ask(sources, *shard, query, |_| {}).await?;
+        for_each_row(sources, *shard, query, |_| {}).await?;
     }
     Ok(())
 }
 
-/// Locks the same rows of a read on every shard, with SKIP LOCKED those that are free on all, and gives the
-/// read of these. `None` if a read that waits for its rows cannot name them, or warns of rows that it passes.
-pub(super) async fn claim<'r>(
+/// Locks the same rows on every shard (with SKIP LOCKED, those that are free on all shards) and returns the
+/// read restricted to them. Returns `None` if a read without SKIP LOCKED cannot identify its rows by key, or
+/// raises warnings on rows that it scans.
+pub(super) async fn lock_same_rows<'r>(
     sources: &mut Sources<'_>,
-    (read, free): (&TableRead<'r>, FreeRows<'r>),
+    (read, free): (&TableRead<'r>, ReferenceRowLocker<'r>),
     indexes: &[(String, String)],
-    (time, bound): (Option<&str>, Option<&Bound<'_>>),
-) -> Result<Option<TableRead<'r>>, Stop> {
+    (time, bound): (Option<&str>, Option<&BoundStatement<'_>>),
+) -> Result<Option<TableRead<'r>>, ExecError> {
     let first = *read.shards.first().ok_or_else(router::plan::no_shards)?;
-    let mut held = Vec::new();
+    let mut skipped = Vec::new();
     loop {
-        let select = free.on_first_shard(&held, indexes);
-        let query = Selected {
+        let select = free.on_first_shard(&skipped, indexes);
+        let query = ShardQuery {
             time,
-            ..Selected::plain(&select, read.params())
+            ..ShardQuery::plain(&select, read.params())
         };
         let skips = read.copied.skips_locked();
-        let tried = match keys(sources, (first, read), (&query, bound), held.len()).await? {
+        let tried = match keys(sources, (first, read), (&query, bound), skipped.len()).await? {
             (Err(_), _) | (_, 1..) if !skips => return Ok(None),
             (tried, _) => tried?,
         };
-        let mut got = tried.clone();
+        let mut locked = tried.clone();
         for shard in &read.copied.also_locked_on {
-            for rows in std::mem::take(&mut got).chunks(NAMED_ROWS_MAX as usize) {
+            for rows in std::mem::take(&mut locked).chunks(NAMED_ROWS_MAX as usize) {
                 let select = free.by_key(rows);
-                let query = Selected::plain(&select, &[]);
-                got.extend(keys(sources, (*shard, read), (&query, None), 0).await?.0?);
+                let query = ShardQuery::plain(&select, &[]);
+                locked.extend(keys(sources, (*shard, read), (&query, None), 0).await?.0?);
             }
         }
         if !skips {
-            return Ok(Some(free.kept_to(&tried)));
+            return Ok(Some(free.restricted_to(&tried)));
         }
-        if got.len() >= tried.len() || !free.has_limit() {
-            return Ok(Some(free.kept_to(&got)));
+        if locked.len() >= tried.len() || !free.has_limit() {
+            return Ok(Some(free.restricted_to(&locked)));
         }
-        let got: HashSet<String> = got.into_iter().collect();
-        held.extend(tried.into_iter().filter(|key| !got.contains(key)));
+        let locked: HashSet<String> = locked.into_iter().collect();
+        skipped.extend(tried.into_iter().filter(|key| !locked.contains(key)));
     }
 }
 
-/// The literals and the warnings of a query; with `before` others they are `gather_keys_max` at most.
+/// Returns the key literals and the warning count of a query. The keys are a refusal if, with `before`
+/// earlier ones, they exceed `gather_keys_max`.
 async fn keys(
     sources: &mut Sources<'_>,
     (shard, read): (ShardId, &TableRead<'_>),
-    query: (&Selected<'_>, Option<&Bound<'_>>),
+    query: (&ShardQuery<'_>, Option<&BoundStatement<'_>>),
     before: usize,
-) -> Result<(Result<Vec<String>, Refusal>, u16), Stop> {
+) -> Result<(Result<Vec<String>, Refusal>, u16), ExecError> {
     let (max, mut keys) = (sources.worker.shared.pool.gather_keys_max, Vec::new());
     let note = |rows: &RowStream| {
         let (columns, format) = (rows.columns(), RowFormat::Binary);
@@ -83,7 +85,7 @@ async fn keys(
             keys.push(cell.ok().flatten().and_then(KeyLiterals::checked));
         }
     };
-    let warnings = ask(sources, shard, query, note).await?;
+    let warnings = for_each_row(sources, shard, query, note).await?;
     if before + keys.len() > max {
         let (max, what, setting) = (max as u64, "keys of locked rows", "gather_keys_max");
         return Ok((
@@ -94,19 +96,19 @@ async fn keys(
     let keys = keys.into_iter().collect::<Option<_>>().ok_or_else(|| {
         let table = read.copied.table.name.to_string();
         let block =
-            "SKIP LOCKED cannot name a row whose primary key has a date with zeros".to_string();
+            "SKIP LOCKED cannot identify a row whose primary key contains a date with zero parts".to_string();
         ReadError::ReferenceLock { table, block }.into()
     });
     Ok((keys, warnings))
 }
 
-/// Runs a query whose rows are not for the client; gives its warnings.
-pub(in crate::exec) async fn ask(
+/// Runs a query whose rows go to `each` instead of the client. Returns its warning count.
+pub(in crate::exec) async fn for_each_row(
     sources: &mut Sources<'_>,
     shard: ShardId,
-    (query, bound): (&Selected<'_>, Option<&Bound<'_>>),
+    (query, bound): (&ShardQuery<'_>, Option<&BoundStatement<'_>>),
     mut each: impl FnMut(&RowStream),
-) -> Result<u16, Stop> {
+) -> Result<u16, ExecError> {
     let conn = sources.conn(shard).await?;
     if let Some(time) = query.time {
         conn.plan_clock(time);
@@ -116,7 +118,7 @@ pub(in crate::exec) async fn ask(
         each(&rows);
     }
     match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
         Some(StreamEnd::Rows(end)) => Ok(end.warnings),
         _ => Ok(0),
     }

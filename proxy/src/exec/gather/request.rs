@@ -1,22 +1,22 @@
-//! What runs on the copies: the client's statement, written so that the server can open them.
+//! Rewrites the client's statement so that the server can run it on the temporary tables.
 
-use super::scratch::Scratch;
+use super::scratch::GatherConn;
 use crate::exec::request::Request;
 use crate::exec::{Run, leased, session_values};
-use crate::session::waiting::Ending;
-use crate::session::{Session, Stop};
+use crate::session::waiting::StatementCanceller;
+use crate::session::{Session, ExecError};
 use catalog::TableName;
 use router::Refusal;
 use sql::{Lexed, Statement};
 
-/// The request, for which all copies are there.
-pub(in crate::exec) async fn on_copies(
+/// Builds the request for the gather connection, and creates any extra temporary tables that it needs.
+pub(in crate::exec) async fn build(
     s: &Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     run: Run<'_>,
-) -> Result<Request, Stop> {
-    let (searches, partitions) = (&scratch.searches, &scratch.partitions);
-    let request = match searches.taken_out(partitions, run.text, &run.lexed.tokens) {
+) -> Result<Request, ExecError> {
+    let (searches, partitions) = (&gather.searches, &gather.partitions);
+    let request = match searches.strip_pushed_down(partitions, run.text, &run.lexed.tokens) {
         None => leased::request(s, run),
         Some(text) => {
             let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());
@@ -37,10 +37,10 @@ pub(in crate::exec) async fn on_copies(
         }
         _ => None,
     };
-    let (_, login) = scratch.origin()?;
-    let ending = Ending::with_client(login, scratch.conn()?.thread_id);
-    let writing = scratch.opened_once(&s.worker, (ctx, text), added.as_ref());
-    let Some(text) = ending.waits(&s.io, &s.client.info, writing).await? else {
+    let (_, login) = gather.pool_and_login()?;
+    let ending = StatementCanceller::with_client(login, gather.conn()?.thread_id);
+    let rewrite = gather.avoid_reopen(&s.worker, (ctx, text), added.as_ref());
+    let Some(text) = ending.wait(&s.io, &s.client.info, rewrite).await? else {
         return Ok(request);
     };
     Ok(leased::request_with(s, run, text))

@@ -1,71 +1,70 @@
-//! Copies the rows of a statement: as few as may do, and more where that turns out not to be so.
+//! Copies the rows of a statement: as few as possible at first, and more if a pushdown fails.
 
 use super::copying::Locking;
-use super::fill::{Filled, in_time};
+use super::fill::{Gathered, with_gather_timeout};
 use super::leading;
-use super::pass::{self, Passed};
-use super::scratch::Scratch;
+use super::pass::{self, PassOutcome};
+use super::scratch::GatherConn;
 use crate::exec::isolation::locks_gaps;
 use crate::exec::{Run, key_moves, write};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use errors::AvailabilityError;
 use router::plan::gather::GatherRoute;
-use router::plan::gather::estimate::Locks;
-use router::plan::staged::Staged;
+use router::plan::gather::estimate::LockScope;
+use router::plan::staged::StagedWrite;
 use std::borrow::Cow;
 
-/// Makes and fills the stand-ins of all tables. Where the statement changes some, the rows are locked as one
-/// server would lock them.
+/// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.
 pub(in crate::exec) async fn copy(
     s: &mut Session,
-    scratch: &mut Scratch,
-    (route, staged): (&GatherRoute, Option<&Staged>),
+    gather: &mut GatherConn,
+    (route, staged): (&GatherRoute, Option<&StagedWrite>),
     run: Run<'_>,
-) -> Result<Filled, Stop> {
-    let locks = match staged.is_some() || run.plan.traits.locking || route.locks_rows() {
-        false => Locks::Nothing,
-        true if locks_gaps(s) => Locks::RowsRead(s.worker.shared.pool.gather_keys_max as u64),
-        true => Locks::RowsFound,
+) -> Result<Gathered, ExecError> {
+    let locks = match staged.is_some() || run.plan.flags.locking || route.locks_rows() {
+        false => LockScope::Nothing,
+        true if locks_gaps(s) => LockScope::RowsRead(s.worker.shared.pool.gather_keys_max as u64),
+        true => LockScope::RowsFound,
     };
     let locking = Locking {
         locks,
         staged,
-        is_trial: false,
+        is_dry_run: false,
     };
-    let judges_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
-    if judges_twice && run.plan.traits.clock {
-        scratch.time = write::common_time(s);
+    let evaluates_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
+    if evaluates_twice && run.plan.flags.clock {
+        gather.time = write::common_time(s);
     }
     let (worker, steps, mark) = (s.worker.clone(), s.branches.steps.clone(), s.io.mark());
-    let passes = Box::pin(passes(s, scratch, (route, locking), run));
-    let filled = in_time((&worker, &steps), passes).await;
-    // The time may be over in the middle of an answer that is not for the client.
-    let filled = filled.inspect_err(|_| s.io.rewind(mark))?;
+    let passes = Box::pin(passes(s, gather, (route, locking), run));
+    let gathered = with_gather_timeout((&worker, &steps), passes).await;
+    // The timeout may expire in the middle of a response that is not meant for the client.
+    let gathered = gathered.inspect_err(|_| s.io.rewind(mark))?;
     key_moves::check(s)?;
-    Ok(filled)
+    Ok(gathered)
 }
 
 async fn passes(
     s: &mut Session,
-    scratch: &mut Scratch,
+    gather: &mut GatherConn,
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
-) -> Result<Filled, Stop> {
+) -> Result<Gathered, ExecError> {
     let mut route = Cow::Borrowed(route);
-    if s.may_sort_by_less() {
-        route.to_mut().keep_limits_by_texts();
+    if s.has_short_sort_length() {
+        route.to_mut().disable_string_limit_pushdown();
     }
     if route.leading.is_some()
-        && let Some(filled) = Box::pin(leading::copy(s, scratch, (&route, locking), run)).await?
+        && let Some(gathered) = Box::pin(leading::copy(s, gather, (&route, locking), run)).await?
     {
-        return Ok(filled);
+        return Ok(gathered);
     }
-    // Shards object once to each table at most.
+    // Pushdown fails at most once per table.
     for _ in 0..=route.tables.len() {
-        match pass::run(s, scratch, (&route, locking), run).await? {
-            Passed::Filled(filled) => return Ok(filled),
-            Passed::Objected(table) => route.to_mut().hold_back(&table),
-            Passed::NotTried => break,
+        match pass::run(s, gather, (&route, locking), run).await? {
+            PassOutcome::Gathered(gathered) => return Ok(gathered),
+            PassOutcome::PushdownFailed(table) => route.to_mut().disable_session_pushdown(&table),
+            PassOutcome::NotTried => break,
         }
     }
     Err(AvailabilityError::Disconnected.into())

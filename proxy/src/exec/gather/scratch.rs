@@ -1,39 +1,39 @@
-//! The connection that temporary tables live on.
+//! The connection to the gather shard, which holds the temporary tables.
 
 use crate::session::branch::Branch;
 use crate::session::client_state::ClientState;
 use crate::session::steps::ServerThread;
-use crate::session::waiting::end_unawaited;
-use crate::session::{Session, Stop};
+use crate::session::waiting::kill_abandoned;
+use crate::session::{Session, ExecError};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
-use router::plan::gather::opened_once::{copy_name, opened_once};
-use router::plan::gather::searches::Searches;
+use router::plan::gather::opened_once::{avoid_reopen, copy_name};
+use router::plan::gather::searches::FullTextPredicates;
 use router::plan::gather::{GatherRoute, GatherTable};
-use router::{Refusal, Traits};
-use schema::shadow::Shadow;
-use shard::defaults::USUAL_SORT_BYTES;
+use router::{Refusal, StatementFlags};
+use schema::shadow::TempTableDefinition;
+use shard::defaults::DEFAULT_SORT_BYTES;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
 use sql::ident::quote_names;
 use sql::{Flavor, LexMode, Lexed, TokenRange};
 use std::rc::Rc;
 
-/// Settings under which rows are copied: what is stored is taken as it is (zero dates, the 31st of
-/// February, a 0 in an AUTO_INCREMENT column), and moments mean the same on both sides.
-pub(in crate::exec) fn copying_settings(mut settings: Settings) -> Settings {
+/// Adjusts `settings` for copying rows: stored values are accepted as they are (zero dates, February 31, 0 in
+/// an AUTO_INCREMENT column), and timestamps use UTC on both sides.
+pub(in crate::exec) fn adjust_for_copy(mut settings: Settings) -> Settings {
     settings.set_names("utf8mb4", None);
     settings.set("sql_mode", "'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'");
     settings.set("time_zone", "'+00:00'");
-    // It would cut the answers of SHOW too.
+    // A limit would truncate SHOW results too.
     settings.set("sql_select_limit", "DEFAULT");
-    // Rows that differ behind it would be taken for repeats.
-    settings.set("max_sort_length", &USUAL_SORT_BYTES.to_string());
+    // Rows that differ only beyond this length would be treated as duplicates.
+    settings.set("max_sort_length", &DEFAULT_SORT_BYTES.to_string());
     settings
 }
 
-/// Modes that decide what expressions give.
+/// The SQL modes that affect the values of expressions.
 const VALUE_MODES: [&str; 4] = [
     "NO_UNSIGNED_SUBTRACTION",
     "PAD_CHAR_TO_FULL_LENGTH",
@@ -41,121 +41,122 @@ const VALUE_MODES: [&str; 4] = [
     "TIME_TRUNCATE_FRACTIONAL",
 ];
 
-pub(in crate::exec) fn copying(worker: &Worker) -> Rc<Settings> {
-    let mut settings = copying_settings(Settings::default());
+pub(in crate::exec) fn copy_settings(worker: &Worker) -> Rc<Settings> {
+    let mut settings = adjust_for_copy(Settings::default());
     if worker.flavor.get().mariadb {
-        // What a shard has stored is not judged once more.
+        // Rows that a shard has stored are not validated again.
         settings.set("check_constraint_checks", "0");
     }
     worker.intern(settings)
 }
 
-/// Temporary tables are written to the binary log unless it has rows only; replicas need them not.
-pub(in crate::exec) async fn keep_out_of_the_log(
+/// Refuses a gather if the server would write temporary tables to the binlog, as it does unless
+/// `binlog_format` is ROW. Replicas do not need them.
+pub(in crate::exec) async fn check_binlog_format(
     conn: &mut ServerConn,
     worker: &Worker,
     shard: ShardId,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     if !conn.logs_temporary_tables().await? {
         return Ok(());
     }
     let shard = worker.catalog().shard_name(shard).to_string();
-    Err(Refusal::from(ReadError::GatherLogged { shard }).into())
+    Err(Refusal::from(ReadError::GatherBinlogFormat { shard }).into())
 }
 
-/// Whose the connection is.
+/// The owner of a gather connection.
 enum Owner {
-    /// The statement's alone.
+    /// Leased for this statement only.
     Statement(Lease),
-    /// The session's, which has temporary tables there.
+    /// Borrowed from the session, which has its own temporary tables on it.
     Session(Branch),
-    /// The session has it back.
-    GivenBack,
+    /// Returned to the session.
+    Returned,
 }
 
-/// A connection with temporary tables that the client does not know of. Dropped without [`Scratch::close`],
-/// it is closed, and the server drops the tables.
-pub(in crate::exec) struct Scratch {
+/// A connection with temporary tables that are hidden from the client. If it is dropped without
+/// [`GatherConn::close`], the connection is closed and the server drops the tables.
+pub(in crate::exec) struct GatherConn {
     owner: Owner,
-    tables: Vec<Made>,
+    tables: Vec<TempTable>,
     closed: bool,
-    /// Conditions of the statement that the shards have judged for the copies.
-    pub(super) searches: Searches,
-    /// Its PARTITION clauses, by which they have selected the rows.
+    /// The statement's full-text searches, which the shards have already evaluated.
+    pub(super) searches: FullTextPredicates,
+    /// The statement's PARTITION clauses, which the shards have already applied.
     pub(super) partitions: Vec<TokenRange>,
-    /// NOW() of the conditions that they have judged.
+    /// The value of NOW() in the predicates that the shards have evaluated.
     pub(super) time: Option<String>,
 }
 
-/// A temporary table.
-struct Made {
+/// A temporary table on the gather connection.
+struct TempTable {
     name: TableName,
-    /// Its columns that are filled.
+    /// The columns that are loaded.
     columns: Vec<String>,
-    /// Places of those by which its rows must come; none if a key sorts them.
+    /// The indexes of the columns by which rows must be inserted; empty if a key orders them.
     order: Vec<usize>,
 }
 
-impl Scratch {
-    /// Leases one, in a state to copy into, for a statement with these traits.
+impl GatherConn {
+    /// Leases a connection to `shard`, set up for copying, for a statement with these flags.
     pub(in crate::exec) async fn open(
         s: &Session,
         shard: ShardId,
-        traits: Traits,
-    ) -> Result<Self, Stop> {
-        if traits.reads_user_variables {
+        flags: StatementFlags,
+    ) -> Result<Self, ExecError> {
+        if flags.reads_user_variables {
             s.branches.check_variables(None)?;
         }
-        let settings = copying(&s.worker);
+        let settings = copy_settings(&s.worker);
         let pool = s.worker.pool(shard)?;
         let lease = pool.lease(s.client.class, &settings, s.client.database.on_servers());
         let mut lease = lease.await?;
         lease.note_calls(&s.branches.calls, shard.0);
-        keep_out_of_the_log(lease.conn()?, &s.worker, shard).await?;
+        check_binlog_format(lease.conn()?, &s.worker, shard).await?;
         Ok(Self::on(s, Owner::Statement(lease))?)
     }
 
-    /// On the session's own connection, beside its temporary tables.
-    pub(in crate::exec) fn of_session(s: &Session, branch: Branch) -> Result<Self, ShardError> {
+    /// Uses the session's own connection, which holds the session's temporary tables.
+    pub(in crate::exec) fn from_session(s: &Session, branch: Branch) -> Result<Self, ShardError> {
         Self::on(s, Owner::Session(branch))
     }
 
     fn on(s: &Session, owner: Owner) -> Result<Self, ShardError> {
-        let settings = copying(&s.worker);
-        let mut scratch = Self {
+        let settings = copy_settings(&s.worker);
+        let mut gather = Self {
             owner,
             tables: Vec::new(),
             closed: false,
-            searches: Searches::default(),
+            searches: FullTextPredicates::default(),
             partitions: Vec::new(),
             time: None,
         };
         let database = s.client.database.on_servers();
-        let conn = scratch.conn()?;
+        let conn = gather.conn()?;
         conn.plan_session(&settings, database);
-        // What was prepared on a view would go on reading that.
+        // A statement prepared on a view would keep reading the view instead of the temporary table.
         conn.forget_prepared();
-        Ok(scratch)
+        Ok(gather)
     }
 
     fn lease(&self) -> Option<&Lease> {
         match &self.owner {
             Owner::Statement(lease) => Some(lease),
             Owner::Session(branch) => Some(&branch.lease),
-            Owner::GivenBack => None,
+            Owner::Returned => None,
         }
     }
 
-    /// The connection.
+    /// Returns the server connection.
     pub(in crate::exec) fn conn(&mut self) -> Result<&mut ServerConn, ShardError> {
         match &mut self.owner {
             Owner::Statement(lease) => lease.conn(),
             Owner::Session(branch) => branch.conn(),
-            Owner::GivenBack => Err(AvailabilityError::Disconnected.into()),
+            Owner::Returned => Err(AvailabilityError::Disconnected.into()),
         }
     }
 
-    /// The connection, for a text of the client: with its settings, and the time that the shards had.
+    /// Returns the connection set up for client SQL: the client's settings and the shards' value of NOW().
     pub(in crate::exec) fn conn_for(
         &mut self,
         client: &ClientState,
@@ -169,26 +170,26 @@ impl Scratch {
         Ok(conn)
     }
 
-    /// NOW() for texts of the client.
+    /// Sets the value of NOW() for client SQL.
     pub(in crate::exec) fn set_time(&mut self, time: Option<String>) {
         self.time = time;
     }
 
-    /// The pool that it comes from, and who is logged in there.
-    pub(in crate::exec) fn origin(&self) -> Result<(Rc<ShardPool>, Login), ShardError> {
+    /// Returns the connection's pool and login.
+    pub(in crate::exec) fn pool_and_login(&self) -> Result<(Rc<ShardPool>, Login), ShardError> {
         let lease = self.lease().ok_or(AvailabilityError::Disconnected)?;
         Ok((lease.pool().clone(), lease.login()))
     }
 
-    /// Its thread on the server, unless the session keeps the connection.
+    /// Returns the connection's server thread, or `None` if the session owns the connection.
     pub(in crate::exec) fn thread(&mut self) -> Option<ServerThread> {
         match &mut self.owner {
             Owner::Statement(lease) => ServerThread::of(lease),
-            Owner::Session(_) | Owner::GivenBack => None,
+            Owner::Session(_) | Owner::Returned => None,
         }
     }
 
-    /// Makes a temporary table by its CREATE statement; these columns will be filled.
+    /// Creates a temporary table with the statement `sql`. `columns` are the columns that will be loaded.
     pub(in crate::exec) async fn create(
         &mut self,
         name: &TableName,
@@ -200,7 +201,7 @@ impl Scratch {
         Ok(())
     }
 
-    /// The same by what follows its name there.
+    /// Creates a temporary table from `definition`, the text that follows the name in CREATE TABLE.
     pub(in crate::exec) async fn define(
         &mut self,
         name: &TableName,
@@ -208,79 +209,81 @@ impl Scratch {
         definition: &str,
     ) -> Result<(), ShardError> {
         let conn = self.conn()?;
-        conn.define_for_copies(&name.quoted(), definition).await?;
+        conn.define_gather_table(&name.quoted(), definition).await?;
         self.note(name, columns.to_vec(), Vec::new());
         Ok(())
     }
 
     fn note(&mut self, name: &TableName, columns: Vec<String>, order: Vec<usize>) {
         let name = name.clone();
-        self.tables.push(Made {
+        self.tables.push(TempTable {
             name,
             columns,
             order,
         });
     }
 
-    /// Makes the stand-in of a table that is only read; on MariaDB without a key if it needs none.
+    /// Creates the temporary table for a table that is only read. On MariaDB it has no key unless it needs
+    /// one.
     pub(super) async fn create_shadow(
         &mut self,
         table: &GatherTable,
-        shadow: Shadow,
+        shadow: TempTableDefinition,
         flavor: Flavor,
     ) -> Result<(), ShardError> {
         let (create, order) = match shadow
             .keyless
-            .filter(|_| table.needs_no_key && flavor.mariadb)
+            .filter(|_| table.needs_no_index && flavor.mariadb)
         {
-            // Its engine cannot encrypt.
+            // The storage engine of the keyless table does not support encryption.
             Some(keyless) if !self.conn()?.encrypts_temporary_tables().await? => {
                 (keyless.create, keyless.order)
             }
             _ => (shadow.create, Vec::new()),
         };
         let name = table.name.quoted();
-        self.conn()?.create_for_copies(&name, &create).await?;
+        self.conn()?.create_gather_table(&name, &create).await?;
         self.note(&table.name, shadow.columns, order);
         Ok(())
     }
 
-    /// The columns of a temporary table that are filled, and the places of those by which rows must come.
-    pub(super) fn columns_of(&self, name: &TableName) -> (&[String], Vec<usize>) {
-        let made = self.tables.iter().find(|t| t.name == *name);
-        made.map(|t| (&t.columns[..], t.order.clone()))
+    /// Returns the loaded columns of a temporary table, and the indexes of those by which rows must be
+    /// inserted.
+    pub(super) fn loaded_columns(&self, name: &TableName) -> (&[String], Vec<usize>) {
+        let table = self.tables.iter().find(|t| t.name == *name);
+        table.map(|t| (&t.columns[..], t.order.clone()))
             .unwrap_or_default()
     }
 
-    /// A statement as a server can run it on the copies, with further copies where that opens each only once;
-    /// `None` if it can stay. `added` is the table of an INSERT.
-    pub(super) async fn opened_once(
+    /// Rewrites a statement for MySQL, which can open a temporary table only once per statement, and clones
+    /// tables as needed. Returns `None` if no rewrite is needed. `added` is the target of an INSERT.
+    pub(super) async fn avoid_reopen(
         &mut self,
         worker: &Worker,
         (ctx, text): (PlanContext<'_>, &[u8]),
         added: Option<&TableName>,
-    ) -> Result<Option<Vec<u8>>, Stop> {
+    ) -> Result<Option<Vec<u8>>, ExecError> {
         if ctx.flavor.mariadb {
             return Ok(None);
         }
         let lexed = Lexed::new(text, ctx.mode, ctx.flavor).map_err(Refusal::syntax)?;
         let tables: Vec<TableName> = self.tables.iter().map(|t| t.name.clone()).collect();
-        let once = opened_once(ctx, (text, &lexed.tokens), &tables, added);
-        let once = once.map_err(|block| {
-            let (why, block) = ("rows are copied".to_string(), block.to_string());
+        let rewritten = avoid_reopen(ctx, (text, &lexed.tokens), &tables, added);
+        let rewritten = rewritten.map_err(|block| {
+            let (why, block) = ("it runs on temporary tables".to_string(), block.to_string());
             Refusal::from(ReadError::CannotGather { why, block })
         })?;
-        let Some(once) = once else { return Ok(None) };
-        self.copy_again(worker, &once.copies).await?;
-        Ok(Some(once.text))
+        let Some(rewritten) = rewritten else { return Ok(None) };
+        self.clone_tables(worker, &rewritten.copies).await?;
+        Ok(Some(rewritten.text))
     }
 
-    async fn copy_again(
+    async fn clone_tables(
         &mut self,
         worker: &Worker,
         copies: &[TableName],
     ) -> Result<(), ShardError> {
-        self.conn()?.plan_session(&copying(worker), None);
+        self.conn()?.plan_session(&copy_settings(worker), None);
         for (n, of) in copies.iter().enumerate() {
             let name = TableName::new(&of.database, copy_name(n));
             let columns = match self.tables.iter().find(|t| t.name == *of) {
@@ -288,7 +291,7 @@ impl Scratch {
                 None => continue,
             };
             if self.tables.iter().any(|t| t.name == name) {
-                // Of a statement before this one.
+                // Left over from an earlier statement.
                 self.conn()?.drop_temporary_tables(&[name.quoted()]).await?;
                 self.tables.retain(|t| t.name != name);
             }
@@ -299,52 +302,52 @@ impl Scratch {
         Ok(())
     }
 
-    /// Fills the stand-ins of all views that are computed from the copies.
+    /// Materializes all views that are evaluated on the temporary tables.
     pub(super) async fn compute_views(
         &mut self,
         worker: &Worker,
         client: &ClientState,
         (catalog, route): (&Catalog, &GatherRoute),
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         for table in route.tables.iter().map(|t| &t.table) {
             if let Some(query) = table.computed() {
-                self.compute(worker, client, (catalog, &table.name), query)
+                self.compute_view(worker, client, (catalog, &table.name), query)
                     .await?;
             }
         }
         Ok(())
     }
 
-    /// Fills the stand-in of a view by its query, which reads the copies that are there. It runs as
-    /// the client's statement would, but values that a strict mode refuses to store are taken as they are.
-    async fn compute(
+    /// Materializes a view by running its query on the existing temporary tables. It uses the client's
+    /// settings, except that values which strict mode would reject are stored as they are.
+    async fn compute_view(
         &mut self,
         worker: &Worker,
         client: &ClientState,
         (catalog, name): (&Catalog, &TableName),
         query: &str,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         let ctx = PlanContext {
-            // It has the whole names of all tables.
+            // The query has fully qualified table names.
             database: None,
             mode: LexMode::default(),
             ..client.plan_context(worker, catalog)
         };
-        let once = self
-            .opened_once(worker, (ctx, query.as_bytes()), None)
+        let rewritten = self
+            .avoid_reopen(worker, (ctx, query.as_bytes()), None)
             .await?;
-        let query = once.as_deref().unwrap_or(query.as_bytes());
-        let copying = copying(worker);
+        let query = rewritten.as_deref().unwrap_or(query.as_bytes());
+        let copy_settings = copy_settings(worker);
         let mut settings = (*client.settings.all).clone();
-        let of_servers = worker.shared.defaults().sql_mode().to_string();
-        let mode = settings.get("sql_mode").unwrap_or(&of_servers);
-        let kept = VALUE_MODES.iter().filter(|m| mode.contains(**m));
-        let kept: Vec<_> = kept.copied().collect();
-        settings.set("sql_mode", &format!("'{}'", kept.join(",")));
-        settings.restore("check_constraint_checks", &copying);
-        if settings.client_charset() != copying.client_charset() {
-            // The query is the view's text, not the client's.
-            settings.set_names(copying.client_charset(), None);
+        let default_mode = worker.shared.defaults().sql_mode().to_string();
+        let mode = settings.get("sql_mode").unwrap_or(&default_mode);
+        let modes = VALUE_MODES.iter().filter(|m| mode.contains(**m));
+        let modes: Vec<_> = modes.copied().collect();
+        settings.set("sql_mode", &format!("'{}'", modes.join(",")));
+        settings.restore("check_constraint_checks", &copy_settings);
+        if settings.client_charset() != copy_settings.client_charset() {
+            // The query is in the view's character set, not the client's.
+            settings.set_names(copy_settings.client_charset(), None);
         }
         let time = self.time.clone();
         let conn = self.conn()?;
@@ -354,28 +357,28 @@ impl Scratch {
         }
         conn.store_rows(&String::from_utf8_lossy(query), &name.quoted())
             .await?;
-        conn.plan_session(&copying, None);
+        conn.plan_session(&copy_settings, None);
         Ok(())
     }
 
-    /// Drops the tables and gives the connection back; one that cannot do that is closed.
+    /// Drops the tables and releases the connection. If the DROP fails, the connection is closed.
     pub(in crate::exec) async fn close(mut self, worker: &Worker) {
         self.closed = self.drop_tables(worker).await.is_ok();
     }
 
-    /// The same for the session's connection, which it gets back if the tables could be dropped.
-    pub(in crate::exec) async fn give_back(mut self, worker: &Worker) -> Option<Branch> {
+    /// Drops the tables and returns the session's connection, or `None` if the DROP fails.
+    pub(in crate::exec) async fn into_branch(mut self, worker: &Worker) -> Option<Branch> {
         self.closed = self.drop_tables(worker).await.is_ok();
         if !self.closed {
             return None;
         }
-        match std::mem::replace(&mut self.owner, Owner::GivenBack) {
+        match std::mem::replace(&mut self.owner, Owner::Returned) {
             Owner::Session(branch) => Some(branch),
             _ => None,
         }
     }
 
-    /// Drops the tables, if there are any, so that they can be made anew.
+    /// Drops any existing tables so that they can be recreated.
     pub(super) async fn clear(&mut self, worker: &Worker) -> Result<(), ShardError> {
         match self.tables.is_empty() {
             true => Ok(()),
@@ -385,14 +388,14 @@ impl Scratch {
 
     async fn drop_tables(&mut self, worker: &Worker) -> Result<(), ShardError> {
         let names: Vec<String> = self.tables.iter().map(|t| t.name.quoted()).collect();
-        let settings = copying(worker);
+        let settings = copy_settings(worker);
         let conn = self.conn()?;
         if conn.dirty {
-            // An answer that is still due would be taken for that of DROP.
+            // A pending response would be mistaken for the response to DROP.
             return Err(AvailabilityError::Disconnected.into());
         }
         conn.plan_session(&settings, None);
-        // What was prepared on them means nothing on the real ones.
+        // Statements prepared on the temporary tables are invalid on the real tables.
         conn.forget_prepared();
         conn.drop_temporary_tables(&names).await?;
         self.tables.clear();
@@ -400,14 +403,14 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for GatherConn {
     fn drop(&mut self) {
         let lease = match &mut self.owner {
             Owner::Statement(lease) if !self.closed => lease,
             Owner::Session(branch) if !self.closed => &mut branch.lease,
             _ => return,
         };
-        end_unawaited(lease);
+        kill_abandoned(lease);
         lease.discard();
     }
 }

@@ -1,64 +1,64 @@
-//! A query for the shards, with parameters of the statement that needs its rows.
+//! Internal queries that are sent to shards with parameters of the client's statement.
 
-use crate::exec::bound::Bound;
-use crate::session::Stop;
+use crate::exec::bound::BoundStatement;
+use crate::session::ExecError;
 use catalog::ShardId;
 use shard::{RowStream, ServerConn};
 use wire::command::execute::ParamList;
 
-/// What shards are asked for a table that is there.
+/// A SELECT that reads rows from a set of shards.
 #[derive(Clone, Copy)]
-pub(in crate::exec) struct Selected<'q> {
+pub(in crate::exec) struct ShardQuery<'q> {
     pub shards: &'q [ShardId],
     pub select: &'q [u8],
-    /// What some shards are asked instead, with the same parameters.
-    pub own: &'q [(ShardId, Vec<u8>)],
+    /// Per-shard replacements for `select`, with the same parameters.
+    pub per_shard: &'q [(ShardId, Vec<u8>)],
     pub params: &'q [u16],
-    /// Places of the columns that each shard sorts by, and that rows are merged by; none for any order.
+    /// The indexes of the columns that each shard sorts by and that rows are merged by; empty for any order.
     pub order: &'q [usize],
-    /// NOW() in it, for all of them.
+    /// The value of NOW() on all shards.
     pub time: Option<&'q str>,
-    /// It reads a view for its copy. One that calls stored code is never copied.
-    pub of_view: bool,
+    /// The query reads a view. Views that call stored programs are never copied.
+    pub reads_view: bool,
 }
 
-impl<'q> Selected<'q> {
-    /// A SELECT of a table, for a shard that the caller chooses.
+impl<'q> ShardQuery<'q> {
+    /// Creates a plain SELECT of a table, for a shard that the caller chooses.
     pub(in crate::exec) fn plain(select: &'q [u8], params: &'q [u16]) -> Self {
         Self {
             shards: &[],
             select,
-            own: &[],
+            per_shard: &[],
             params,
             order: &[],
             time: None,
-            of_view: false,
+            reads_view: false,
         }
     }
 
-    /// Sends its SELECT, or another text with the same tables and parameters.
+    /// Sends `text`: this SELECT, or another statement with the same tables and parameters.
     pub(super) async fn start(
         &self,
         conn: &mut ServerConn,
         text: &[u8],
-        bound: Option<&Bound<'_>>,
-    ) -> Result<RowStream, Stop> {
+        bound: Option<&BoundStatement<'_>>,
+    ) -> Result<RowStream, ExecError> {
         let send = async |conn: &mut ServerConn| start(conn, text, (self.params, bound)).await;
-        if !self.of_view {
+        if !self.reads_view {
             return send(conn).await;
         }
-        let rows = conn.only_reading(send).await?;
+        let rows = conn.ignoring_state_changes(send).await?;
         conn.expect_no_changes();
         Ok(rows)
     }
 }
 
-/// Sends a SELECT with these of the statement's parameters.
+/// Sends a SELECT with the client statement's parameters at the indexes `numbers`.
 pub(crate) async fn start(
     conn: &mut ServerConn,
     select: &[u8],
-    (numbers, bound): (&[u16], Option<&Bound<'_>>),
-) -> Result<RowStream, Stop> {
+    (numbers, bound): (&[u16], Option<&BoundStatement<'_>>),
+) -> Result<RowStream, ExecError> {
     let (mut params, mut long) = (ParamList::default(), Vec::new());
     for n in numbers {
         if let Some(bound) = bound {

@@ -1,10 +1,10 @@
-//! The connections that rows are read from: the session's own branches, so that its changes are seen, or
-//! leases with one read view for all tables of a shard.
+//! The connections that a gather reads from: the session's own branches, which see its uncommitted changes,
+//! or leased connections with one read view for all tables of a shard.
 
-use super::scratch::copying_settings;
+use super::scratch::adjust_for_copy;
 use crate::exec::side_lease::SideLease;
 use crate::exec::streams::ServerConns;
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
@@ -13,7 +13,7 @@ use errors::{AvailabilityError, WriteError};
 use shard::{Begin, ServerConn, Settings};
 use std::rc::Rc;
 
-/// Parts of sql_mode under which SHOW CREATE TABLE leaves out collations, AUTO_INCREMENT or ON UPDATE.
+/// SQL modes under which SHOW CREATE TABLE omits collations, AUTO_INCREMENT or ON UPDATE.
 const HIDING_MODES: [&str; 7] = [
     "ANSI",
     "DB2",
@@ -24,30 +24,31 @@ const HIDING_MODES: [&str; 7] = [
     "NO_TABLE_OPTIONS",
 ];
 
-/// Where rows come from.
+/// The shard connections from which a statement reads its rows.
 pub(in crate::exec) struct Sources<'s> {
     pub(in crate::exec) worker: &'s Worker,
     client: &'s ClientState,
     branches: &'s mut Branches,
     settings: Rc<Settings>,
-    /// What is asked for now is computed under the session's settings instead.
-    computing: Option<Rc<Settings>>,
-    /// The session's transaction sees its own changes, and its locked tables are for it alone.
-    of_session: bool,
-    /// Several tables are read from each shard.
-    one_view: bool,
+    /// Settings derived from the session's that replace `settings` for the next queries.
+    override_settings: Option<Rc<Settings>>,
+    /// Use the session's connections: only they see its transaction's changes and can access its locked
+    /// tables.
+    in_session: bool,
+    /// Several tables are read from each shard, so they need a common read view.
+    needs_snapshot: bool,
     leases: Vec<(ShardId, SideLease)>,
-    /// User variables are read.
+    /// The queries read user variables.
     variables: bool,
-    /// Rows are changed: the branches must commit together.
+    /// Rows are modified, so the branches must commit atomically.
     writes: bool,
-    /// Names without a database mean the session's.
-    names_tables: bool,
-    /// The variable of the isolation level, for reads beside the session's transaction.
-    beside: Option<&'static str>,
+    /// Unqualified table names refer to the session's default database.
+    uses_database: bool,
+    /// The name of the isolation level variable, if reading outside the session's transaction.
+    isolation_variable: Option<&'static str>,
 }
 
-/// The settings of a session for values that are UTF-8.
+/// Returns the session's settings with the connection character set changed to utf8mb4.
 pub(in crate::exec) fn client_settings(worker: &Worker, client: &ClientState) -> Rc<Settings> {
     let mut settings = (*client.settings.all).clone();
     settings.set_names("utf8mb4", None);
@@ -55,23 +56,24 @@ pub(in crate::exec) fn client_settings(worker: &Worker, client: &ClientState) ->
 }
 
 impl<'s> Sources<'s> {
-    /// For a statement with `tables` tables; `filtered` if conditions of the client's text are sent along.
+    /// Creates the sources for a statement with `tables` tables. `filtered` is true if predicates of the
+    /// client's statement are pushed down.
     pub(in crate::exec) fn new(
         worker: &'s Worker,
         client: &'s ClientState,
         branches: &'s mut Branches,
         (tables, filtered): (usize, bool),
     ) -> Self {
-        branches.read_together(client);
+        branches.begin_cross_shard_read(client);
         // Other connections would wait for the session's own locks.
-        let of_session = branches.in_transaction() || branches.locked().next().is_some();
-        // Another value of autocommit would end the transaction.
-        let mut settings = copying_settings(match of_session {
+        let in_session = branches.in_transaction() || branches.locked().next().is_some();
+        // Changing autocommit would end the transaction.
+        let mut settings = adjust_for_copy(match in_session {
             true => (*client.settings.plain).clone(),
             false => Settings::default(),
         });
         if filtered {
-            // What is only read is not checked, and the conditions mean what they mean to the client.
+            // Reads are not validated, and predicates must evaluate under the client's SQL mode.
             let mode = client.settings.all.get("sql_mode");
             settings.set("sql_mode", mode.unwrap_or("DEFAULT"));
         }
@@ -81,21 +83,21 @@ impl<'s> Sources<'s> {
             client,
             branches,
             settings,
-            computing: None,
-            of_session,
-            one_view: tables > 1,
+            override_settings: None,
+            in_session,
+            needs_snapshot: tables > 1,
             leases: Vec::new(),
             variables: false,
             writes: false,
-            names_tables: false,
-            beside: None,
+            uses_database: false,
+            isolation_variable: None,
         }
     }
 
-    /// Rows are read on other connections than the session's, whose snapshot they would fix, and with what
-    /// its transaction has changed. `isolation` is the variable for that.
-    pub(in crate::exec) fn beside_transaction(mut self, isolation: &'static str) -> Self {
-        (self.of_session, self.one_view, self.beside) = (false, false, Some(isolation));
+    /// Reads on separate connections, so that the session's snapshot is not established, and at READ
+    /// UNCOMMITTED, so that its changes are visible. `isolation` names the isolation level variable.
+    pub(in crate::exec) fn outside_transaction(mut self, isolation: &'static str) -> Self {
+        (self.in_session, self.needs_snapshot, self.isolation_variable) = (false, false, Some(isolation));
         let mut settings = (*self.settings).clone();
         settings.set("autocommit", "DEFAULT");
         self.settings = self.interned(settings);
@@ -103,62 +105,63 @@ impl<'s> Sources<'s> {
     }
 
     fn interned(&self, mut settings: Settings) -> Rc<Settings> {
-        if let Some(isolation) = self.beside {
+        if let Some(isolation) = self.isolation_variable {
             settings.set(isolation, "'READ-UNCOMMITTED'");
-            // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
+            // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind
+            // it.
             settings.set("lock_wait_timeout", "1");
         }
         self.worker.intern(settings)
     }
 
-    /// The connections are for changes.
+    /// Acquires the connections for writing.
     pub(in crate::exec) fn writing(mut self) -> Self {
         self.writes = true;
         self
     }
 
-    /// Shows others how many rows the statement has written.
+    /// Publishes the number of rows written so far as the session's progress.
     pub(in crate::exec) fn show_progress(&self, rows: u64) {
         let info = &self.client.info;
         info.set_progress(format!("{rows} rows written"));
     }
 
-    /// What is sent means what it means to the client, its variables and its time zone included. Values are
-    /// UTF-8 all the same.
+    /// Uses the client's settings, including user variables and time zone, but with values in UTF-8.
     pub(in crate::exec) fn with_client_settings(mut self) -> Self {
         self.settings = client_settings(self.worker, self.client);
         self.variables = true;
         self
     }
 
-    /// The session's own settings, whose text and values are UTF-8.
+    /// Uses the session's settings unchanged, along with its default database. Its SQL and values must be
+    /// UTF-8.
     pub(in crate::exec) fn for_client_text(mut self) -> Self {
         self.settings = self.client.settings.all.clone();
-        self.names_tables = true;
+        self.uses_database = true;
         self
     }
 
-    /// What is sent may name tables without their database.
-    pub(super) fn naming_tables(mut self) -> Self {
-        self.names_tables = true;
+    /// Allows unqualified table names in the queries.
+    pub(super) fn with_default_database(mut self) -> Self {
+        self.uses_database = true;
         self
     }
 
-    /// Says whether shards compute what is asked for next.
-    pub(in crate::exec) fn compute(&mut self, computes: bool) {
-        self.computing = computes.then(|| {
+    /// Sets whether the next queries evaluate expressions, and so need the session's settings.
+    pub(in crate::exec) fn use_session_settings(&mut self, computes: bool) {
+        self.override_settings = computes.then(|| {
             let mut settings = (*self.client.settings.plain).clone();
             settings.set_names("utf8mb4", None);
             settings.set("sql_select_limit", "DEFAULT");
-            // Another value would end the read view.
+            // Changing autocommit would end the read view.
             settings.restore("autocommit", &self.settings);
             self.interned(settings)
         });
     }
 
-    /// What is asked for next has conditions that need the session's settings, the collation of its texts
-    /// too. It is in UTF-8, as its answer is.
-    pub(super) fn compute_conditions(&mut self) {
+    /// Uses the session's settings, including its connection collation, for the predicates of the next
+    /// queries. Queries and results are in UTF-8.
+    pub(super) fn use_predicate_settings(&mut self) {
         let mut settings = (*self.client.settings.plain).clone();
         if settings.client_charset() != "utf8mb4" || settings.get("character_set_results").is_some()
         {
@@ -168,55 +171,55 @@ impl<'s> Sources<'s> {
         for own in ["autocommit", "sql_select_limit", "max_sort_length"] {
             settings.restore(own, &self.settings);
         }
-        self.computing = Some(self.interned(settings));
+        self.override_settings = Some(self.interned(settings));
     }
 
-    /// What SHOW CREATE TABLE says, whatever the session's sql_mode is.
+    /// Returns the complete SHOW CREATE TABLE output, regardless of the session's `sql_mode`.
     pub(super) async fn definition(
         &mut self,
         shard: ShardId,
         name: &TableName,
-    ) -> Result<String, Stop> {
-        let (before, defaults) = (self.computing.clone(), self.worker.shared.defaults());
+    ) -> Result<String, ExecError> {
+        let (before, defaults) = (self.override_settings.clone(), self.worker.shared.defaults());
         let settings = before.as_ref().unwrap_or(&self.settings);
         let mode = settings.get("sql_mode").filter(|mode| *mode != "DEFAULT");
         let mut parts = mode.unwrap_or(defaults.sql_mode()).split([',', '\'']);
         if parts.any(|part| HIDING_MODES.iter().any(|m| m.eq_ignore_ascii_case(part))) {
             let mut settings = (**settings).clone();
             settings.set("sql_mode", "''");
-            self.computing = Some(self.interned(settings));
+            self.override_settings = Some(self.interned(settings));
         }
         let create = self
             .conn(shard)
             .await?
             .table_definition(&name.quoted())
             .await;
-        self.computing = before;
+        self.override_settings = before;
         Ok(schema::with_backticks(create?))
     }
 
-    /// The connections are those of the session's transaction.
-    pub(in crate::exec) fn stay_with_session(&self) -> bool {
-        self.of_session
+    /// True if the connections are those of the session's transaction.
+    pub(in crate::exec) fn uses_session_conns(&self) -> bool {
+        self.in_session
     }
 
-    /// An error if the statement is being ended.
-    pub(in crate::exec) fn check_interruption(&self) -> Result<(), Stop> {
+    /// Returns an error if the statement is being interrupted.
+    pub(in crate::exec) fn check_interruption(&self) -> Result<(), ExecError> {
         self.branches.steps.check()
     }
 
     fn database(&self) -> Option<&'s Rc<str>> {
         let client = self.client;
-        client.database.on_servers().filter(|_| self.names_tables)
+        client.database.on_servers().filter(|_| self.uses_database)
     }
 
-    /// The connection to read a shard's rows from.
-    pub(in crate::exec) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
-        if self.of_session {
+    /// Returns the connection to `shard`, acquiring it on first use.
+    pub(in crate::exec) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        if self.in_session {
             self.check_interruption()?;
             let branches = &self.branches;
             if branches.locked().next().is_some() && branches.locked().all(|s| s != shard) {
-                // No server would say so: this one has no locks at all.
+                // The server would not report this error, because this shard holds no table locks.
                 return Err(WriteError::NotLocked.into());
             }
             let (worker, client, variables) = (self.worker, self.client, self.variables);
@@ -240,19 +243,19 @@ impl<'s> Sources<'s> {
             let branch = self.branches.held(shard)?;
             steps.note(&mut branch.lease);
             let conn = branch.conn()?;
-            let settings = self.computing.as_ref().unwrap_or(&self.settings);
+            let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
             conn.plan_session(settings, database);
             if self.writes && self.worker.flavor.get().mariadb {
                 conn.plan_no_bulk(settings);
             }
-            // What is written from copies is values, whatever the statement says.
-            conn.plan_amounts(false);
+            // Staged writes send absolute values, even if the statement's assignments are relative.
+            conn.plan_relative_updates(false);
             return Ok(conn);
         }
         if !self.leases.iter().any(|(s, _)| *s == shard) {
             self.lease(shard).await?;
         }
-        let settings = self.computing.as_ref().unwrap_or(&self.settings).clone();
+        let settings = self.override_settings.as_ref().unwrap_or(&self.settings).clone();
         let conn = self.open(shard)?;
         if !Rc::ptr_eq(&conn.settings, &settings) {
             conn.use_session(&settings, None).await?;
@@ -260,9 +263,9 @@ impl<'s> Sources<'s> {
         Ok(conn)
     }
 
-    /// One that was used before.
-    fn open(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
-        if self.of_session {
+    /// Returns a connection that was acquired earlier.
+    fn open(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        if self.in_session {
             return Ok(self.branches.held(shard)?.conn()?);
         }
         let lease = self.leases.iter_mut().find(|(s, _)| *s == shard);
@@ -275,7 +278,7 @@ impl<'s> Sources<'s> {
         }
     }
 
-    async fn lease(&mut self, shard: ShardId) -> Result<(), Stop> {
+    async fn lease(&mut self, shard: ShardId) -> Result<(), ExecError> {
         let pool = self.worker.pool(shard)?;
         let database = self.database();
         let lease = pool.lease(self.client.class, &self.settings, database);
@@ -283,7 +286,7 @@ impl<'s> Sources<'s> {
         lease.note_calls(&self.branches.calls, shard.0);
         let conn = lease.conn()?;
         conn.plan_session(&self.settings, database);
-        if self.one_view {
+        if self.needs_snapshot {
             let begin = Begin {
                 snapshot: true,
                 read_only: Some(true),
@@ -295,7 +298,7 @@ impl<'s> Sources<'s> {
         Ok(())
     }
 
-    /// The same where a read may have failed: a connection with an answer due is closed.
+    /// Like [`Self::close`], after a read may have failed: connections with a pending response are closed.
     pub(in crate::exec) async fn abandon(&mut self) {
         let is_clean = |lease: &mut SideLease| lease.conn().is_ok_and(|conn| !conn.dirty);
         self.leases.retain_mut(|(_, lease)| is_clean(lease));
@@ -304,10 +307,10 @@ impl<'s> Sources<'s> {
         }
     }
 
-    /// All rows are read: read views end, connections go back.
-    pub(in crate::exec) async fn close(&mut self) -> Result<(), Stop> {
+    /// Ends the read views and releases the connections, once all rows are read.
+    pub(in crate::exec) async fn close(&mut self) -> Result<(), ExecError> {
         for (_, lease) in &mut self.leases {
-            if self.one_view {
+            if self.needs_snapshot {
                 lease.conn()?.rollback().await?;
             }
         }
@@ -317,7 +320,7 @@ impl<'s> Sources<'s> {
 }
 
 impl ServerConns for Sources<'_> {
-    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
         self.open(shard)
     }
 }

@@ -1,73 +1,75 @@
-//! Definitions in which a `?` may stand for another letter. A shard is asked on a connection beside the
-//! session's, because that takes a temporary table, which the session's transaction must not make.
+//! Reads exact definitions where SHOW CREATE TABLE may have replaced characters with `?`. This needs a
+//! temporary table, which the session's transaction must not create, so it uses a separate connection.
 
 use crate::worker::Worker;
 use crate::worker::exact_definitions::ShownDefinition;
 use catalog::{Job, ShardId, TableName};
 use errors::AvailabilityError;
 use schema::exact;
-use schema::shown::without_next_id;
+use schema::shown::without_auto_increment_counter;
 use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// How long that connection waits for a table, which the session itself may have locked.
+/// Lock wait timeout of the separate connection. The session itself may have locked the table.
 const LOCK_WAIT_S: u32 = 2;
-/// How long a statement waits while others have all such connections to the shard.
-const TURN_WAIT: Duration = Duration::from_secs(10);
+/// How long a statement waits while all such connections to the shard are in use.
+const PERMIT_WAIT: Duration = Duration::from_secs(10);
 
-/// A CREATE statement with such signs.
+/// A CREATE statement in which `?` may replace other characters.
 #[derive(Clone, Copy)]
-pub(super) enum Unshown<'t> {
-    /// That of a permanent table.
+pub(super) enum InexactDdl<'t> {
+    /// The definition of a permanent table.
     Table(&'t str),
-    /// That of the stand-in of a view.
+    /// The definition of a view's temporary table.
     View(&'t str),
 }
 
-/// The statement with the letters themselves. The next id of a table may be an earlier one.
-pub(super) async fn exactly(
+/// Returns the CREATE statement with the original characters. Its AUTO_INCREMENT value may be stale.
+pub(super) async fn exact_ddl(
     worker: &Worker,
     (shard, name): (ShardId, &TableName),
-    create: Unshown<'_>,
+    create: InexactDdl<'_>,
 ) -> Result<String, ShardError> {
     let text = match create {
-        Unshown::Table(create) => without_next_id(create),
-        Unshown::View(create) => create.to_string(),
+        InexactDdl::Table(create) => without_auto_increment_counter(create),
+        InexactDdl::View(create) => create.to_string(),
     };
     let shown = ShownDefinition {
         shard,
         name: name.clone(),
         text,
     };
-    let known = &worker.exact_definitions;
-    // A job changes definitions within one epoch; a view has its columns from any table.
-    let at_rest = || {
+    let cache = &worker.exact_definitions;
+    // Bypass the cache during DDL: a job changes definitions within one epoch, and a view may depend on any
+    // table.
+    let stable_epoch = || {
         let catalog = worker.catalog();
-        let changes = |job: &Job| matches!(create, Unshown::View(_)) || job.works_on(name);
+        let changes = |job: &Job| matches!(create, InexactDdl::View(_)) || job.works_on(name);
         (!catalog.jobs.values().any(changes)).then(|| (catalog.epoch, Instant::now()))
     };
-    if let Some(exact) = at_rest().and_then(|now| known.get(&shown, now)) {
+    if let Some(exact) = stable_epoch().and_then(|now| cache.get(&shown, now)) {
         return Ok(exact);
     }
-    let turns = known.turns(shard);
-    let Ok(Ok(_turn)) = tokio::time::timeout(TURN_WAIT, turns.acquire()).await else {
+    let permits = cache.permits(shard);
+    let Ok(Ok(_permit)) = tokio::time::timeout(PERMIT_WAIT, permits.acquire()).await else {
         let shard = worker.catalog().shard_name(shard).to_string();
-        let why = "other statements wait for its definitions; try again".to_string();
+        let why = "too many statements are waiting to read its table definitions; retry the \
+            statement".to_string();
         return Err(AvailabilityError::Unreachable { shard, why }.into());
     };
-    let asked = at_rest();
-    // Who had the turn before may have asked the same.
-    if let Some(exact) = asked.and_then(|now| known.get(&shown, now)) {
+    let epoch = stable_epoch();
+    // The previous holder of the permit may have cached the same definition.
+    if let Some(exact) = epoch.and_then(|now| cache.get(&shown, now)) {
         return Ok(exact);
     }
     let mut conn = connect(worker, shard).await?;
     let exact = match create {
-        Unshown::Table(_) => exact::definition(&mut conn, name).await?,
-        Unshown::View(create) => exact::with_values(&mut conn, name, create).await?,
+        InexactDdl::Table(_) => exact::definition(&mut conn, name).await?,
+        InexactDdl::View(create) => exact::with_exact_literals(&mut conn, name, create).await?,
     };
-    if let Some(asked) = asked {
-        known.keep(shown, asked, &exact);
+    if let Some(epoch) = epoch {
+        cache.insert(shown, epoch, &exact);
     }
     Ok(exact)
 }
@@ -75,10 +77,10 @@ pub(super) async fn exactly(
 async fn connect(worker: &Worker, shard: ShardId) -> Result<ServerConn, ShardError> {
     let (pool, shards) = (worker.pool(shard)?, worker.shared.shards());
     let handle = shards.get(worker.catalog().shard_name(shard));
-    let login = handle.map_or(&pool.login, |h| h.strongest());
+    let login = handle.map_or(&pool.login, |h| h.privileged_login());
     let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-    // Else a server that stands still would keep its turn from those who ask the shard's next one.
+    // Otherwise a frozen server would hold the permit and block requests to the shard's next primary.
     conn.watch(pool.health.clone());
-    exact::set_up(&mut conn, LOCK_WAIT_S).await?;
+    exact::configure_connection(&mut conn, LOCK_WAIT_S).await?;
     Ok(conn)
 }

@@ -1,30 +1,32 @@
-//! LIMIT with SKIP LOCKED locks the rows of its answer alone: other workers would skip any further one.
+//! LIMIT with SKIP LOCKED: locks only the rows of the result, because other queue consumers would skip any
+//! extra row.
 //!
-//! Only a lock shows whether a row is free. So the first rows are tried in their order, by primary key,
-//! as many at once as are still missing, and the answer is read from those that were got. It must not be read
-//! through another index: a worker that skips a row there keeps the lock on its entry.
+//! Only a lock shows whether a row is free. Candidates are therefore locked in order by primary key, as many
+//! at a time as are still missing, and the result is read from the locked rows. That read must not use a
+//! secondary index: a session that skips a row there keeps the lock on its index entry.
 
-use super::first_locked::{Portions, Proof};
+use super::first_locked::{LockPlan, Proof};
 use super::look;
 use super::request::{once, request};
 use super::send::first_cells;
 use crate::exec::Run;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use router::plan::key_literals::KeyLiterals;
-use router::plan::merge::{FirstLocked, LockingRead, MergeRoute};
+use router::plan::merge::{LockProbe, LockingRead, MergeRoute};
 use std::collections::HashSet;
 
-/// Rows that are read at first beyond those that are wanted: other workers have some.
+/// Extra candidates in the first read, because other sessions hold some of the rows.
 const SPARE_ROWS: u64 = 32;
-/// Rows that are read without locks at most: their keys are kept.
+/// Maximum number of candidates read without locks. Their keys are held in memory.
 const CANDIDATES_MAX: u64 = 50_000;
 
-/// Locks the rows of the answer; gives what reads them, or `None` if every shard is to be asked for all.
-pub(super) async fn portions(
+/// Locks the result's rows and returns the plan that reads them, or `None` if every shard must lock LIMIT
+/// rows.
+pub(super) async fn lock_plan(
     s: &mut Session,
-    (route, first): (&MergeRoute, &FirstLocked),
+    (route, first): (&MergeRoute, &LockProbe),
     run: Run<'_>,
-) -> Result<Option<Portions>, Stop> {
+) -> Result<Option<LockPlan>, ExecError> {
     let Some(table) = first.table.as_deref() else {
         return match route.keys.is_empty() {
             true => shard_by_shard(s, (route, first), run).await.map(Some),
@@ -34,13 +36,13 @@ pub(super) async fn portions(
     let mut claims = Claims {
         route,
         table,
-        got: vec![Vec::new(); route.shards.len()],
+        locked: vec![Vec::new(); route.shards.len()],
         missing: first.rows as usize,
         skipped: 0,
     };
     let (mut rows, mut tried) = (first.rows + SPARE_ROWS, HashSet::new());
     loop {
-        // What is not committed counts: the session's own rows are free for it, and others' changed rows not.
+        // Read uncommitted: the session's own rows are free for it, and rows changed by others are not.
         let seen = look::with_literals(s, (route, table), rows, run).await?;
         let Some(seen) = seen.filter(|seen| seen.literals.iter().all(Option::is_some)) else {
             return Ok(None);
@@ -60,20 +62,20 @@ pub(super) async fn portions(
             return Ok(None);
         }
     }
-    let answer = |rows: &Vec<String>| once(&table.answering(rows), &route.params, run);
-    Ok(Some(Portions {
-        requests: claims.got.iter().map(answer).collect(),
+    let request_for = |rows: &Vec<String>| once(&table.result_sql(rows), &route.params, run);
+    Ok(Some(LockPlan {
+        requests: claims.locked.iter().map(request_for).collect(),
         limits: Vec::new(),
         proof: Proof::Limits,
     }))
 }
 
-/// Where any rows do, each shard is asked for those that are still missing.
+/// Without ORDER BY any rows qualify, so asks one shard after another for the rows still missing.
 async fn shard_by_shard(
     s: &mut Session,
-    (route, first): (&MergeRoute, &FirstLocked),
+    (route, first): (&MergeRoute, &LockProbe),
     run: Run<'_>,
-) -> Result<Portions, Stop> {
+) -> Result<LockPlan, ExecError> {
     let (mut counts, mut missing) = (vec![0; route.shards.len()], first.rows);
     for (n, count) in counts.iter_mut().enumerate() {
         if missing > 0 {
@@ -82,43 +84,43 @@ async fn shard_by_shard(
             missing = missing.saturating_sub(*count);
         }
     }
-    Ok(Portions::of_first(s, (route, first), &counts, run))
+    Ok(LockPlan::of_first(s, (route, first), &counts, run))
 }
 
-/// The rows that a statement has got so far.
+/// The rows that a statement has locked so far.
 struct Claims<'r> {
     route: &'r MergeRoute,
     table: &'r LockingRead,
-    /// Their primary keys, for each shard of the route.
-    got: Vec<Vec<String>>,
+    /// The primary keys of the locked rows, per shard of the route.
+    locked: Vec<Vec<String>>,
     missing: usize,
-    /// Rows that were tried in vain.
+    /// The number of candidates that could not be locked.
     skipped: usize,
 }
 
 impl Claims<'_> {
-    /// Tries rows, each with the number of its shard, until none is missing.
+    /// Tries to lock `rows`, each given as shard index and key, until no more are missing.
     async fn try_in_order(
         &mut self,
         s: &mut Session,
         mut rows: &[(usize, String)],
         run: Run<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExecError> {
         while self.missing > 0 && !rows.is_empty() {
-            // Behind many locked rows, a few needless locks are better than a trip for each row.
+            // After many skipped rows, a few unneeded locks are cheaper than a round trip per row.
             let step = 1 + self.skipped / s.worker.shared.pool.skip_locked_step_rows.max(1);
             let (now, rest) = rows.split_at(rows.len().min(self.missing.max(step)));
-            let reads = (0..self.got.len()).filter_map(|n| {
+            let reads = (0..self.locked.len()).filter_map(|n| {
                 let keys = now.iter().filter(|(of, _)| *of == n);
                 let keys = Vec::from_iter(keys.map(|(_, key)| key.clone()));
-                let read = || once(&self.table.claiming(&keys), &self.table.params, run);
+                let read = || once(&self.table.lock_rows_sql(&keys), &self.table.params, run);
                 (!keys.is_empty()).then(|| (n, read()))
             });
             let reads = Vec::from_iter(reads);
             let found = first_cells(s, self.route, &reads, run).await?;
             let count = found.iter().map(Vec::len).sum();
             for ((n, _), keys) in reads.iter().zip(found) {
-                self.got[*n].extend(keys.iter().filter_map(|key| KeyLiterals::checked(key)));
+                self.locked[*n].extend(keys.iter().filter_map(|key| KeyLiterals::checked(key)));
             }
             self.missing = self.missing.saturating_sub(count);
             self.skipped += now.len().saturating_sub(count);

@@ -1,19 +1,21 @@
-//! Sessions that want the same first rows. On one server they queue at the first; here each could get those
-//! of another shard, and they would deadlock. So a statement that has met others begins with one agreed row.
+//! Serializes sessions that compete for the same first rows. On a single server they queue on the first row;
+//! across shards each could lock rows on a different shard and deadlock. A statement that has seen contention
+//! therefore locks one agreed row first.
 
 use super::request::request;
 use super::send::first_cells;
 use crate::exec::Run;
-use crate::session::{Session, Stop};
-use router::plan::merge::{FirstLocked, MergeRoute};
+use crate::session::{Session, ExecError};
+use router::plan::merge::{LockProbe, MergeRoute};
 use std::time::{Duration, Instant};
 
-/// How long it does so.
+/// How long a statement counts as contended.
 const CONTENDED_FOR: Duration = Duration::from_secs(60);
-/// Statements of which a worker knows that.
+/// Maximum number of contended statements that a worker remembers.
 const CONTENDED_MAX: usize = 10_000;
 
-/// Its first rows changed before they were locked, or it gave way in a deadlock.
+/// Marks a statement as contended: its first rows changed before they were locked, or it was a deadlock
+/// victim.
 pub(super) fn note(s: &Session, run: Run<'_>) {
     let mut known = s.worker.contended.borrow_mut();
     if known.len() >= CONTENDED_MAX {
@@ -25,12 +27,12 @@ pub(super) fn note(s: &Session, run: Run<'_>) {
     );
 }
 
-/// Locks the first row of the first shard that has one, if the statement has met others lately.
+/// If the statement was recently contended, locks the first row of the first shard that has one.
 pub(super) async fn queue(
     s: &mut Session,
-    (route, first): (&MergeRoute, &FirstLocked),
+    (route, first): (&MergeRoute, &LockProbe),
     run: Run<'_>,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     let statement = (run.plan.digest.id, run.plan.tables.to_vec());
     let noted = s.worker.contended.borrow().get(&statement).copied();
     if noted.is_none_or(|at| at.elapsed() >= CONTENDED_FOR) {

@@ -1,21 +1,21 @@
-//! Exact arithmetic on decimal numbers as text, as servers do it.
+//! Exact decimal arithmetic that matches the server's DECIMAL rules.
 
 use std::cmp::Ordering;
 
-/// Digits that servers keep in one word of a decimal.
+/// Digits per word in the server's internal decimal format.
 const WORD_DIGITS: usize = 9;
 
-/// A decimal number: sign, digits, and how many of these stand behind the point.
+/// An arbitrary-precision decimal number: sign, digits and scale.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::exec) struct Decimal {
     negative: bool,
-    /// Values 0 to 9, without zeros in front.
+    /// Digit values 0 to 9, without leading zeros.
     digits: Vec<u8>,
     scale: usize,
 }
 
 impl Decimal {
-    /// Reads what a server prints; `None` if it is something else.
+    /// Parses a number as a server prints it. Returns `None` for any other text.
     pub(in crate::exec) fn parse(text: &[u8]) -> Option<Self> {
         let (negative, rest) = match text {
             [b'-', rest @ ..] => (true, rest),
@@ -26,14 +26,14 @@ impl Decimal {
             digits: Vec::with_capacity(rest.len()),
             scale: 0,
         };
-        let mut behind_point = false;
+        let mut after_point = false;
         for b in rest {
             match b {
                 b'0'..=b'9' => {
                     out.digits.push(b - b'0');
-                    out.scale += usize::from(behind_point);
+                    out.scale += usize::from(after_point);
                 }
-                b'.' if !behind_point => behind_point = true,
+                b'.' if !after_point => after_point = true,
                 _ => return None,
             }
         }
@@ -56,7 +56,7 @@ impl Decimal {
         out
     }
 
-    /// The sum.
+    /// Returns the sum of two numbers.
     pub(in crate::exec) fn plus(&self, other: &Self) -> Self {
         let scale = self.scale.max(other.scale);
         let (a, b) = (self.scaled(scale), other.scaled(scale));
@@ -74,8 +74,7 @@ impl Decimal {
         out
     }
 
-    /// Divided by a number of rows, with `scale` digits behind the point: cut where servers cut, and then
-    /// rounded.
+    /// Divides by a row count, giving `scale` fractional digits. Truncates where a server does, then rounds.
     pub(super) fn average(&self, count: u64, scale: usize) -> Self {
         let up = |n: usize| n.div_ceil(WORD_DIGITS) * WORD_DIGITS;
         let own = up(self.scale);
@@ -97,19 +96,19 @@ impl Decimal {
         out
     }
 
-    /// Half goes away from zero.
+    /// Rounds to `scale` fractional digits, half away from zero.
     fn round(&mut self, scale: usize) {
         if scale >= self.scale {
             let more = scale - self.scale;
             self.digits.resize(self.digits.len() + more, 0);
         } else {
-            let gone = self.scale - scale;
-            // All of its digits may go, and a zero in front of them round up.
-            if self.digits.len() < gone {
-                let missing = gone - self.digits.len();
+            let dropped = self.scale - scale;
+            // All digits may be dropped, and then a leading zero decides the rounding.
+            if self.digits.len() < dropped {
+                let missing = dropped - self.digits.len();
                 self.digits.splice(0..0, std::iter::repeat_n(0, missing));
             }
-            let rest = self.digits.split_off(self.digits.len() - gone);
+            let rest = self.digits.split_off(self.digits.len() - dropped);
             if rest.first().is_some_and(|d| *d >= 5) {
                 self.digits = add(&self.digits, &[1]);
             }
@@ -117,7 +116,7 @@ impl Decimal {
         self.scale = scale;
     }
 
-    /// Which of two is smaller; digits behind the point that are zeros do not count.
+    /// Compares two numbers by value, ignoring trailing fractional zeros.
     pub(in crate::exec) fn compare(&self, other: &Self) -> Ordering {
         let scale = self.scale.max(other.scale);
         let (a, b) = (self.scaled(scale), other.scaled(scale));
@@ -130,23 +129,23 @@ impl Decimal {
         }
     }
 
-    /// Digits in front of the point.
-    pub(super) fn whole_digits(&self) -> usize {
+    /// Returns the number of digits before the decimal point.
+    pub(super) fn integer_digits(&self) -> usize {
         self.digits.len().saturating_sub(self.scale)
     }
 
-    /// Digits in front of the point and behind it.
+    /// Returns the total number of digits.
     pub(in crate::exec) fn precision(&self) -> usize {
-        self.whole_digits() + self.scale
+        self.integer_digits() + self.scale
     }
 
-    /// As a server prints it.
+    /// Formats the number as a server prints it.
     pub(in crate::exec) fn text(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.digits.len() + 3);
         if self.negative {
             out.push(b'-');
         }
-        let whole = self.whole_digits();
+        let whole = self.integer_digits();
         if whole == 0 {
             out.push(b'0');
         }
@@ -180,7 +179,7 @@ fn add(a: &[u8], b: &[u8]) -> Vec<u8> {
     out
 }
 
-/// `a` is not less than `b`.
+/// Computes `a - b`, where `a` is not less than `b`.
 fn subtract(a: &[u8], b: &[u8]) -> Vec<u8> {
     let (mut out, mut borrow) = (Vec::new(), 0);
     for i in 0..a.len() {
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn averages_are_cut_and_then_rounded() {
+    fn averages_are_truncated_then_rounded() {
         for (sum, count, scale, average) in [
             ("10", 3, 4, "3.3333"),
             ("20", 3, 4, "6.6667"),
@@ -235,7 +234,7 @@ mod tests {
             ("1.00", 8, 6, "0.125000"),
             ("0.00", 5, 6, "0.000000"),
             ("0.01", 3, 6, "0.003333"),
-            // Nine digits are one word: nothing is left to round by.
+            // Nine digits fill one word, so no digit is left to round by.
             ("2.00000", 3, 9, "0.666666666"),
             ("2.0000", 3, 8, "0.66666667"),
         ] {

@@ -1,56 +1,57 @@
-//! The definitions of the client's columns, where shards send their rows by another plan than the client's
-//! statement has: flags and types say whether a column went through a temporary table.
+//! Gets the client's column definitions when the shards run a rewritten query with a different execution
+//! plan. Column flags and types reveal whether a column went through an internal temporary table.
 
 use super::group::put_row;
 use super::request::request_with;
-use super::send::{failed, send};
-use super::stop::stop;
+use super::send::{client_error, send};
+use super::stop::drain_all;
 use super::value::{UNSIGNED, little_endian};
 use crate::exec::{Run, leased};
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use router::plan::merge::MergeRoute;
 use wire::Malformed;
-use wire::cells::{RowShape, is_bare};
+use wire::cells::{RowShape, is_unprefixed};
 use wire::column::{ResultColumn, column_type as t};
 use wire::resultset::RowFormat;
 
-/// Runs the client's statement on the first shard and drops its rows; `None` if the route needs none of that.
+/// Runs the client's statement on the first shard, discards its rows and returns its columns. Returns `None`
+/// if the route does not need this.
 pub(super) async fn columns(
     s: &mut Session,
     route: &MergeRoute,
     run: Run<'_>,
-) -> Result<Option<Vec<ResultColumn>>, Stop> {
-    let Some(text) = route.fold.as_ref().and_then(|f| f.description.as_ref()) else {
+) -> Result<Option<Vec<ResultColumn>>, ExecError> {
+    let Some(text) = route.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) else {
         return Ok(None);
     };
-    leased::acquire_all(s, &route.shards, run.plan.traits).await?;
+    leased::acquire_all(s, &route.shards, run.plan.flags).await?;
     let count = run.route_context(s).args.params.len();
     let request = request_with(s, text, (0..count).map(|n| n as u16), run);
     let mut streams = send(s, route, [(0, &request)].into_iter(), run).await?;
     let reading = async {
         while streams.next_of(0, &mut s.branches).await? {}
-        Ok::<_, Stop>(streams.get(0).1.columns().to_vec())
+        Ok::<_, ExecError>(streams.get(0).1.columns().to_vec())
     };
-    let columns = unless_ended(&s.worker, &s.io, &s.client.info, reading).await;
-    let stopped = stop(s, &mut streams).await;
+    let columns = cancellable(&s.worker, &s.io, &s.client.info, reading).await;
+    let stopped = drain_all(s, &mut streams).await;
     match columns.and_then(|columns| columns) {
         Ok(columns) => stopped.map(|()| Some(columns)),
-        Err(error) => Err(failed(s, route, (error, stopped), false).await),
+        Err(error) => Err(client_error(s, route, (error, stopped), false).await),
     }
 }
 
-/// True if cells of the columns that shards have `sent` can travel as those of the `described` ones.
-pub(super) fn agrees(described: &[ResultColumn], sent: &[ResultColumn], format: RowFormat) -> bool {
+/// True if values of the `sent` columns can be passed to the client as values of the `described` columns.
+pub(super) fn is_compatible(described: &[ResultColumn], sent: &[ResultColumn], format: RowFormat) -> bool {
     let is_alike = |(a, b): (&ResultColumn, &ResultColumn)| {
-        let has_lengths = format == RowFormat::Text || !is_bare(a.kind) && !is_bare(b.kind);
-        let are_whole = width(a.kind).and(width(b.kind)).is_some();
-        a.collation == b.collation && (a.kind == b.kind || has_lengths || are_whole)
+        let has_lengths = format == RowFormat::Text || !is_unprefixed(a.kind) && !is_unprefixed(b.kind);
+        let are_integers = width(a.kind).and(width(b.kind)).is_some();
+        a.collation == b.collation && (a.kind == b.kind || has_lengths || are_integers)
     };
     described.len() == sent.len() && described.iter().zip(sent).all(is_alike)
 }
 
-/// Bytes of a whole number in a binary row.
+/// Returns the size in bytes of an integer type in the binary protocol.
 fn width(kind: u8) -> Option<usize> {
     match kind {
         t::TINY => Some(1),
@@ -61,8 +62,8 @@ fn width(kind: u8) -> Option<usize> {
     }
 }
 
-/// Gives the whole numbers in a row of the `sent` columns the widths of the `described` ones.
-pub(super) fn restate(
+/// Re-encodes the integers in a row of `sent` columns to the widths of the `described` columns.
+pub(super) fn reencode(
     row: &mut Vec<u8>,
     sent: &RowShape<'_>,
     described: &[ResultColumn],
@@ -76,7 +77,7 @@ pub(super) fn restate(
         cells.push(match (sent.cell(row, n)?, width(to.kind)) {
             (Some(cell), Some(width)) => {
                 let number = little_endian(cell, from.flags & UNSIGNED != 0);
-                let bytes = number.ok_or(Malformed("a whole number"))?.to_le_bytes();
+                let bytes = number.ok_or(Malformed("integer value"))?.to_le_bytes();
                 Some(bytes[..width].to_vec())
             }
             (cell, _) => cell.map(<[u8]>::to_vec),

@@ -1,36 +1,36 @@
-//! Floating-point numbers as servers write them in text rows.
+//! Formats floating-point numbers as a server does in the text protocol.
 
 use super::value::DECIMALS_FLOATING;
 
-/// Without an exponent, a number has at most so many digits in front of the point if it has none behind it,
-/// and one zero less between the point and its digits.
+/// Limit for notation without an exponent: at most this many digits in an integer, and one fewer zeros
+/// between the decimal point and the first significant digit.
 const PLAIN_DIGITS_MAX: i32 = 15;
 
-/// The text of a finite number in a column with so many decimals.
+/// Formats a finite number for a column with `decimals` fractional digits.
 pub(super) fn text(number: f64, decimals: u8) -> String {
     let sign = if number.is_sign_negative() { "-" } else { "" };
     let (digits, point) = shortest(number.abs());
-    let behind = digits.len() as i32 - point;
+    let fraction_digits = digits.len() as i32 - point;
     if decimals >= DECIMALS_FLOATING {
-        if point > -PLAIN_DIGITS_MAX && (point <= PLAIN_DIGITS_MAX || behind > 0) {
+        if point > -PLAIN_DIGITS_MAX && (point <= PLAIN_DIGITS_MAX || fraction_digits > 0) {
             return format!("{sign}{}", plain(&digits, point, 0));
         }
         return format!("{sign}{}e{}", plain(&digits, 1, 0), point - 1);
     }
-    match behind > i32::from(decimals) {
+    match fraction_digits > i32::from(decimals) {
         true => format!("{number:.*}", usize::from(decimals)),
         false => format!("{sign}{}", plain(&digits, point, decimals.into())),
     }
 }
 
-/// The fewest digits that are read as this number, and how many of them stand in front of the point.
+/// Returns the shortest digit string that parses back to `number`, and the position of the decimal point.
 fn shortest(number: f64) -> (String, i32) {
     let parts = |text: &str| {
         let (digits, exponent) = text.split_once('e').unwrap_or((text, "0"));
         (digits.replace('.', ""), exponent.parse().unwrap_or(0) + 1)
     };
     let found = parts(&format!("{number:e}"));
-    // Of two that are equally near, servers take the even one.
+    // Of two equally close candidates, servers choose the even one.
     let even = format!("{number:.*e}", found.0.len().saturating_sub(1));
     match even.parse() == Ok(number) {
         true => parts(&even),
@@ -38,7 +38,7 @@ fn shortest(number: f64) -> (String, i32) {
     }
 }
 
-/// Digits with their point, and with zeros up to at least `decimals` behind it.
+/// Inserts the decimal point into `digits` and pads with zeros to at least `decimals` fractional digits.
 fn plain(digits: &str, point: i32, decimals: usize) -> String {
     let places = point.unsigned_abs() as usize;
     let (whole, fraction) = match digits.split_at_checked(places) {
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_as_servers_write_them() {
+    fn formats_doubles_like_a_server() {
         for (number, decimals, expected) in [
             (0.0, 31, "0"),
             (-0.0, 31, "-0"),

@@ -1,95 +1,95 @@
-//! A locking read with LIMIT locks the rows of its answer, not as many on every shard.
+//! Makes a locking read with LIMIT lock only the rows of its result, instead of LIMIT rows on every shard.
 //!
-//! A look without locks says how many rows each shard has in the answer. Rows may change before they are
-//! locked, so the answer is held back until it is known to be right; otherwise every shard locks LIMIT rows
-//! after all.
+//! A non-locking probe finds how many result rows each shard has. Rows may change before they are locked, so
+//! the result is buffered until it is verified. If verification fails, every shard locks LIMIT rows.
 //!
-//! - Where gaps are locked (REPEATABLE READ, SERIALIZABLE), no new row may come in front of the answer's last
-//!   one, on any shard. A shard locks these gaps backwards from that row's value (`gaps.rs`), or else with
-//!   its next row. Either proves that it has no further rows for the answer.
-//! - Elsewhere the rows alone are locked, and two more looks must find them to be the first: one that sees
-//!   what open transactions have added, and one that sees what they have taken away.
+//! - With gap locks (REPEATABLE READ, SERIALIZABLE), no row may be inserted before the last result row on any
+//!   shard. A shard locks these gaps by scanning backwards from that row's value ([`Gaps`]), or else by
+//!   locking its next row. Either proves that it has no more rows for the result.
+//! - Without gap locks, only the rows are locked, and two more probes must confirm that they are the first:
+//!   one sees the rows that open transactions have inserted, the other those that they have deleted.
 
 use super::contention;
 use super::gaps::Gaps;
-use super::look::{self, look};
+use super::look::{self, probe};
 use super::request::request;
-use super::rows::Taken;
+use super::rows::MergedRows;
 use crate::exec::Run;
 use crate::exec::isolation::locks_gaps;
 use crate::exec::request::Request;
 use crate::exec::side_lease::{COMMITTED, UNCOMMITTED};
-use crate::session::{Session, Stop};
-use router::plan::merge::{FirstLocked, MergeRoute};
+use crate::session::{Session, ExecError};
+use router::plan::merge::{LockProbe, MergeRoute};
 
-/// What each shard is asked for.
-pub(super) struct Portions {
-    /// In the order of the route's shards.
+/// The locking read for each shard, and how to verify the merged result.
+pub(super) struct LockPlan {
+    /// The requests, in the order of the route's shards.
     pub requests: Vec<Request>,
-    /// How many rows of each shard the merge must not go beyond; none where something else is the proof.
+    /// Per shard, the row count that the merge must not read past; empty if `proof` needs no limits.
     pub limits: Vec<u64>,
     pub proof: Proof,
 }
 
-/// What shows that the locked rows are the first.
+/// The proof that the locked rows are the first rows.
 pub(super) enum Proof {
-    /// Nothing but the limits.
+    /// The limits alone are sufficient.
     Limits,
-    /// Reads without locks of this text.
-    Looks(Vec<u8>),
-    /// Locks on the gaps behind them.
+    /// Non-locking probes with this SQL must return the same rows.
+    Probes(Vec<u8>),
+    /// The gaps after the locked rows must be locked too.
     Gaps(Box<Gaps>),
 }
 
-impl Portions {
-    /// Each shard locks so many of its first rows.
+impl LockPlan {
+    /// Creates a plan in which shard `n` locks its first `rows[n]` rows.
     pub(super) fn of_first(
         s: &Session,
-        (route, first): (&MergeRoute, &FirstLocked),
+        (route, first): (&MergeRoute, &LockProbe),
         rows: &[u64],
         run: Run<'_>,
     ) -> Self {
-        let ask = |rows: &u64| request(s, &first.locking(*rows), route, run);
+        let request_for = |rows: &u64| request(s, &first.locking(*rows), route, run);
         Self {
-            requests: rows.iter().map(ask).collect(),
+            requests: rows.iter().map(request_for).collect(),
             limits: Vec::new(),
             proof: Proof::Limits,
         }
     }
 }
 
-/// Finds the rows; gives what to try before every shard is asked for all, the fewest locks first.
-pub(super) async fn portions(
+/// Probes for the first rows and returns the plans to try before every shard locks LIMIT rows, fewest locks
+/// first.
+pub(super) async fn lock_plans(
     s: &mut Session,
-    (route, first): (&MergeRoute, &FirstLocked),
+    (route, first): (&MergeRoute, &LockProbe),
     run: Run<'_>,
-) -> Result<Vec<Portions>, Stop> {
+) -> Result<Vec<LockPlan>, ExecError> {
     if keeps_locks(s) {
         contention::queue(s, (route, first), run).await?;
     }
     let locks_gaps = locks_gaps(s);
     let table = first.table.as_deref().filter(|_| keeps_locks(s));
-    // The session's own changes count; without gaps, it must wait for rows that others are taking away.
+    // The session's own changes count. Without gap locks, it must wait for rows that others are deleting.
     let taken = match (locks_gaps, table) {
         (true, Some(table)) => look::with_literals(s, (route, table), first.rows, run).await?,
-        (true, None) => look(s, (route, &first.looking()), UNCOMMITTED, run).await?,
-        (false, _) => look(s, (route, &first.looking()), COMMITTED, run).await?,
+        (true, None) => probe(s, (route, &first.probe_sql()), UNCOMMITTED, run).await?,
+        (false, _) => probe(s, (route, &first.probe_sql()), COMMITTED, run).await?,
     };
-    // With fewer, all rows are in the answer.
+    // With fewer than LIMIT rows, all of them are in the result.
     let Some(taken) = taken.filter(|t| t.keys.len() as u64 == first.rows) else {
         return Ok(Vec::new());
     };
-    let of = |rows: &[u64]| Portions::of_first(s, (route, first), rows, run);
+    let of = |rows: &[u64]| LockPlan::of_first(s, (route, first), rows, run);
     if !locks_gaps {
-        let proof = Proof::Looks(first.looking());
-        return Ok(vec![Portions {
+        let proof = Proof::Probes(first.probe_sql());
+        return Ok(vec![LockPlan {
             proof,
             ..of(&taken.counts)
         }]);
     }
     let counts = taken.counts.iter().enumerate();
     let limits = Vec::from_iter(counts.map(|(n, rows)| rows + u64::from(n != taken.last)));
-    let with_next_rows = Portions {
+    let with_next_rows = LockPlan {
         limits: limits.clone(),
         ..of(&limits)
     };
@@ -100,7 +100,7 @@ pub(super) async fn portions(
             (rows[n], limits[n]) = (rows[n] - 1, u64::MAX);
         }
         let proof = Proof::Gaps(Box::new(gaps));
-        Portions {
+        LockPlan {
             limits,
             proof,
             ..of(&rows)
@@ -109,19 +109,19 @@ pub(super) async fn portions(
     Ok(backwards.into_iter().chain([with_next_rows]).collect())
 }
 
-/// True if no shard has a row in front of those that are locked now.
+/// True if no shard has a row that sorts before the `locked` rows.
 pub(super) async fn is_proven(
     s: &mut Session,
-    (route, portions): (&MergeRoute, &Portions),
-    locked: &Taken,
+    (route, plan): (&MergeRoute, &LockPlan),
+    locked: &MergedRows,
     run: Run<'_>,
-) -> Result<bool, Stop> {
-    match &portions.proof {
+) -> Result<bool, ExecError> {
+    match &plan.proof {
         Proof::Limits => Ok(true),
         Proof::Gaps(gaps) => gaps.lock(s, route, locked, run).await,
-        Proof::Looks(text) => {
+        Proof::Probes(text) => {
             for level in [UNCOMMITTED, COMMITTED] {
-                let seen = look(s, (route, text), level, run).await?;
+                let seen = probe(s, (route, text), level, run).await?;
                 if seen.is_none_or(|seen| seen.keys != locked.keys) {
                     return Ok(false);
                 }
@@ -131,13 +131,13 @@ pub(super) async fn is_proven(
     }
 }
 
-/// True if a row that is left out may tie with the last one.
+/// True if a row beyond the limit may tie with the last result row.
 pub(super) async fn ends_in_tie(
     s: &mut Session,
-    (route, first): (&MergeRoute, &FirstLocked),
+    (route, first): (&MergeRoute, &LockProbe),
     run: Run<'_>,
-) -> Result<bool, Stop> {
-    let seen = look(s, (route, &first.looking()), UNCOMMITTED, run).await?;
+) -> Result<bool, ExecError> {
+    let seen = probe(s, (route, &first.probe_sql()), UNCOMMITTED, run).await?;
     Ok(seen.is_none_or(|seen| {
         seen.next
             .iter()
@@ -146,7 +146,7 @@ pub(super) async fn ends_in_tie(
     }))
 }
 
-/// True if locks outlive the statement that a shard is sent.
+/// True if locks outlive the statement sent to a shard.
 pub(super) fn keeps_locks(s: &Session) -> bool {
     s.branches.in_transaction() || !s.client.settings.autocommit
 }

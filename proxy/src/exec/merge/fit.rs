@@ -1,9 +1,9 @@
-//! Whether rows, as shards describe them, can be merged exactly.
+//! Checks from the shards' column definitions whether rows can be merged exactly, and derives their layout.
 
 use super::decimal::Decimal;
-use super::group::Column;
-use super::value::{DECIMALS_FLOATING, Reader, Value};
-use crate::session::Stop;
+use super::group::Aggregation;
+use super::value::{DECIMALS_FLOATING, ColumnReader, Value};
+use crate::session::ExecError;
 use crate::worker::Worker;
 use router::analyze::comparison::Comparison;
 use router::plan::merge::{ColumnAt, Combine, Comparator, MergeRoute, SortKey};
@@ -14,20 +14,20 @@ use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
 
-/// MariaDB compares some columns with a floating point as if they had 31 decimals.
-const DOUBTFUL_DISTANCE: f64 = 1e-31;
+/// MariaDB compares some floating-point columns as if they had 31 decimals.
+const AMBIGUOUS_DISTANCE: f64 = 1e-31;
 
-/// A condition of HAVING.
+/// A HAVING condition that compares a column with a number.
 pub(super) struct Condition {
-    pub reader: Reader,
+    pub reader: ColumnReader,
     operator: Comparator,
     number: Decimal,
-    /// The same for floating-point values, and the distance from it below which they are equal to it.
+    /// `number` as a double, and the tolerance within which a floating-point value equals it.
     double: (f64, Option<f64>),
 }
 
 impl Condition {
-    /// True if a value satisfies it; NULL satisfies nothing. `None` if servers differ in that.
+    /// True if `value` satisfies the condition; NULL never does. `None` if servers disagree on the result.
     pub(super) fn holds(&self, value: &Value) -> Option<bool> {
         let number = match value {
             Value::Double(value) => return self.compare(*value).map(|o| self.operator.holds(o)),
@@ -43,42 +43,41 @@ impl Condition {
         let distance = (value - number).abs();
         match tolerance {
             Some(tolerance) if distance < tolerance => Some(Ordering::Equal),
-            None if distance > 0.0 && distance < DOUBTFUL_DISTANCE => None,
+            None if distance > 0.0 && distance < AMBIGUOUS_DISTANCE => None,
             _ => value.partial_cmp(&number),
         }
     }
 }
 
-/// How rows are read.
-pub(super) struct Fit {
-    /// All columns, those that were added behind the others.
+/// How the merge decodes, compares and combines rows.
+pub(super) struct RowLayout {
+    /// All columns: the client's, followed by the helper columns.
     pub columns: Vec<ResultColumn>,
     pub format: RowFormat,
-    /// How many of them the client sees.
+    /// The number of columns that the client sees.
     pub visible: usize,
-    /// The order in which rows come.
-    pub keys: Vec<Reader>,
-    /// What becomes of the columns of a group, by their places, those that the client sees first; `None`
-    /// without groups.
-    pub groups: Option<Vec<(usize, Column)>>,
-    /// Conditions that groups satisfy.
+    /// The sort keys of the incoming rows.
+    pub keys: Vec<ColumnReader>,
+    /// The index and aggregation of each column in a group, visible columns first; `None` without grouping.
+    pub groups: Option<Vec<(usize, Aggregation)>>,
+    /// The HAVING conditions.
     pub having: Vec<Condition>,
-    /// The order in which groups leave, if it is another one.
-    pub leave: Vec<Reader>,
+    /// The sort keys of the outgoing groups; empty if groups keep the incoming order.
+    pub output_order: Vec<ColumnReader>,
 }
 
-impl Fit {
-    /// `None` if something cannot be compared or added exactly.
+impl RowLayout {
+    /// Derives the layout. Returns `None` if a column cannot be compared or summed exactly.
     pub(super) async fn of(
         worker: &Worker,
         route: &MergeRoute,
         columns: &[ResultColumn],
         format: RowFormat,
-    ) -> Result<Option<Self>, Stop> {
+    ) -> Result<Option<Self>, ExecError> {
         let Some(pads) = pads(worker, route).await? else {
             return Ok(None);
         };
-        let fitting = Fitting {
+        let builder = LayoutBuilder {
             columns,
             format,
             visible: columns.len().saturating_sub(route.hidden),
@@ -86,18 +85,18 @@ impl Fit {
             mariadb: worker.flavor.get().mariadb,
             sort_bytes: worker.default_sort_bytes.get(),
         };
-        Ok(fitting.fit(route))
+        Ok(builder.build(route))
     }
 
-    /// The place of a column in a row.
-    pub(super) fn place(&self, at: ColumnAt) -> usize {
+    /// Returns the index of a column in a row.
+    pub(super) fn index_of(&self, at: ColumnAt) -> usize {
         match at {
             ColumnAt::Visible(n) => n,
             ColumnAt::Hidden(n) => self.visible + n,
         }
     }
 
-    /// How its rows look.
+    /// Returns the column types and format of the rows.
     pub(super) fn shape(&self) -> RowShape<'_> {
         RowShape {
             columns: &self.columns,
@@ -106,14 +105,14 @@ impl Fit {
     }
 }
 
-/// Every collation that is compared by weights; `None` if one cannot be.
-async fn pads(worker: &Worker, route: &MergeRoute) -> Result<Option<HashMap<String, Pad>>, Stop> {
+/// Returns the padding of each collation that is compared by weight strings, or `None` if one cannot be.
+async fn pads(worker: &Worker, route: &MergeRoute) -> Result<Option<HashMap<String, Pad>>, ExecError> {
     let columns = route.groups.iter().flat_map(|g| &g.columns);
     let of_columns = columns.filter_map(|c| match c {
         Combine::Min(_, by) | Combine::Max(_, by) => Some(by),
         _ => None,
     });
-    let keys = route.keys.iter().chain(&route.leave).map(|k| &k.by);
+    let keys = route.keys.iter().chain(&route.output_order).map(|k| &k.by);
     let mut out = HashMap::new();
     for by in keys.chain(of_columns) {
         let (Comparison::Text(collation), Some(shard)) = (by, route.shards.first()) else {
@@ -127,8 +126,9 @@ async fn pads(worker: &Worker, route: &MergeRoute) -> Result<Option<HashMap<Stri
     Ok(Some(out))
 }
 
-/// A number of HAVING, and its tolerance against a column: with fixed decimals, half of the last one.
-fn double_of(digits: &[u8], decimals: u8) -> Option<(f64, Option<f64>)> {
+/// Parses a HAVING constant, with its tolerance against a column: for fixed decimals, half a unit in the last
+/// place.
+fn parse_constant(digits: &[u8], decimals: u8) -> Option<(f64, Option<f64>)> {
     let digits = std::str::from_utf8(digits).ok()?;
     let own = digits.split_once('.').map_or(0, |(_, behind)| behind.len());
     let decimals = own.max(decimals.into());
@@ -139,19 +139,19 @@ fn double_of(digits: &[u8], decimals: u8) -> Option<(f64, Option<f64>)> {
     Some((digits.parse().ok()?, tolerance))
 }
 
-struct Fitting<'s> {
+struct LayoutBuilder<'s> {
     columns: &'s [ResultColumn],
     format: RowFormat,
     visible: usize,
     pads: HashMap<String, Pad>,
     mariadb: bool,
-    /// Servers sort texts by so many bytes of their weights (max_sort_length).
+    /// The number of weight string bytes that servers sort by (`max_sort_length`).
     sort_bytes: usize,
 }
 
-impl Fitting<'_> {
-    fn fit(&self, route: &MergeRoute) -> Option<Fit> {
-        let keys = |list: &[SortKey]| -> Option<Vec<Reader>> {
+impl LayoutBuilder<'_> {
+    fn build(&self, route: &MergeRoute) -> Option<RowLayout> {
+        let keys = |list: &[SortKey]| -> Option<Vec<ColumnReader>> {
             let reader = |k: &SortKey| self.reader(k.at, &k.by, k.is_descending);
             let readers = list.iter().map(reader);
             let readers = readers.map(|r| Some(r?.of_sorted(self.mariadb, self.sort_bytes)));
@@ -170,15 +170,15 @@ impl Fitting<'_> {
         let having = route.having.iter().map(|h| {
             let reader = self.reader(h.at, &Comparison::Value, false)?;
             Some(Condition {
-                double: double_of(&h.number, self.columns.get(reader.at)?.decimals)?,
+                double: parse_constant(&h.number, self.columns.get(reader.at)?.decimals)?,
                 reader: Some(reader).filter(|r| r.is_exact_number() || r.is_double())?,
                 operator: h.operator,
                 number: Decimal::parse(&h.number)?,
             })
         });
-        Some(Fit {
+        Some(RowLayout {
             keys: keys(&route.keys)?,
-            leave: keys(&route.leave)?,
+            output_order: keys(&route.output_order)?,
             having: having.collect::<Option<Vec<_>>>()?,
             groups,
             columns: self.columns.to_vec(),
@@ -187,7 +187,7 @@ impl Fitting<'_> {
         })
     }
 
-    fn reader(&self, at: ColumnAt, by: &Comparison, is_descending: bool) -> Option<Reader> {
+    fn reader(&self, at: ColumnAt, by: &Comparison, is_descending: bool) -> Option<ColumnReader> {
         let at = match at {
             ColumnAt::Visible(n) => n,
             ColumnAt::Hidden(n) => self.visible + n,
@@ -197,19 +197,19 @@ impl Fitting<'_> {
             _ => None,
         };
         let column = self.columns.get(at)?;
-        Reader::new((at, column), self.format, by, pad, is_descending)
+        ColumnReader::new((at, column), self.format, by, pad, is_descending)
     }
 
-    fn column(&self, n: usize, combine: &Combine) -> Option<Column> {
+    fn column(&self, n: usize, combine: &Combine) -> Option<Aggregation> {
         let extreme = match combine {
             Combine::Min(at, by) | Combine::Max(at, by) => Some(self.reader(*at, by, false)?),
             _ => None,
         };
         let number = |at: usize| {
             let column = self.columns.get(at)?;
-            Reader::new((at, column), self.format, &Comparison::Value, None, false)
+            ColumnReader::new((at, column), self.format, &Comparison::Value, None, false)
         };
-        Column::new(
+        Aggregation::new(
             combine,
             (n, self.columns.get(n)?),
             self.visible,

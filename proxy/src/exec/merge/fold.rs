@@ -1,4 +1,4 @@
-//! Aggregates that are computed here from each row of a group in turn, as one server computes them.
+//! Folds: aggregates that the proxy computes row by row, in the same order as a single server.
 
 mod concat;
 mod double;
@@ -13,50 +13,51 @@ use router::plan::merge::{Combine, MergeRoute};
 use wire::cells::RowShape;
 
 /// ER_CUT_VALUE_GROUP_CONCAT.
-pub(super) const CUT_CODE: &str = "1260";
-/// Warnings of cuts whose texts are kept: as many as a session keeps.
-const CUTS_MAX: usize = 64;
-/// Bytes that the proxy joins for all values of one group; longer ones are joined by a server.
-const JOINED_BYTES_MAX: usize = 64 << 20;
+pub(super) const TRUNCATION_CODE: &str = "1260";
+/// Maximum number of truncation warnings whose messages are stored, the same as in a session.
+const TRUNCATIONS_MAX: usize = 64;
+/// Maximum bytes that the proxy concatenates for all values of one group. Longer values are left to a server.
+const CONCAT_BYTES_MAX: usize = 64 << 20;
 
-/// One aggregate, in the group that is under way.
+/// The state of one aggregate in the current group.
 enum Aggregate {
-    Double(double::Running),
-    Concat(concat::Joined),
+    Double(double::DoubleAggregate),
+    Concat(concat::GroupConcat),
 }
 
-/// The warnings that texts were cut.
+/// The GROUP_CONCAT truncation warnings of a statement.
 #[derive(Default)]
-pub(super) struct Cuts {
+pub(super) struct Truncations {
     pub count: u16,
-    /// The rows that the first ones name.
+    /// The row numbers of the first warnings.
     rows: Vec<u64>,
 }
 
-impl Cuts {
+impl Truncations {
     pub(super) fn diagnostics(&self) -> Diagnostics {
         let mut out = Diagnostics::default();
         for row in &self.rows {
-            out.warn(CUT_CODE, format!("Row {row} was cut by GROUP_CONCAT()"));
+            out.warn(TRUNCATION_CODE, format!("Row {row} was cut by GROUP_CONCAT()"));
         }
         out
     }
 }
 
-/// All of a statement.
+/// All folded aggregates of a statement.
 #[derive(Default)]
 pub(super) struct Folds {
-    /// Each with the place of its column.
+    /// Each aggregate with its column index.
     all: Vec<(usize, Aggregate)>,
-    /// Rows of the group so far.
+    /// The number of rows in the current group so far.
     rows: u64,
-    pub cuts: Cuts,
-    /// A server's answer may be another valid one, depending on its plan.
+    pub truncations: Truncations,
+    /// A server might return a different valid result, depending on its execution plan.
     pub is_unsure: bool,
 }
 
 impl Folds {
-    /// For rows with `visible` columns of the client; `None` if these are not what the plan expects.
+    /// Creates the aggregates for rows with `visible` client columns. Returns `None` if the columns do not
+    /// match the plan.
     pub(super) fn of(route: &MergeRoute, shape: &RowShape<'_>, visible: usize) -> Option<Self> {
         let (Some(groups), Some(fold)) = (&route.groups, &route.fold) else {
             return Some(Self::default());
@@ -67,17 +68,17 @@ impl Folds {
             let columns = (at, visible);
             let aggregate = match combine {
                 Combine::Double(d) => {
-                    Aggregate::Double(double::Running::new(d, shape, columns, fold.rounds(d))?)
+                    Aggregate::Double(double::DoubleAggregate::new(d, shape, columns, fold.rounds(d))?)
                 }
-                Combine::Concat(t) => Aggregate::Concat(concat::Joined::new(t, shape, columns)?),
+                Combine::Concat(t) => Aggregate::Concat(concat::GroupConcat::new(t, shape, columns)?),
                 _ => continue,
             };
             all.push((at, aggregate));
         }
-        // A server that sorts twice rounds these on their way through a temporary table.
+        // A server that sorts twice rounds these values when it stores them in an internal temporary table.
         let is_fixed =
             |(_, a): &(_, _)| matches!(a, Aggregate::Double(d) if d.has_fixed_decimals());
-        let sorts_twice = route.has_concat() && (groups.is_sorted_again || !fold.keeps_group_order);
+        let sorts_twice = route.has_concat() && (groups.needs_resort || !fold.keeps_group_order);
         (!sorts_twice || !all.iter().any(is_fixed)).then_some(Self {
             all,
             ..Self::default()
@@ -88,7 +89,7 @@ impl Folds {
         self.all.is_empty()
     }
 
-    /// Begins a group with its first row.
+    /// Starts a group with its first row.
     pub(super) fn begin(
         &mut self,
         shape: &RowShape<'_>,
@@ -98,36 +99,36 @@ impl Folds {
         for (_, aggregate) in &mut self.all {
             match aggregate {
                 Aggregate::Double(running) => running.begin(),
-                Aggregate::Concat(joined) => joined.begin(shape, row.bytes)?,
+                Aggregate::Concat(concat) => concat.begin(shape, row.bytes)?,
             }
         }
         self.add(shape, row)
     }
 
-    /// Adds the next one.
+    /// Adds a row to the current group.
     pub(super) fn add(
         &mut self,
         shape: &RowShape<'_>,
         row: FoldedRow<'_>,
     ) -> Result<(), FoldError> {
         self.rows += 1;
-        let mut held = 0;
+        let mut buffered_bytes = 0;
         for (_, aggregate) in &mut self.all {
             match aggregate {
                 Aggregate::Double(running) => running.add(shape, row.bytes)?,
-                Aggregate::Concat(joined) => {
-                    self.is_unsure |= !joined.add(shape, row, self.rows)?;
-                    held += joined.held();
+                Aggregate::Concat(concat) => {
+                    self.is_unsure |= !concat.add(shape, row, self.rows)?;
+                    buffered_bytes += concat.buffered_bytes();
                 }
             }
         }
-        match held > JOINED_BYTES_MAX {
-            true => Err(FoldError::Beyond(ReadError::NotFolded)),
+        match buffered_bytes > CONCAT_BYTES_MAX {
+            true => Err(FoldError::Inexact(ReadError::InexactAggregate)),
             false => Ok(()),
         }
     }
 
-    /// Gives the group its values. One that is NULL stays as the first row has it.
+    /// Stores the aggregates' values in `group`. A NULL result leaves the first row's value in place.
     pub(super) fn finish(
         &mut self,
         shape: &RowShape<'_>,
@@ -142,8 +143,8 @@ impl Folds {
                         group.set(*at, Value::Double(number), cell);
                     }
                 }
-                Aggregate::Concat(joined) => {
-                    if let Some(text) = joined.finish() {
+                Aggregate::Concat(concat) => {
+                    if let Some(text) = concat.finish() {
                         group.set(*at, Value::Null, text);
                     }
                 }
@@ -152,22 +153,22 @@ impl Folds {
         Ok(())
     }
 
-    /// Notes the warnings of the group that was finished; true if it has any. A server joins sorted texts
-    /// only of groups whose values it `needs`.
+    /// Records the warnings of the finished group and returns true if it has any. A server concatenates
+    /// sorted strings only for groups whose value it `needs`.
     pub(super) fn warn(&mut self, needs: bool) -> bool {
-        let mut cuts = Vec::new();
+        let mut truncations = Vec::new();
         for (_, aggregate) in &mut self.all {
-            if let Aggregate::Concat(joined) = aggregate {
-                cuts.extend(joined.count(needs));
+            if let Aggregate::Concat(concat) = aggregate {
+                truncations.extend(concat.count(needs));
             }
         }
-        cuts.sort_by_key(|cut| cut.moment);
-        for cut in &cuts {
-            self.cuts.count = self.cuts.count.saturating_add(1);
-            if self.cuts.rows.len() < CUTS_MAX {
-                self.cuts.rows.push(cut.row);
+        truncations.sort_by_key(|truncation| truncation.order);
+        for truncation in &truncations {
+            self.truncations.count = self.truncations.count.saturating_add(1);
+            if self.truncations.rows.len() < TRUNCATIONS_MAX {
+                self.truncations.rows.push(truncation.row);
             }
         }
-        !cuts.is_empty()
+        !truncations.is_empty()
     }
 }

@@ -1,39 +1,40 @@
-//! The gaps in front of an answer's last row, on the shards that do not have that row.
+//! Locks the gaps before the last result row, on the shards that do not have that row.
 //!
-//! InnoDB locks the gap in which a range begins without the row on its far side. So a shard that reads from
-//! the last row's value back to its own rows of the answer locks what one server would, and no row behind.
-//! Whatever index it takes for that: what a locking read has found stays true, which is the proof.
+//! InnoDB locks the gap in which a range scan starts, but not the row on its far side. A shard that scans
+//! backwards from the last row's value to its own result rows therefore locks what a single server would, and
+//! no later row. This is a proof whichever index it uses, because what a locking read has found stays true.
 
 use super::request::once;
-use super::rows::Taken;
+use super::rows::MergedRows;
 use super::send::first_cells;
 use crate::exec::Run;
 use crate::exec::request::Request;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use router::plan::merge::{LockingRead, MergeRoute};
 
-/// The reads that lock them.
+/// The backward scans that lock the gaps.
 pub(super) struct Gaps {
-    /// The rows that they are made for.
-    seen: Taken,
-    /// Each with the number of its shard in the route.
+    /// The probed rows that the scans were built for.
+    seen: MergedRows,
+    /// Each scan with the index of its shard in the route.
     reads: Vec<(usize, Request)>,
-    /// How many rows each must find.
+    /// The number of rows that each scan must find.
     expected: Vec<u64>,
 }
 
 impl Gaps {
-    /// For rows seen without locks; `None` if no shard would lock fewer rows than with its next one.
-    pub(super) fn of(table: &LockingRead, seen: Taken, run: Run<'_>) -> Option<Self> {
+    /// Builds the scans for the probed rows. Returns `None` if no shard would lock fewer rows than by locking
+    /// its next row.
+    pub(super) fn of(table: &LockingRead, seen: MergedRows, run: Run<'_>) -> Option<Self> {
         let (column, last) = (table.sorted()?, seen.literals.last()?.as_deref()?);
         let (mut reads, mut expected) = (Vec::new(), Vec::new());
         for n in (0..seen.counts.len()).filter(|n| *n != seen.last) {
             let own = seen.streams.iter().rposition(|of| *of == n);
             let after = own.and_then(|at| seen.literals.get(at)?.as_deref());
-            // Where values repeat, a count from the first row on shows that none is missing.
+            // If values are not unique, counting from the first row proves that none is missing.
             let after = after.filter(|_| column.is_unique);
             let rows = if after.is_some() { 0 } else { seen.counts[n] };
-            // A read locks the row at which it ends: one in front of the conditions, or one that ties.
+            // A scan locks the row at which it stops: one outside the predicates' range, or a tie.
             let is_tied = seen.next[n].as_ref() == seen.keys.last();
             if is_tied || column.is_bounded && after.is_none() {
                 continue;
@@ -49,19 +50,19 @@ impl Gaps {
         })
     }
 
-    /// The numbers of their shards.
+    /// Returns the indexes of the shards that have a scan.
     pub(super) fn shards(&self) -> impl Iterator<Item = usize> {
         self.reads.iter().map(|(n, _)| *n)
     }
 
-    /// Locks them; false if the rows that are `locked` are not the first.
+    /// Locks the gaps. Returns false if the `locked` rows are not the first rows.
     pub(super) async fn lock(
         &self,
         s: &mut Session,
         route: &MergeRoute,
-        locked: &Taken,
+        locked: &MergedRows,
         run: Run<'_>,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, ExecError> {
         if locked.keys != self.seen.keys || locked.streams != self.seen.streams {
             return Ok(false);
         }

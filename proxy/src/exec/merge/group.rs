@@ -1,7 +1,7 @@
-//! Rows of one group become one.
+//! Combines the partial aggregates of a group's rows into one row.
 
 use super::decimal::Decimal;
-use super::value::{Reader, Value, whole};
+use super::value::{ColumnReader, Value, parse_int};
 use router::plan::merge::Combine;
 use std::cmp::Ordering;
 use wire::Malformed;
@@ -10,51 +10,51 @@ use wire::column::{ResultColumn, column_type as t};
 use wire::read::put_lenenc_bytes;
 use wire::resultset::RowFormat;
 
-/// Digits of a DECIMAL, at most.
+/// Maximum precision of a DECIMAL.
 const DIGITS_MAX: usize = 65;
-/// Most digits behind the point with which averages are computed here as on servers.
+/// Maximum scale at which the proxy computes averages exactly as a server does.
 const AVERAGE_SCALE_MAX: u8 = 30;
 
-/// What becomes of one column.
+/// How the values of one column are combined.
 #[derive(Debug, Clone)]
-pub(super) enum Column {
+pub(super) enum Aggregation {
     First,
-    Sum(Reader),
-    /// Of rows with one value of the last key, one counts.
-    SumOfDifferent(Reader),
-    /// The column to compare; true for the largest.
-    Extreme(Reader, bool),
-    Bits(Reader, fn(u64, u64) -> u64),
+    Sum(ColumnReader),
+    /// A sum that counts one row per value of the last key.
+    SumDistinct(ColumnReader),
+    /// MIN or MAX: the column to compare, and true for MAX.
+    Extreme(ColumnReader, bool),
+    Bits(ColumnReader, fn(u64, u64) -> u64),
     Average {
-        sum: Reader,
-        count: Reader,
+        sum: ColumnReader,
+        count: ColumnReader,
         scale: usize,
-        /// Of rows with one value of the last key, one counts.
+        /// Count one row per value of the last key.
         is_distinct: bool,
     },
-    /// It is given its value when the group is whole.
+    /// A fold sets the value when the group is complete.
     Folded,
 }
 
-impl Column {
-    /// For a column as servers describe it; `read` makes the reader of a column. `None` if it cannot be
-    /// combined exactly.
+impl Aggregation {
+    /// Chooses the aggregation from a column definition; `read` creates the reader for a column index.
+    /// Returns `None` if the values cannot be combined exactly.
     pub(super) fn new(
         combine: &Combine,
         (at, column): (usize, &ResultColumn),
         visible: usize,
-        read: impl Fn(usize) -> Option<Reader>,
-        extreme: Option<Reader>,
+        read: impl Fn(usize) -> Option<ColumnReader>,
+        extreme: Option<ColumnReader>,
     ) -> Option<Self> {
-        let number = |at: usize| read(at).filter(Reader::is_exact_number);
+        let number = |at: usize| read(at).filter(ColumnReader::is_exact_number);
         let bits = |f: fn(u64, u64) -> u64| {
-            let whole = column.kind == t::LONGLONG;
-            Some(Self::Bits(number(at).filter(|_| whole)?, f))
+            let is_bigint = column.kind == t::LONGLONG;
+            Some(Self::Bits(number(at).filter(|_| is_bigint)?, f))
         };
         match combine {
             Combine::First => Some(Self::First),
             Combine::Sum => number(at).map(Self::Sum),
-            Combine::SumOfDifferent => number(at).map(Self::SumOfDifferent),
+            Combine::SumDistinct => number(at).map(Self::SumDistinct),
             Combine::Min(..) => extreme.map(|r| Self::Extreme(r, false)),
             Combine::Max(..) => extreme.map(|r| Self::Extreme(r, true)),
             Combine::BitAnd => bits(|a, b| a & b),
@@ -78,31 +78,31 @@ impl Column {
     }
 }
 
-/// A group: the cells of its first row, and what was added to them.
+/// A group: its first row, and the aggregate state of the rows added to it.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    /// Its first row, as it came.
+    /// The first row, as received.
     pub row: Vec<u8>,
-    /// The values of its keys.
+    /// The values of the sort keys.
     pub keys: Vec<Value>,
-    /// What its columns have become, once there is a second row.
+    /// The aggregate state of each column, once there is a second row.
     changed: Option<Vec<State>>,
-    /// The values and cells of folded columns, by their places.
+    /// The index, value and encoded cell of each folded column.
     folded: Vec<(usize, Value, Vec<u8>)>,
 }
 
 #[derive(Debug, Clone)]
 enum State {
-    /// As in the first row.
-    Kept,
+    /// The value of the first row.
+    Unchanged,
     Number(Value),
-    /// The value that is compared, and the cell that goes with it.
+    /// The value to compare, and the cell to output.
     Extreme(Value, Option<Vec<u8>>),
     Quotient(Value, u64),
 }
 
 impl Group {
-    /// A group of one row.
+    /// Creates a group from its first row.
     pub(super) fn of(row: &[u8], keys: Vec<Value>) -> Self {
         Self {
             row: row.to_vec(),
@@ -112,17 +112,17 @@ impl Group {
         }
     }
 
-    /// Gives a folded column its value.
+    /// Sets the value of a folded column.
     pub(super) fn set(&mut self, at: usize, value: Value, cell: Vec<u8>) {
         self.folded.push((at, value, cell));
     }
 
-    /// Adds a row, whose last key may be another than that of the row before. False if it shows what the
-    /// group has in common, or an equal smallest or largest value, in another way: which one a server shows
-    /// depends on the order of its rows.
+    /// Adds a row; `is_different` is true if its last key differs from the previous row's. Returns false if a
+    /// group value, or an equal minimum or maximum, has different bytes in this row: which of them a server
+    /// returns depends on its row order.
     pub(super) fn add(
         &mut self,
-        columns: &[(usize, Column)],
+        columns: &[(usize, Aggregation)],
         shape: &RowShape<'_>,
         (row, is_different): (&[u8], bool),
     ) -> Result<bool, Malformed> {
@@ -139,10 +139,10 @@ impl Group {
         for ((n, column), state) in columns.iter().zip(&mut states) {
             let n = *n;
             match column {
-                Column::First => is_alike &= shape.cell(&self.row, n)? == shape.cell(row, n)?,
-                Column::Folded => {}
-                Column::SumOfDifferent(_)
-                | Column::Average {
+                Aggregation::First => is_alike &= shape.cell(&self.row, n)? == shape.cell(row, n)?,
+                Aggregation::Folded => {}
+                Aggregation::SumDistinct(_)
+                | Aggregation::Average {
                     is_distinct: true, ..
                 } if !is_different => {}
                 _ => is_alike &= state.add(State::of(column, n, shape, row)?, column)?,
@@ -152,7 +152,7 @@ impl Group {
         Ok(is_alike)
     }
 
-    /// True if a sum has more digits than a DECIMAL: whether a server cuts it depends on its plan.
+    /// True if a sum exceeds the precision of a DECIMAL. Whether a server truncates it depends on its plan.
     pub(super) fn overflows(&self) -> bool {
         self.changed.iter().flatten().any(|state| match state {
             State::Number(Value::Decimal(sum)) | State::Quotient(Value::Decimal(sum), _) => {
@@ -162,10 +162,10 @@ impl Group {
         })
     }
 
-    /// Appends the row of the group: the `visible` columns that the client asked for.
+    /// Appends the group's output row, which has the `visible` columns that the client selected.
     pub(super) fn put(
         &self,
-        (columns, visible): (&[(usize, Column)], usize),
+        (columns, visible): (&[(usize, Aggregation)], usize),
         shape: &RowShape<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Malformed> {
@@ -173,12 +173,12 @@ impl Group {
             return shape.put_first(&self.row, visible, out);
         }
         let states = self.changed.iter().flatten();
-        let states = states.chain(std::iter::repeat(&State::Kept));
+        let states = states.chain(std::iter::repeat(&State::Unchanged));
         let mut cells: Vec<Option<Vec<u8>>> = Vec::with_capacity(visible);
         for (state, (n, column)) in states.zip(columns).take(visible) {
             let n = *n;
             cells.push(match state {
-                State::Kept => match self.folded.iter().find(|f| f.0 == n) {
+                State::Unchanged => match self.folded.iter().find(|f| f.0 == n) {
                     Some((_, _, cell)) => Some(cell.clone()),
                     None => shape.cell(&self.row, n)?.map(<[u8]>::to_vec),
                 },
@@ -186,7 +186,7 @@ impl Group {
                 State::Number(value) => number_cell(value, shape.format, &shape.columns[n])?,
                 State::Quotient(value, count) => match (value, column) {
                     (Value::Null, _) => None,
-                    (value, Column::Average { scale, .. }) => {
+                    (value, Aggregation::Average { scale, .. }) => {
                         Some(decimal(value)?.average(*count, *scale).text())
                     }
                     _ => None,
@@ -197,22 +197,22 @@ impl Group {
         Ok(())
     }
 
-    /// The value of a column as it is now.
+    /// Returns the current value of a column.
     pub(super) fn value(
         &self,
-        reader: &Reader,
-        columns: &[(usize, Column)],
+        reader: &ColumnReader,
+        columns: &[(usize, Aggregation)],
         shape: &RowShape<'_>,
     ) -> Result<Value, Malformed> {
         if let Some((_, value, _)) = self.folded.iter().find(|f| f.0 == reader.at) {
             return Ok(value.clone());
         }
-        let place = columns.iter().position(|(at, _)| *at == reader.at);
-        let state = self.changed.as_ref().zip(place).and_then(|(c, p)| c.get(p));
-        match (state, place.map(|p| &columns[p].1)) {
+        let index = columns.iter().position(|(at, _)| *at == reader.at);
+        let state = self.changed.as_ref().zip(index).and_then(|(c, p)| c.get(p));
+        match (state, index.map(|p| &columns[p].1)) {
             (Some(State::Number(value)), _) => Ok(value.clone()),
             (Some(State::Quotient(Value::Null, _)), _) => Ok(Value::Null),
-            (Some(State::Quotient(value, n)), Some(Column::Average { scale, .. })) => {
+            (Some(State::Quotient(value, n)), Some(Aggregation::Average { scale, .. })) => {
                 Ok(Value::Decimal(decimal(value)?.average(*n, *scale)))
             }
             (Some(State::Extreme(value, _)), _) => Ok(value.clone()),
@@ -222,20 +222,20 @@ impl Group {
 }
 
 impl State {
-    /// Of one row.
-    fn of(column: &Column, n: usize, shape: &RowShape<'_>, row: &[u8]) -> Result<Self, Malformed> {
+    /// Creates the state for a single row.
+    fn of(column: &Aggregation, n: usize, shape: &RowShape<'_>, row: &[u8]) -> Result<Self, Malformed> {
         Ok(match column {
-            Column::First | Column::Folded => State::Kept,
-            Column::Sum(reader) | Column::SumOfDifferent(reader) | Column::Bits(reader, _) => {
+            Aggregation::First | Aggregation::Folded => State::Unchanged,
+            Aggregation::Sum(reader) | Aggregation::SumDistinct(reader) | Aggregation::Bits(reader, _) => {
                 State::Number(reader.value(shape, row)?)
             }
-            Column::Extreme(reader, _) => {
+            Aggregation::Extreme(reader, _) => {
                 let cell = shape.cell(row, n)?.map(<[u8]>::to_vec);
                 State::Extreme(reader.value(shape, row)?, cell)
             }
-            Column::Average { sum, count, .. } => {
+            Aggregation::Average { sum, count, .. } => {
                 let rows = match count.value(shape, row)? {
-                    Value::Int(n) => u64::try_from(n).map_err(|_| Malformed("a count"))?,
+                    Value::Int(n) => u64::try_from(n).map_err(|_| Malformed("row count"))?,
                     _ => 0,
                 };
                 State::Quotient(sum.value(shape, row)?, rows)
@@ -243,13 +243,13 @@ impl State {
         })
     }
 
-    /// Adds a row; false if what it shows is equal and yet another cell.
-    fn add(&mut self, more: State, column: &Column) -> Result<bool, Malformed> {
+    /// Merges `more` into this state. Returns false if a minimum or maximum is equal but has different bytes.
+    fn add(&mut self, more: State, column: &Aggregation) -> Result<bool, Malformed> {
         match (self, more, column) {
-            (State::Number(a), State::Number(b), Column::Sum(_) | Column::SumOfDifferent(_)) => {
+            (State::Number(a), State::Number(b), Aggregation::Sum(_) | Aggregation::SumDistinct(_)) => {
                 *a = plus(a, &b)?
             }
-            (State::Number(a), State::Number(b), Column::Bits(_, f)) => {
+            (State::Number(a), State::Number(b), Aggregation::Bits(_, f)) => {
                 let bits = |v: &Value| match v {
                     Value::Int(n) => u64::try_from(*n).map_err(|_| Malformed("bits")),
                     _ => Err(Malformed("bits")),
@@ -259,9 +259,9 @@ impl State {
             (
                 State::Extreme(a, cell),
                 State::Extreme(b, other),
-                Column::Extreme(reader, largest),
+                Aggregation::Extreme(reader, largest),
             ) => {
-                // NULL is no value.
+                // Aggregates ignore NULL.
                 let order = match (&*a, &b) {
                     (_, Value::Null) => return Ok(true),
                     (Value::Null, _) => Ordering::Greater,
@@ -284,7 +284,7 @@ impl State {
     }
 }
 
-/// The sum of two numbers; NULL is no number.
+/// Adds two numbers, ignoring NULL.
 fn plus(a: &Value, b: &Value) -> Result<Value, Malformed> {
     Ok(match (a, b) {
         (Value::Null, other) | (other, Value::Null) => other.clone(),
@@ -296,12 +296,12 @@ fn plus(a: &Value, b: &Value) -> Result<Value, Malformed> {
 fn decimal(value: &Value) -> Result<Decimal, Malformed> {
     match value {
         Value::Decimal(d) => Ok(d.clone()),
-        Value::Int(n) => Decimal::parse(n.to_string().as_bytes()).ok_or(Malformed("a number")),
-        _ => Err(Malformed("a number")),
+        Value::Int(n) => Decimal::parse(n.to_string().as_bytes()).ok_or(Malformed("numeric value")),
+        _ => Err(Malformed("numeric value")),
     }
 }
 
-/// A number as a cell of a column.
+/// Encodes a number as a cell of `column`.
 fn number_cell(
     value: &Value,
     format: RowFormat,
@@ -315,8 +315,8 @@ fn number_cell(
     if !is_binary {
         return Ok(Some(text));
     }
-    let number = whole(&text).ok_or(Malformed("a whole number"))?;
-    let too_large = Malformed("counts of shards that are too large together");
+    let number = parse_int(&text).ok_or(Malformed("integer value"))?;
+    let too_large = Malformed("sum of the shards' counts is out of range");
     let bytes = match i64::try_from(number) {
         Ok(n) => n.to_le_bytes(),
         Err(_) => u64::try_from(number).map_err(|_| too_large)?.to_le_bytes(),
@@ -324,7 +324,7 @@ fn number_cell(
     Ok(Some(bytes.to_vec()))
 }
 
-/// Appends a row of cells as they travel without their lengths.
+/// Appends a row built from encoded cells, which come without length prefixes.
 pub(super) fn put_row(cells: &[Option<Vec<u8>>], shape: &RowShape<'_>, out: &mut Vec<u8>) {
     if shape.format == RowFormat::Text {
         for cell in cells {
@@ -341,8 +341,8 @@ pub(super) fn put_row(cells: &[Option<Vec<u8>>], shape: &RowShape<'_>, out: &mut
     for (n, (cell, column)) in cells.iter().zip(shape.columns).enumerate() {
         match cell {
             None => out[at + (n + 2) / 8] |= 1 << ((n + 2) % 8),
-            // Numbers and dates have their length in them.
-            Some(bytes) if wire::cells::is_bare(column.kind) => out.extend_from_slice(bytes),
+            // Numbers and dates need no added length prefix.
+            Some(bytes) if wire::cells::is_unprefixed(column.kind) => out.extend_from_slice(bytes),
             Some(bytes) => put_lenenc_bytes(out, bytes),
         }
     }

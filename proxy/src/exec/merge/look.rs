@@ -1,24 +1,24 @@
-//! The first rows of a locking read, read without locks. That runs beside the session's transaction, whose
-//! snapshot it would fix.
+//! Probes for the first rows of a locking read without taking locks. The probe runs outside the session's
+//! transaction, whose snapshot it would otherwise establish.
 
 use super::request::{ROW_BYTES_MAX, request};
-use super::rows::{End, Merge, Taken};
-use crate::exec::side_lease::{Beside, UNCOMMITTED};
+use super::rows::{Abort, Merge, MergedRows};
+use crate::exec::side_lease::{SideConns, UNCOMMITTED};
 use crate::exec::streams::{ServerConns, Streams};
 use crate::exec::{Run, write};
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use router::plan::merge::{ColumnAt, LockingRead, MergeRoute};
 use shard::RowStream;
 use std::time::Duration;
 
-/// The first `rows` of a table, with their literals.
+/// Probes for the first `rows` of a table, with their key literals.
 pub(super) async fn with_literals(
     s: &mut Session,
     (route, table): (&MergeRoute, &LockingRead),
     rows: u64,
     run: Run<'_>,
-) -> Result<Option<Taken>, Stop> {
+) -> Result<Option<MergedRows>, ExecError> {
     let wider = MergeRoute {
         text: table.with_literals(rows),
         hidden: route.hidden + 1,
@@ -27,69 +27,69 @@ pub(super) async fn with_literals(
         limit: Some(0),
         ..route.clone()
     };
-    look(s, (&wider, &wider.text), UNCOMMITTED, run).await
+    probe(s, (&wider, &wider.text), UNCOMMITTED, run).await
 }
 
-/// The rows that a text gives under an isolation level; `None` if that is not known.
-pub(super) async fn look(
+/// Returns the rows that `text` selects at an isolation level, or `None` if the probe is inconclusive.
+pub(super) async fn probe(
     s: &mut Session,
     (route, text): (&MergeRoute, &[u8]),
     level: &str,
     run: Run<'_>,
-) -> Result<Option<Taken>, Stop> {
-    // Those who have the connections may all wait for one more.
-    let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
-    let leased = tokio::time::timeout(wait, Beside::of(s, &route.shards, level));
-    let Ok(Ok(mut beside)) = unless_ended(&s.worker, &s.io, &s.client.info, leased).await? else {
+) -> Result<Option<MergedRows>, ExecError> {
+    // Use a timeout: all holders of pooled connections may be waiting for one more.
+    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    let leased = tokio::time::timeout(wait, SideConns::of(s, &route.shards, level));
+    let Ok(Ok(mut conns)) = cancellable(&s.worker, &s.io, &s.client.info, leased).await? else {
         return Ok(None);
     };
     let mark = s.io.mark();
-    let taken = merged(s, &mut beside, (route, text), run).await;
+    let taken = merged(s, &mut conns, (route, text), run).await;
     s.io.rewind(mark);
     match taken {
         Ok(taken) => Ok(Some(taken)),
-        Err(End::Stop(stop @ (Stop::Gone | Stop::Error(_)))) => Err(stop),
-        // What a server has against the statement, it says again.
+        Err(Abort::Failed(error @ (ExecError::Gone | ExecError::Error(_)))) => Err(error),
+        // If the statement itself is at fault, the server reports the error again later.
         Err(_) => Ok(None),
     }
 }
 
 async fn merged(
     s: &mut Session,
-    beside: &mut Beside,
+    conns: &mut SideConns,
     (route, text): (&MergeRoute, &[u8]),
     run: Run<'_>,
-) -> Result<Taken, End> {
+) -> Result<MergedRows, Abort> {
     let request = request(s, text, route, run);
-    let time = write::common_time(s).filter(|_| run.plan.traits.clock);
+    let time = write::common_time(s).filter(|_| run.plan.flags.clock);
     let mut streams = Streams::default();
     let sent = async {
         for &shard in &route.shards {
-            let conn = beside.server_conn(shard)?;
+            let conn = conns.server_conn(shard)?;
             if let Some(time) = &time {
                 conn.plan_clock(time);
             }
-            request.queue(conn).await?.map_err(Stop::Server)?;
+            request.queue(conn).await?.map_err(ExecError::Server)?;
             conn.flush().await?;
             streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));
         }
-        Ok::<_, Stop>(())
+        Ok::<_, ExecError>(())
     };
-    unless_ended(&s.worker, &s.io, &s.client.info, sent).await??;
+    cancellable(&s.worker, &s.io, &s.client.info, sent).await??;
     let client = (&*s.worker, &mut s.io, &*s.client.info);
-    let mut merge = Merge::of(client, beside, &mut streams, 0, false);
-    merge.held_back = Some(&[]);
-    let done = merge.run(route, run.format()).await;
-    let taken = merge.into_taken();
-    if !matches!(done, Err(End::Stop(_))) {
+    let mut merge = Merge::of(client, conns, &mut streams, 0, false);
+    merge.buffer_limits = Some(&[]);
+    let result = merge.run(route, run.format()).await;
+    let taken = merge.into_rows();
+    if !matches!(result, Err(Abort::Failed(_))) {
         for n in 0..streams.len() {
-            let drained = streams.drain(n, beside);
-            unless_ended(&s.worker, &s.io, &s.client.info, drained).await??;
+            let drained = streams.drain(n, conns);
+            cancellable(&s.worker, &s.io, &s.client.info, drained).await??;
         }
     }
-    if done.is_ok() && streams.warnings() > 0 && !run.plan.traits.skips_locked {
-        // A shard that is asked for fewer rows would not come to those that it warns of.
-        return Err(End::Ambiguous);
+    if result.is_ok() && streams.warnings() > 0 && !run.plan.flags.skips_locked {
+        // A shard that is asked for fewer rows would not reach the rows that raise the warnings.
+        return Err(Abort::Ambiguous);
     }
-    done.map(|_| taken)
+    result.map(|_| taken)
 }

@@ -1,4 +1,4 @@
-//! What the shards of a merge are sent.
+//! Builds the requests that a merge sends to the shards.
 
 use crate::exec::Run;
 use crate::exec::bound::statement_key;
@@ -8,15 +8,15 @@ use router::plan::insert::Param;
 use router::plan::merge::MergeRoute;
 use shard::prepared::ONCE;
 
-/// A row longer than this cannot be merged: what a packet of a server can have.
+/// Maximum size of a merged row: the server's maximum packet size.
 pub(super) const ROW_BYTES_MAX: usize = 1 << 30;
 
-/// A text with the parameters of the route.
+/// Builds a request for `text` with the route's parameters.
 pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
     request_with(s, text, route.params.iter().copied(), run)
 }
 
-/// A text with these of the statement's parameters.
+/// Builds a request for `text` with the client statement's parameters at the indexes `params`.
 pub(super) fn request_with(
     s: &Session,
     text: &[u8],
@@ -31,7 +31,7 @@ pub(super) fn request_with(
     bound.request_of(text.into(), key, &params)
 }
 
-/// A text with values in it, which no shard keeps prepared, and these of the statement's parameters.
+/// Builds a request that is not cached as a prepared statement, for SQL that contains literal values.
 pub(super) fn once(text: &[u8], params: &[u16], run: Run<'_>) -> Request {
     let params: Vec<Param> = params.iter().map(|n| Param::Client(*n)).collect();
     match run.bound {

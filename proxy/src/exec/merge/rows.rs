@@ -1,17 +1,17 @@
-//! The rows of several streams in one order, groups put together, sent to the client.
+//! Merges row streams in sort order, combines groups and sends the result to the client.
 
 use super::describe;
-use super::fit::Fit;
+use super::fit::RowLayout;
 use super::fold::Folds;
 use super::fold::row::{FoldError, FoldedRow};
-use super::group::{Column, Group};
-use super::sort::{Sorted, compare};
+use super::group::{Aggregation, Group};
+use super::sort::{SortBuffer, compare};
 use super::value::Value;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::registry::SessionInfo;
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
-use crate::session::waiting::unless_ended;
+use crate::session::waiting::cancellable;
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{AvailabilityError, ReadError};
@@ -23,59 +23,59 @@ use wire::column::ResultColumn;
 use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
 
-/// Bytes of rows that may be held back.
-const HELD_BYTES_MAX: usize = 4 << 20;
+/// Maximum bytes of rows buffered before they are sent to the client.
+const BUFFERED_BYTES_MAX: usize = 4 << 20;
 
-/// Merges the answers of one statement.
+/// Merges the shards' results for one statement.
 pub(super) struct Merge<'s, C> {
     worker: &'s Worker,
     io: &'s mut ClientIo,
     info: &'s SessionInfo,
     conns: &'s mut C,
     streams: &'s mut Streams,
-    /// The keys of the row that each stream is at; `None` at its end.
+    /// The sort keys of each stream's current row; `None` once the stream has ended.
     heads: Vec<Option<Vec<Value>>>,
-    pub taken: Taken,
-    /// Nothing goes to the client yet; with the limits of streams, to go beyond which ends the merge.
-    pub held_back: Option<&'s [u64]>,
+    pub taken: MergedRows,
+    /// If set, output stays buffered, and reading past a stream's row limit aborts the merge.
+    pub buffer_limits: Option<&'s [u64]>,
     literals: Option<ColumnAt>,
     status: u16,
     writer: Option<ResultWriter>,
-    /// The client has something of the answer.
+    /// Part of the result has been sent to the client.
     pub is_flushed: bool,
-    /// Rows of the order so far, those left out among them.
+    /// Rows merged so far, including those that OFFSET skips.
     seen: u64,
     offset: u64,
     limit: Option<u64>,
     row: Vec<u8>,
-    /// SQL_CALC_FOUND_ROWS: rows behind the limit are counted.
+    /// SQL_CALC_FOUND_ROWS: rows beyond the limit are counted.
     counts_all: bool,
-    /// Groups that satisfied HAVING so far.
+    /// The number of groups that have satisfied HAVING so far.
     groups: u64,
     pub folds: Folds,
-    /// The columns of the client, if they are not those that shards send.
+    /// The client's column definitions, if they differ from those that the shards send.
     pub described: Option<&'s [ResultColumn]>,
 }
 
-/// The rows of the order so far, those of the offset among them.
-pub(super) struct Taken {
-    /// How many each stream gave.
+/// The rows merged so far, including those that OFFSET skips.
+pub(super) struct MergedRows {
+    /// The number of rows taken from each stream.
     pub counts: Vec<u64>,
-    /// The stream that gave the last.
+    /// The stream that supplied the last row.
     pub last: usize,
-    /// Their keys, while they are held back.
+    /// The sort keys of each row, recorded while output is buffered.
     pub keys: Vec<Vec<Value>>,
-    /// The stream of each of these.
+    /// The stream of each recorded row.
     pub streams: Vec<usize>,
-    /// What each has in the route's column of literals; `None` where that cannot stand in a statement.
+    /// Each row's value in the route's key literal column; `None` if it cannot be used in SQL.
     pub literals: Vec<Option<String>>,
-    /// The keys of each stream's next row, once the merge is over.
+    /// The sort keys of each stream's next row, once the merge has ended.
     pub next: Vec<Option<Vec<Value>>>,
     bytes: usize,
 }
 
 impl<'s, C: ServerConns> Merge<'s, C> {
-    /// At the start of the answers.
+    /// Creates a merge over streams that have not been read yet.
     pub(super) fn of(
         (worker, io, info): (&'s Worker, &'s mut ClientIo, &'s SessionInfo),
         conns: &'s mut C,
@@ -88,7 +88,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             io,
             info,
             conns,
-            taken: Taken {
+            taken: MergedRows {
                 counts: vec![0; streams.len()],
                 last: 0,
                 keys: Vec::new(),
@@ -97,7 +97,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                 next: Vec::new(),
                 bytes: 0,
             },
-            held_back: None,
+            buffer_limits: None,
             literals: None,
             heads: vec![None; streams.len()],
             streams,
@@ -115,17 +115,17 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
-    /// Merges all; the writer waits to be ended.
+    /// Merges all streams. The caller ends the result with the returned writer.
     pub(super) async fn run(
         &mut self,
         route: &MergeRoute,
         format: RowFormat,
-    ) -> Result<ResultWriter, End> {
+    ) -> Result<ResultWriter, Abort> {
         (self.offset, self.limit) = (route.offset, route.limit);
         self.literals = route.literals;
         for n in 0..self.streams.len() {
             let opened = self.streams.open(n, self.conns);
-            unless_ended(self.worker, self.io, self.info, opened).await??;
+            cancellable(self.worker, self.io, self.info, opened).await??;
         }
         let columns = self.streams.get(0).1.columns().to_vec();
         let is_alike = |n| {
@@ -137,47 +137,47 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             let (shard, other) = self.streams.get(n);
             let others = other.columns().iter().map(|c| &c.name);
             if others.ne(columns.iter().map(|c| &c.name)) {
-                // A change of structure is under way.
+                // A schema change is in progress.
                 let shard = self.worker.catalog().shard_name(shard).to_string();
-                return Err(End::Stop(
-                    AvailabilityError::OtherStructure { shard }.into(),
+                return Err(Abort::Failed(
+                    AvailabilityError::SchemaMismatch { shard }.into(),
                 ));
             }
         }
         let alike = (1..self.streams.len()).all(is_alike);
-        let fit = Fit::of(self.worker, route, &columns, format).await?;
-        let fit = fit.filter(|_| alike).ok_or(End::Unfit)?;
-        let sent = columns.get(..fit.visible).unwrap_or_default();
-        let agrees = self
+        let layout = RowLayout::of(self.worker, route, &columns, format).await?;
+        let layout = layout.filter(|_| alike).ok_or(Abort::Unsupported)?;
+        let sent = columns.get(..layout.visible).unwrap_or_default();
+        let is_compatible = self
             .described
-            .is_none_or(|d| describe::agrees(d, sent, format));
-        let folds = Folds::of(route, &fit.shape(), fit.visible);
-        self.folds = folds.filter(|_| agrees).ok_or(End::Unfit)?;
-        match (&fit.groups, fit.keys.is_empty()) {
-            (None, true) => self.any_order(&fit).await?,
-            (None, false) => self.sorted(&fit).await?,
-            (Some(columns), _) if fit.leave.is_empty() => {
-                self.grouped(&fit, columns, route, &mut None).await?;
+            .is_none_or(|d| describe::is_compatible(d, sent, format));
+        let folds = Folds::of(route, &layout.shape(), layout.visible);
+        self.folds = folds.filter(|_| is_compatible).ok_or(Abort::Unsupported)?;
+        match (&layout.groups, layout.keys.is_empty()) {
+            (None, true) => self.any_order(&layout).await?,
+            (None, false) => self.sorted(&layout).await?,
+            (Some(columns), _) if layout.output_order.is_empty() => {
+                self.grouped(&layout, columns, route, &mut None).await?;
             }
             (Some(columns), _) => {
                 let keep = route.limit.map(|l| l.saturating_add(route.offset));
-                let mut sorted = Some(Sorted::new(fit.leave.clone(), keep));
-                self.grouped(&fit, columns, route, &mut sorted).await?;
-                for row in sorted.into_iter().flat_map(Sorted::finish) {
-                    self.send(&fit, &row).await?;
+                let mut sorted = Some(SortBuffer::new(layout.output_order.clone(), keep));
+                self.grouped(&layout, columns, route, &mut sorted).await?;
+                for row in sorted.into_iter().flat_map(SortBuffer::finish) {
+                    self.send(&layout, &row).await?;
                 }
             }
         }
-        self.begin(&fit);
+        self.begin(&layout);
         if self.counts_all {
-            self.count_all(&fit).await?;
+            self.count_all(&layout).await?;
         }
-        self.writer.take().ok_or(End::Unfit)
+        self.writer.take().ok_or(Abort::Unsupported)
     }
 
-    /// Counts what there would have been without LIMIT.
-    async fn count_all(&mut self, fit: &Fit) -> Result<(), End> {
-        if fit.groups.is_some() {
+    /// Counts the rows that the result would have without LIMIT.
+    async fn count_all(&mut self, layout: &RowLayout) -> Result<(), Abort> {
+        if layout.groups.is_some() {
             self.seen = self.groups;
             return Ok(());
         }
@@ -185,16 +185,16 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         for n in 0..self.streams.len() {
             while self.streams.get(n).1.end().is_none() {
                 let next = self.streams.next_of(n, self.conns);
-                unless_ended(self.worker, self.io, self.info, next).await??;
+                cancellable(self.worker, self.io, self.info, next).await??;
             }
             let conn = self.conns.server_conn(self.streams.get(n).0)?;
             let found = conn.found_rows().await?;
-            self.seen += found.ok_or_else(|| conn.broken("FOUND_ROWS() without a number"))?;
+            self.seen += found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))?;
         }
         Ok(())
     }
 
-    /// FOUND_ROWS(), once all is merged.
+    /// Returns the value of FOUND_ROWS(), once the merge has ended.
     pub(super) fn found_rows(&self) -> u64 {
         match self.limit {
             Some(0) if !self.counts_all => 0,
@@ -202,15 +202,15 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
-    /// The rows that were merged.
-    pub(super) fn into_taken(self) -> Taken {
-        Taken {
+    /// Returns the merged rows.
+    pub(super) fn into_rows(self) -> MergedRows {
+        MergedRows {
             next: self.heads,
             ..self.taken
         }
     }
 
-    /// Shards of which no row was needed.
+    /// Returns the shards that contributed no row.
     pub(super) fn unused(&self) -> Vec<ShardId> {
         (0..self.streams.len())
             .filter(|n| self.taken.counts[*n] == 0)
@@ -218,53 +218,54 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             .collect()
     }
 
-    /// Rows of one shard after those of another.
-    async fn any_order(&mut self, fit: &Fit) -> Result<(), End> {
-        self.begin(fit);
+    /// Concatenates unsorted streams.
+    async fn any_order(&mut self, layout: &RowLayout) -> Result<(), Abort> {
+        self.begin(layout);
         for n in 0..self.streams.len() {
-            while !self.is_over() {
-                self.advance(fit, n).await?;
+            while !self.at_limit() {
+                self.advance(layout, n).await?;
                 if self.heads[n].is_none() {
                     break;
                 }
-                self.pass(fit, n).await?;
+                self.send_current(layout, n).await?;
             }
         }
         Ok(())
     }
 
-    /// Sorted streams.
-    async fn sorted(&mut self, fit: &Fit) -> Result<(), End> {
+    /// Merges sorted streams.
+    async fn sorted(&mut self, layout: &RowLayout) -> Result<(), Abort> {
         for n in 0..self.streams.len() {
-            self.advance(fit, n).await?;
+            self.advance(layout, n).await?;
         }
-        self.begin(fit);
-        while let Some(n) = self.smallest(fit).filter(|_| !self.is_over()) {
-            self.pass(fit, n).await?;
-            self.advance(fit, n).await?;
+        self.begin(layout);
+        while let Some(n) = self.smallest(layout).filter(|_| !self.at_limit()) {
+            self.send_current(layout, n).await?;
+            self.advance(layout, n).await?;
         }
         Ok(())
     }
 
-    /// Streams of groups, sorted by their keys.
+    /// Merges streams that are sorted by their group keys, and combines each group.
     async fn grouped(
         &mut self,
-        fit: &Fit,
-        columns: &[(usize, Column)],
+        layout: &RowLayout,
+        columns: &[(usize, Aggregation)],
         route: &MergeRoute,
-        sorted: &mut Option<Sorted>,
-    ) -> Result<(), End> {
+        sorted: &mut Option<SortBuffer>,
+    ) -> Result<(), Abort> {
         let width = route.groups.as_ref().map_or(0, |g| g.keys);
-        let (by, rest) = fit.keys.split_at_checked(width).ok_or(End::Unfit)?;
+        let (by, rest) = layout.keys.split_at_checked(width).ok_or(Abort::Unsupported)?;
         for n in 0..self.streams.len() {
-            self.advance(fit, n).await?;
+            self.advance(layout, n).await?;
         }
         let shows_first = route.fold.as_ref().is_some_and(|f| f.is_in_key_order);
         let mut group: Option<Group> = None;
-        while let Some(n) = self.smallest(fit) {
+        while let Some(n) = self.smallest(layout) {
             let keys = self.heads[n].take().unwrap_or_default();
-            if fit.keys.iter().zip(&keys).any(|(by, key)| by.is_cut(key)) {
-                return Err(End::Cut(ReadError::SortedInPart));
+            let mut pairs = layout.keys.iter().zip(&keys);
+            if pairs.any(|(by, key)| by.is_truncated(key)) {
+                return Err(Abort::Inexact(ReadError::GroupKeyTooLong));
             }
             let row = self.streams.get(n).1.row();
             match &mut group {
@@ -272,108 +273,108 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                     let last = g.keys.get(width..).unwrap_or_default();
                     let next = keys.get(width..).unwrap_or_default();
                     let folded = FoldedRow::of(row, next, compare(rest, last, next).is_ne());
-                    let added = g.add(columns, &fit.shape(), (row, folded.is_different));
+                    let added = g.add(columns, &layout.shape(), (row, folded.is_different));
                     g.keys = keys;
-                    let folded = self.folds.add(&fit.shape(), folded);
+                    let folded = self.folds.add(&layout.shape(), folded);
                     self.folded(n, folded)?;
                     let alike = self.checked(n, added)? || shows_first;
                     if g.overflows() {
-                        return Err(End::Cut(ReadError::LongSum));
+                        return Err(Abort::Inexact(ReadError::SumTooLong));
                     }
                     if !alike && !self.is_flushed {
-                        return Err(End::Ambiguous);
+                        return Err(Abort::Ambiguous);
                     }
                 }
                 _ => {
                     let next = Group::of(row, keys);
                     if let Some(done) = group.replace(next) {
-                        self.leave((fit, route), columns, done, sorted).await?;
+                        self.end_group((layout, route), columns, done, sorted).await?;
                     }
-                    if sorted.is_none() && self.is_over() && !self.counts_all {
+                    if sorted.is_none() && self.at_limit() && !self.counts_all {
                         return Ok(());
                     }
                     if let Some(g) = &group {
                         let first =
                             FoldedRow::of(&g.row, g.keys.get(width..).unwrap_or_default(), true);
-                        let begun = self.folds.begin(&fit.shape(), first);
+                        let begun = self.folds.begin(&layout.shape(), first);
                         self.folded(n, begun)?;
                     }
                 }
             }
-            self.advance(fit, n).await?;
+            self.advance(layout, n).await?;
         }
         match group {
-            Some(done) => self.leave((fit, route), columns, done, sorted).await,
-            // All rows together are a group, and shards that group by more have none if there is no row.
-            None if width == 0 && !rest.is_empty() => Err(End::NoRows),
+            Some(done) => self.end_group((layout, route), columns, done, sorted).await,
+            // Without GROUP BY all rows form one group, but shards that group by extra keys return no row.
+            None if width == 0 && !rest.is_empty() => Err(Abort::NoRows),
             None => Ok(()),
         }
     }
 
-    /// A group is whole.
-    async fn leave(
+    /// Finishes a complete group: applies HAVING, then sends its row or adds it to the sort buffer.
+    async fn end_group(
         &mut self,
-        (fit, route): (&Fit, &MergeRoute),
-        columns: &[(usize, Column)],
+        (layout, route): (&RowLayout, &MergeRoute),
+        columns: &[(usize, Aggregation)],
         mut group: Group,
-        sorted: &mut Option<Sorted>,
-    ) -> Result<(), End> {
-        let shape = fit.shape();
+        sorted: &mut Option<SortBuffer>,
+    ) -> Result<(), Abort> {
+        let shape = layout.shape();
         let finished = self.folds.finish(&shape, &mut group);
         self.folded(0, finished)?;
-        let mut is_kept = true;
-        for condition in &fit.having {
+        let mut is_match = true;
+        for condition in &layout.having {
             let value = group.value(&condition.reader, columns, &shape);
             let holds = condition.holds(&self.checked(0, value)?);
-            is_kept &= holds.ok_or(End::Cut(ReadError::NotFolded))?;
+            is_match &= holds.ok_or(Abort::Inexact(ReadError::InexactAggregate))?;
         }
         if let Some(fold) = route
             .fold
             .as_ref()
             .filter(|_| self.limit != Some(0) || self.counts_all)
         {
-            // Which rows a server has counted by a cut depends on its plan then.
+            // In these cases, the row number in a truncation warning depends on the server's plan.
             let is_odd = !fold.keeps_group_order || self.counts_all;
-            let is_sent = is_kept && self.seen >= self.offset;
-            let is_cut = self.folds.warn(is_sent || sorted.is_some() || is_odd);
-            self.folds.is_unsure |= is_cut && is_odd;
+            let is_sent = is_match && self.seen >= self.offset;
+            let is_truncated = self.folds.warn(is_sent || sorted.is_some() || is_odd);
+            self.folds.is_unsure |= is_truncated && is_odd;
         }
         if self.folds.is_unsure && !self.is_flushed {
-            return Err(End::Ambiguous);
+            return Err(Abort::Ambiguous);
         }
-        if !is_kept {
+        if !is_match {
             return Ok(());
         }
         self.groups += 1;
         let mut row = std::mem::take(&mut self.row);
         row.clear();
-        let put = group.put((columns, fit.visible), &shape, &mut row);
+        let put = group.put((columns, layout.visible), &shape, &mut row);
         self.checked(0, put)?;
         if let Some(described) = self.described {
-            let columns = shape.columns.get(..fit.visible).unwrap_or_default();
-            let restated = describe::restate(&mut row, &RowShape { columns, ..shape }, described);
-            self.checked(0, restated)?;
+            let columns = shape.columns.get(..layout.visible).unwrap_or_default();
+            let reencoded = describe::reencode(&mut row, &RowShape { columns, ..shape }, described);
+            self.checked(0, reencoded)?;
         }
         let Some(sorted) = sorted else {
-            self.send(fit, &row).await?;
+            self.send(layout, &row).await?;
             self.row = row;
             return Ok(());
         };
-        let keys = fit.leave.iter().map(|r| group.value(r, columns, &shape));
+        let keys = layout.output_order.iter().map(|r| group.value(r, columns, &shape));
         let keys = keys.collect::<Result<Vec<_>, _>>();
         let keys = self.checked(0, keys)?;
         match sorted.add(keys, row) {
             true => Ok(()),
-            false => Err(End::Unfit),
+            false => Err(Abort::Unsupported),
         }
     }
 
-    /// The stream whose row comes first.
-    fn smallest(&self, fit: &Fit) -> Option<usize> {
+    /// Returns the stream whose current row sorts first.
+    fn smallest(&self, layout: &RowLayout) -> Option<usize> {
         let mut best: Option<(usize, &Vec<Value>)> = None;
         for (n, head) in self.heads.iter().enumerate() {
             let Some(keys) = head else { continue };
-            let is_first = best.is_none_or(|(_, b)| compare(&fit.keys, keys, b).is_lt());
+            let is_first = best.is_none_or(|(_, b)| compare(&layout.keys, keys, b).is_lt());
             if is_first {
                 best = Some((n, keys));
             }
@@ -381,28 +382,28 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         best.map(|(n, _)| n)
     }
 
-    /// Moves a stream to its next row.
-    async fn advance(&mut self, fit: &Fit, n: usize) -> Result<(), End> {
+    /// Advances a stream to its next row.
+    async fn advance(&mut self, layout: &RowLayout, n: usize) -> Result<(), Abort> {
         let more = match self.streams.try_next_of(n, self.conns).await? {
             Some(more) => more,
             None => {
-                // What is there goes out while this waits.
-                if fit.groups.is_none() && self.writer.as_ref().is_some_and(|w| w.rows > 0) {
+                // Send the queued rows while waiting.
+                if layout.groups.is_none() && self.writer.as_ref().is_some_and(|w| w.rows > 0) {
                     self.flush().await?;
                 }
                 let next = self.streams.next_of(n, self.conns);
-                unless_ended(self.worker, self.io, self.info, next).await??
+                cancellable(self.worker, self.io, self.info, next).await??
             }
         };
-        let limit = self.held_back.and_then(|limits| limits.get(n));
-        if !more && limit == Some(&self.taken.counts[n]) && !self.is_over() {
-            return Err(End::Unproven);
+        let limit = self.buffer_limits.and_then(|limits| limits.get(n));
+        if !more && limit == Some(&self.taken.counts[n]) && !self.at_limit() {
+            return Err(Abort::Unproven);
         }
         self.heads[n] = match more {
             false => None,
             true => {
-                let (row, shape) = (self.streams.get(n).1.row(), fit.shape());
-                let values = fit.keys.iter().map(|k| k.value(&shape, row));
+                let (row, shape) = (self.streams.get(n).1.row(), layout.shape());
+                let values = layout.keys.iter().map(|k| k.value(&shape, row));
                 let values = values.collect::<Result<Vec<_>, Malformed>>();
                 Some(self.checked(n, values)?)
             }
@@ -410,7 +411,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         Ok(())
     }
 
-    fn checked<T>(&mut self, n: usize, result: Result<T, Malformed>) -> Result<T, End> {
+    fn checked<T>(&mut self, n: usize, result: Result<T, Malformed>) -> Result<T, Abort> {
         match result {
             Ok(value) => Ok(value),
             Err(e) => {
@@ -420,48 +421,48 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
-    fn folded(&mut self, n: usize, result: Result<(), FoldError>) -> Result<(), End> {
+    fn folded(&mut self, n: usize, result: Result<(), FoldError>) -> Result<(), Abort> {
         match result {
             Ok(()) => Ok(()),
             Err(FoldError::Malformed(e)) => self.checked(n, Err(e)),
-            Err(FoldError::Beyond(error)) => Err(End::Cut(error)),
+            Err(FoldError::Inexact(error)) => Err(Abort::Inexact(error)),
         }
     }
 
-    /// True if no row behind those seen is wanted.
-    fn is_over(&self) -> bool {
+    /// True once the limit is reached.
+    fn at_limit(&self) -> bool {
         let end = self.limit.map(|l| self.offset.saturating_add(l));
         end.is_some_and(|end| self.seen >= end)
     }
 
-    fn begin(&mut self, fit: &Fit) {
+    fn begin(&mut self, layout: &RowLayout) {
         if self.writer.is_some() {
             return;
         }
         let (caps, status) = (self.io.capabilities, self.status);
-        let columns = fit.columns.get(..fit.visible).unwrap_or_default();
+        let columns = layout.columns.get(..layout.visible).unwrap_or_default();
         let (columns, writer) = (self.described.unwrap_or(columns), &mut self.writer);
         self.io.put_packets(|out, seq| {
             *writer = Some(ResultWriter::begin(out, seq, columns, caps, status));
         });
     }
 
-    /// Sends the row that a stream is at, without the columns that were added.
-    async fn pass(&mut self, fit: &Fit, n: usize) -> Result<(), End> {
+    /// Sends a stream's current row without its helper columns.
+    async fn send_current(&mut self, layout: &RowLayout, n: usize) -> Result<(), Abort> {
         self.taken.counts[n] += 1;
-        if self.held_back.is_some() {
+        if self.buffer_limits.is_some() {
             self.taken.last = n;
             self.taken.keys.extend(self.heads[n].clone());
             self.taken.streams.push(n);
             if let Some(at) = self.literals {
-                let cell = fit.shape().cell(self.streams.get(n).1.row(), fit.place(at));
+                let cell = layout.shape().cell(self.streams.get(n).1.row(), layout.index_of(at));
                 let literals = cell.map(|cell| KeyLiterals::checked(cell?));
                 let literals = self.checked(n, literals)?;
                 self.taken.literals.push(literals);
             }
             self.taken.bytes += self.streams.get(n).1.row().len();
-            if self.taken.bytes > HELD_BYTES_MAX {
-                return Err(End::Unproven);
+            if self.taken.bytes > BUFFERED_BYTES_MAX {
+                return Err(Abort::Unproven);
             }
         }
         self.seen += 1;
@@ -475,24 +476,24 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             ..
         } = self
         else {
-            return Err(End::Unfit);
+            return Err(Abort::Unsupported);
         };
         let row = streams.get(n).1.row();
         let mut cut = Ok(());
-        io.put_packets(|out, seq| match fit.visible == fit.columns.len() {
+        io.put_packets(|out, seq| match layout.visible == layout.columns.len() {
             true => writer.row(out, seq, row),
             false => writer.row_with(out, seq, |b| {
-                cut = fit.shape().put_first(row, fit.visible, b);
+                cut = layout.shape().put_first(row, layout.visible, b);
             }),
         });
         self.checked(n, cut)?;
         self.flush_some().await
     }
 
-    /// Sends a row, if it is wanted.
-    async fn send(&mut self, fit: &Fit, row: &[u8]) -> Result<(), End> {
-        self.begin(fit);
-        if self.is_over() {
+    /// Sends a row unless OFFSET or LIMIT excludes it.
+    async fn send(&mut self, layout: &RowLayout, row: &[u8]) -> Result<(), Abort> {
+        self.begin(layout);
+        if self.at_limit() {
             return Ok(());
         }
         self.seen += 1;
@@ -505,11 +506,11 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         self.flush_some().await
     }
 
-    async fn flush_some(&mut self) -> Result<(), End> {
-        // Until the client has something, a group that cannot be folded lets the statement run on copies.
+    async fn flush_some(&mut self) -> Result<(), Abort> {
+        // Until rows are sent, a group that cannot be folded can still fall back to a gather.
         let bytes_max = match self.is_flushed || self.folds.is_empty() {
             true => OUT_BYTES_MAX,
-            false => HELD_BYTES_MAX,
+            false => BUFFERED_BYTES_MAX,
         };
         match self.io.queued() > bytes_max {
             true => self.flush().await,
@@ -517,31 +518,32 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
-    async fn flush(&mut self) -> Result<(), End> {
-        if self.held_back.is_some() {
+    async fn flush(&mut self) -> Result<(), Abort> {
+        if self.buffer_limits.is_some() {
             return Ok(());
         }
         self.is_flushed = true;
-        Ok(self.io.flush().await.map_err(|_| Stop::Gone)?)
+        Ok(self.io.flush().await.map_err(|_| ExecError::Gone)?)
     }
 }
 
-/// Why it goes no further.
-pub(super) enum End {
-    Stop(Stop),
-    Unfit,
-    /// Rows of one group show themselves differently: one server would choose by the order of its rows.
+/// The reason why a merge was aborted.
+pub(super) enum Abort {
+    Failed(ExecError),
+    Unsupported,
+    /// Equal values in a group have different bytes. A single server would choose by its row order.
     Ambiguous,
-    /// No shard has a row, so each of them has the answer to the client's statement.
+    /// No shard has a row, so any one shard can compute the result of the client's statement.
     NoRows,
-    /// Rows that are held back may not be the first, or are too many bytes for that.
+    /// The buffered rows may not be the first rows, or they exceed the buffer.
     Unproven,
-    /// Values are longer than servers keep them: the error for a client that has rows already.
-    Cut(ReadError),
+    /// Values are longer than a server keeps them. Holds the error for a client that has already received
+    /// rows.
+    Inexact(ReadError),
 }
 
-impl<E: Into<Stop>> From<E> for End {
+impl<E: Into<ExecError>> From<E> for Abort {
     fn from(e: E) -> Self {
-        End::Stop(e.into())
+        Abort::Failed(e.into())
     }
 }

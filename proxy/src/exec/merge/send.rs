@@ -1,12 +1,12 @@
-//! Reads on the session's own connections.
+//! Sends a merge's reads on the session's own connections.
 
 use super::request::ROW_BYTES_MAX;
-use super::stop::stop;
+use super::stop::drain_all;
 use crate::exec::request::Request;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::exec::{Run, leased, write};
-use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
+use crate::session::waiting::cancellable;
+use crate::session::{Session, ExecError};
 use crate::worker::lock_waits;
 use errors::TransactionError;
 use router::plan::merge::MergeRoute;
@@ -14,28 +14,28 @@ use shard::RowStream;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
-/// Bytes of a cell that are kept: more than the literals of the longest primary key have.
+/// Maximum size of a retained cell. It exceeds the literals of the longest primary key.
 const CELL_BYTES_MAX: usize = 8 << 10;
 
-/// Sends each request to the shard with its number in the route, in ascending order, so that two sessions
+/// Sends each request to the shard at its index in the route. The order is ascending, so that two sessions
 /// never wait for each other's connections.
 pub(super) async fn send(
     s: &mut Session,
     route: &MergeRoute,
     requests: impl Iterator<Item = (usize, &Request)>,
     run: Run<'_>,
-) -> Result<Streams, Stop> {
-    let traits = run.plan.traits;
-    let time = write::common_time(s).filter(|_| traits.clock);
+) -> Result<Streams, ExecError> {
+    let flags = run.plan.flags;
+    let time = write::common_time(s).filter(|_| flags.clock);
     let mut streams = Streams::default();
     for (n, request) in requests {
         let shard = route.shards[n];
-        let queued = leased::send(s, shard, request, (traits, time.as_deref())).await?;
+        let queued = leased::send(s, shard, request, (flags, time.as_deref())).await?;
         if let Err(err) = queued {
-            // Those before it knew the statement, and answer.
-            stop(s, &mut streams).await?;
+            // The earlier shards accepted the statement and are sending results.
+            drain_all(s, &mut streams).await?;
             s.check_after_error(&route.shards).await;
-            return Err(Stop::Server(err));
+            return Err(ExecError::Server(err));
         }
         let conn = s.branches.held(shard)?.conn()?;
         if let Err(e) = conn.flush().await {
@@ -46,14 +46,14 @@ pub(super) async fn send(
     Ok(streams)
 }
 
-/// Runs locking reads with LIMIT whose rows are not for the client; gives the first column of each.
+/// Runs internal locking reads with LIMIT and returns the first column of each result.
 pub(super) async fn first_cells(
     s: &mut Session,
     route: &MergeRoute,
     reads: &[(usize, Request)],
     run: Run<'_>,
-) -> Result<Vec<Vec<Vec<u8>>>, Stop> {
-    leased::acquire_all(s, &route.shards, run.plan.traits).await?;
+) -> Result<Vec<Vec<Vec<u8>>>, ExecError> {
+    leased::acquire_all(s, &route.shards, run.plan.flags).await?;
     let mut streams = send(s, route, reads.iter().map(|(n, r)| (*n, r)), run).await?;
     let watch = s.watch_lock_waits();
     let reading = async {
@@ -71,30 +71,30 @@ pub(super) async fn first_cells(
             };
             found[n].push(cell.unwrap_or_default().to_vec());
         }
-        Ok::<_, Stop>(found)
+        Ok::<_, ExecError>(found)
     };
-    let found = unless_ended(&s.worker, &s.io, &s.client.info, reading).await;
-    let stopped = stop(s, &mut streams).await;
-    let gave_way = lock_waits::gave_way(watch).await;
+    let found = cancellable(&s.worker, &s.io, &s.client.info, reading).await;
+    let stopped = drain_all(s, &mut streams).await;
+    let is_victim = lock_waits::was_victim(watch).await;
     match found.and_then(|found| found) {
         Ok(found) => stopped.map(|()| found),
-        Err(error) => Err(failed(s, route, (error, stopped), gave_way).await),
+        Err(error) => Err(client_error(s, route, (error, stopped), is_victim).await),
     }
 }
 
-/// The client's error for reads that have failed and were `stopped`.
-pub(super) async fn failed(
+/// Returns the client's error for reads that failed. `stopped` is the result of draining them.
+pub(super) async fn client_error(
     s: &mut Session,
     route: &MergeRoute,
-    (error, stopped): (Stop, Result<(), Stop>),
-    gave_way: bool,
-) -> Stop {
-    if gave_way {
-        // A server ended a statement only; on the other shards nothing must stay.
+    (error, stopped): (ExecError, Result<(), ExecError>),
+    is_victim: bool,
+) -> ExecError {
+    if is_victim {
+        // The server only interrupted the statement, so the transaction must be rolled back on all shards.
         s.branches.rollback_all().await;
         return TransactionError::Deadlock.into();
     }
-    // Where a connection was lost, the transaction was too, and the client learns that.
+    // A lost connection also lost the transaction, which the client must be told.
     if let Err(lost) = stopped {
         return lost;
     }

@@ -1,22 +1,22 @@
-//! LIMIT with SKIP LOCKED whose rows cannot be tried in their order (`claims.rs`): each shard locks its first
-//! rows, and other workers would skip those that this one does not get.
+//! Releases unneeded locks of a LIMIT with SKIP LOCKED whose rows cannot be locked one by one in order. Each
+//! shard locks its first rows, and other queue consumers would skip those that this session does not return.
 //!
-//! A shard that gave no row goes back to a savepoint. That frees its locks if the transaction had used no
-//! table there before; InnoDB keeps them otherwise. Without SKIP LOCKED they must stay: they keep out new
-//! rows that would come first.
+//! A shard that contributed no row rolls back to a savepoint. That frees its locks if the transaction had not
+//! used a table there before; otherwise InnoDB keeps them. Without SKIP LOCKED the locks must stay, because
+//! they block new rows that would sort first.
 
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::ShardId;
-use router::Traits;
+use router::StatementFlags;
 use router::plan::merge::MergeRoute;
 
 const SAVEPOINT: &str = "__shardwright_skip_locked";
 
-/// Sets the savepoints, if it is such a statement and its locks outlive it.
-pub(super) fn prepare(s: &mut Session, route: &MergeRoute, traits: Traits) -> Result<bool, Stop> {
-    let takes_some = traits.skips_locked && route.limit.is_some() && route.groups.is_none();
+/// Sets the savepoints for a LIMIT with SKIP LOCKED whose locks outlive it. Returns true if it set them.
+pub(super) fn prepare(s: &mut Session, route: &MergeRoute, flags: StatementFlags) -> Result<bool, ExecError> {
+    let takes_some = flags.skips_locked && route.limit.is_some() && route.groups.is_none();
     let is_open = |shard: &ShardId| s.branches.iter().any(|b| b.shard == *shard && b.open);
-    if !takes_some || !traits.changes_nothing || !route.shards.iter().all(is_open) {
+    if !takes_some || !flags.changes_nothing || !route.shards.iter().all(is_open) {
         return Ok(false);
     }
     for shard in &route.shards {
@@ -28,8 +28,8 @@ pub(super) fn prepare(s: &mut Session, route: &MergeRoute, traits: Traits) -> Re
     Ok(true)
 }
 
-/// Lets go of the rows on these shards.
-pub(super) async fn release(s: &mut Session, shards: &[ShardId]) -> Result<(), Stop> {
+/// Releases the row locks on `shards` by rolling back to the savepoint.
+pub(super) async fn release(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     for shard in shards {
         if let Err(e) = s
             .branches

@@ -1,25 +1,25 @@
-//! Rows that leave in another order than they come.
+//! In-memory sort for rows whose output order differs from their input order.
 
-use super::value::{Reader, Value};
+use super::value::{ColumnReader, Value};
 use std::cmp::Ordering;
 
-/// Bytes of rows that are sorted in memory; more are sorted by a server.
+/// Maximum bytes of rows sorted in memory. Larger results are sorted by a server.
 const SORT_BYTES_MAX: usize = 16 << 20;
-/// About what a row takes besides its bytes.
+/// Approximate memory overhead of a row, in bytes.
 const ROW_OVERHEAD: usize = 128;
 
-/// Rows that leave in another order than they come.
-pub(super) struct Sorted {
-    readers: Vec<Reader>,
+/// Buffers rows and returns them in sort order.
+pub(super) struct SortBuffer {
+    readers: Vec<ColumnReader>,
     rows: Vec<(Vec<Value>, Vec<u8>)>,
     bytes: usize,
-    /// Rows behind these are not wanted.
+    /// The number of leading rows that are needed.
     keep: Option<usize>,
 }
 
-impl Sorted {
-    /// Rows behind the first `keep` are not wanted.
-    pub(super) fn new(readers: Vec<Reader>, keep: Option<u64>) -> Self {
+impl SortBuffer {
+    /// Creates a buffer that may discard all but the first `keep` rows.
+    pub(super) fn new(readers: Vec<ColumnReader>, keep: Option<u64>) -> Self {
         Self {
             readers,
             rows: Vec::new(),
@@ -28,7 +28,7 @@ impl Sorted {
         }
     }
 
-    /// Takes a row; false if there are too many.
+    /// Adds a row. Returns false if the memory limit is exceeded.
     pub(super) fn add(&mut self, keys: Vec<Value>, row: Vec<u8>) -> bool {
         self.bytes += size(&keys, &row);
         self.rows.push((keys, row));
@@ -47,7 +47,7 @@ impl Sorted {
         self.rows.sort_by(|(a, _), (b, _)| compare(readers, a, b));
     }
 
-    /// The rows in their order.
+    /// Returns the rows in sort order.
     pub(super) fn finish(mut self) -> impl Iterator<Item = Vec<u8>> {
         self.sort();
         self.rows.into_iter().map(|(_, row)| row)
@@ -62,8 +62,8 @@ fn size(keys: &[Value], row: &[u8]) -> usize {
     ROW_OVERHEAD + row.len() + keys.iter().map(|k| 40 + of(k)).sum::<usize>()
 }
 
-/// Compares rows by their keys.
-pub(super) fn compare(readers: &[Reader], a: &[Value], b: &[Value]) -> Ordering {
+/// Compares two rows by their sort keys.
+pub(super) fn compare(readers: &[ColumnReader], a: &[Value], b: &[Value]) -> Ordering {
     let each = readers.iter().zip(a.iter().zip(b));
     let mut each = each.map(|(reader, (a, b))| reader.compare(a, b));
     each.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)

@@ -1,15 +1,15 @@
-//! Answers that are not read to their end.
+//! Drains or kills results that the merge has not read to the end.
 
 use crate::exec::streams::Streams;
 use crate::session::waiting::spawn_kill;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use std::time::Duration;
 
-/// How long the rest of an answer may take before it is cut short: longer than it takes to connect anew.
+/// How long draining a result may take before its query is killed. This is longer than a reconnect takes.
 const DRAIN_WAIT: Duration = Duration::from_millis(50);
 
-/// Ends all answers. Connections of a transaction stay with it.
-pub(super) async fn stop(s: &mut Session, streams: &mut Streams) -> Result<(), Stop> {
+/// Ends all pending results. Connections that belong to a transaction stay open.
+pub(super) async fn drain_all(s: &mut Session, streams: &mut Streams) -> Result<(), ExecError> {
     for n in 0..streams.len() {
         let (shard, stream) = streams.get(n);
         let is_over = stream.end().is_some();

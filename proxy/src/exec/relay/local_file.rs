@@ -1,4 +1,5 @@
-//! LOAD DATA LOCAL: the server asks for a file, and the client's packets go to the shard, up to an empty one.
+//! LOAD DATA LOCAL: when the server requests a file, forwards the client's packets to the shard, up to an
+//! empty one.
 
 use super::{Relay, RelayError};
 use crate::registry::Kill;
@@ -7,26 +8,26 @@ use std::future::poll_fn;
 use std::task::Poll;
 use wire::packet::Header;
 
-/// After so many packets others see how much has come.
+/// Number of packets between progress updates.
 const PROGRESS_PACKETS: u64 = 64;
 
-/// What came of waiting for the client.
-enum Piece {
+/// The result of waiting for the client's next packet.
+enum ClientInput {
     Packet(Vec<u8>),
-    /// Nothing yet, and somebody wants the statement ended.
+    /// KILL QUERY arrived before the next packet.
     KillQuery,
 }
 
 impl Relay<'_> {
-    /// Passes the file on. A client cannot be stopped in the middle of it: after KILL QUERY the server drops
-    /// what still comes, and says so at the end.
+    /// Forwards the file. A client cannot be stopped partway: after KILL QUERY the server discards the rest
+    /// and reports the error at the end.
     pub(super) async fn send_file(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
         self.flush_to_client(pool).await?;
         let (mut seq, mut packets) = (self.framer.next_seq(), 0u64);
         loop {
-            let packet = match self.piece(seq).await? {
-                Piece::Packet(packet) => packet,
-                Piece::KillQuery => {
+            let packet = match self.next_packet(seq).await? {
+                ClientInput::Packet(packet) => packet,
+                ClientInput::KillQuery => {
                     self.killed = true;
                     self.kill_query(&pool.login).await?;
                     continue;
@@ -60,15 +61,15 @@ impl Relay<'_> {
         }
         self.framer.file_sent();
         if self.seq_shift != 0 {
-            // The client counts its own packets too.
+            // The client's own packets advance the sequence id too.
             self.framer.renumber_from(seq);
         }
         self.io.seq = seq;
         Ok(())
     }
 
-    /// The next packet of the client, which must come within the read timeout.
-    async fn piece(&mut self, seq: u8) -> Result<Piece, RelayError> {
+    /// Reads the client's next packet, which must arrive within the read timeout.
+    async fn next_packet(&mut self, seq: u8) -> Result<ClientInput, RelayError> {
         let (io, info, killed) = (&mut *self.io, self.info, self.killed);
         let limit = io.read_timeout;
         let mut packet = Vec::new();
@@ -83,8 +84,8 @@ impl Relay<'_> {
             read.map(|r| r.map(Some).map_err(|_| RelayError::Gone))
         });
         match tokio::time::timeout(limit, read).await {
-            Ok(Ok(Some(()))) => Ok(Piece::Packet(packet)),
-            Ok(Ok(None)) => Ok(Piece::KillQuery),
+            Ok(Ok(Some(()))) => Ok(ClientInput::Packet(packet)),
+            Ok(Ok(None)) => Ok(ClientInput::KillQuery),
             Ok(Err(e)) => Err(e),
             Err(_) => Err(RelayError::Gone),
         }

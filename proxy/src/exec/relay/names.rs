@@ -1,19 +1,19 @@
-//! The names of an answer's columns, which show whether parts of several shards belong together.
+//! Extracts column names from a response, to check that the results of several shards match.
 
 use wire::Malformed;
 use wire::packet::HEADER_LEN;
 use wire::read::Reader;
 
-/// Names in front of that which the client sees: catalog, database, table, and the table's own.
+/// Fields before the column name in a column definition: catalog, schema, table and original table.
 const BEFORE_NAME: usize = 4;
 
-/// The names, each behind its length, of packets with their number and their definitions.
-pub(super) fn names(packets: &[u8]) -> Result<Vec<u8>, Malformed> {
+/// Returns the length-prefixed column names from a column count packet and the definitions that follow it.
+pub(super) fn column_names(packets: &[u8]) -> Result<Vec<u8>, Malformed> {
     let (mut out, mut rest, mut is_count) = (Vec::new(), packets, true);
     while rest.len() > HEADER_LEN {
         let len = u32::from_le_bytes([rest[0], rest[1], rest[2], 0]) as usize;
         let packet = rest.get(HEADER_LEN..HEADER_LEN + len);
-        let packet = packet.ok_or(Malformed("half a column definition"))?;
+        let packet = packet.ok_or(Malformed("truncated column definition"))?;
         rest = &rest[HEADER_LEN + len..];
         if std::mem::take(&mut is_count) {
             continue;
@@ -31,7 +31,7 @@ pub(super) fn names(packets: &[u8]) -> Result<Vec<u8>, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use super::names;
+    use super::column_names;
     use wire::column::ResultColumn;
     use wire::packet::put_packet;
 
@@ -47,11 +47,11 @@ mod tests {
     }
 
     #[test]
-    fn order_and_number_count() {
-        let of = |columns: &[&str]| names(&packets(columns)).unwrap();
+    fn column_order_and_count_matter() {
+        let of = |columns: &[&str]| column_names(&packets(columns)).unwrap();
         assert_eq!(of(&["a", "b"]), of(&["a", "b"]));
         assert_ne!(of(&["a", "b"]), of(&["b", "a"]));
         assert_ne!(of(&["a", "b"]), of(&["a"]));
-        assert!(names(&packets(&["a"])[..12]).is_err());
+        assert!(column_names(&packets(&["a"])[..12]).is_err());
     }
 }

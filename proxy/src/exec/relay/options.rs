@@ -1,4 +1,4 @@
-//! How an answer is passed on, and what is known of it afterwards.
+//! Options for relaying a response, and the summary of a relayed response.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -6,47 +6,47 @@ use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
 use wire::session_state::Tracking;
 
-/// Which part of the client's answer a shard's answer is.
+/// The part of the client's response that one shard's response provides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// All of it.
+    /// The entire response.
     Whole,
-    /// Columns and rows, but not the end.
+    /// Columns and rows, but not the terminating packet.
     First,
     /// Rows only.
     Middle,
-    /// Rows and the end.
+    /// Rows and the terminating packet.
     Last,
-    /// None of it.
+    /// Nothing: the response is read and dropped.
     Discard,
-    /// What asks for a file; how it ended is told later.
+    /// Only the request for a local file; the result is reported later.
     File,
 }
 
-/// How an answer is changed on its way.
+/// How a response is modified while it is relayed.
 #[derive(Debug, Clone)]
 pub(crate) struct RelayOptions {
-    /// What kind of answer it is.
+    /// The expected kind of response.
     pub expect: Expect,
     /// Flags to set in every status.
     pub status_set: u16,
     /// Flags to clear in every status.
     pub status_cleared: u16,
-    /// The last insert id that the client is told instead of the shard's.
+    /// The last insert id to report instead of the shard's.
     pub insert_id: Option<u64>,
-    /// Which part it is.
+    /// The part of the client's response to produce.
     pub part: Part,
-    /// Warnings of parts before this one.
+    /// Warning count of the preceding parts.
     pub warnings_before: u16,
     /// The column definitions of the first part, as packets.
     pub columns: Option<Rc<[u8]>>,
-    /// The statement's kind says what it changes of the session.
-    pub explained: bool,
-    /// Set when the statement is ended to break a deadlock; its error then says so.
+    /// The statement's kind accounts for every change that it makes to the session state.
+    pub known_effects: bool,
+    /// Set when the statement is killed as a deadlock victim; its error is then replaced accordingly.
     pub deadlock: Option<Rc<Cell<bool>>>,
-    /// Bytes of a file after which the statement is ended.
+    /// Size of a local file beyond which the statement is killed.
     pub file_bytes_max: u64,
-    /// Which changes of the session the client wants reported.
+    /// The session state changes that the client wants reported.
     pub tracking: Tracking,
 }
 
@@ -60,7 +60,7 @@ impl Default for RelayOptions {
             part: Part::Whole,
             warnings_before: 0,
             columns: None,
-            explained: false,
+            known_effects: false,
             deadlock: None,
             file_bytes_max: u64::MAX,
             tracking: Tracking::default(),
@@ -69,39 +69,39 @@ impl Default for RelayOptions {
 }
 
 impl RelayOptions {
-    /// A shard's status as the client gets it.
-    pub(super) fn status(&self, of_shard: u16) -> u16 {
-        (of_shard | self.status_set) & !self.status_cleared
+    /// Converts a shard's status flags to those for the client.
+    pub(super) fn status(&self, shard_status: u16) -> u16 {
+        (shard_status | self.status_set) & !self.status_cleared
     }
 
-    /// False if every status is passed on as it is.
+    /// Returns false if status flags are relayed unchanged.
     pub(super) fn changes_status(&self) -> bool {
         self.status_set | self.status_cleared != 0
     }
 }
 
-/// What an answer was.
+/// The summary of a relayed response.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RelayEnd {
-    /// Status flags at the end (not meaningful after an error).
+    /// The final status flags (not meaningful after an error).
     pub status: u16,
     pub warnings: u16,
-    /// Rows of the last result set.
+    /// Row count of the last result set.
     pub rows: u64,
-    /// There was a result set.
+    /// The response had a result set.
     pub has_columns: bool,
-    /// The column definitions, as packets, where the answer is a part of one.
+    /// The column definitions, as packets, if the response is one of several parts.
     pub columns: Vec<u8>,
     /// The (last) OK packet, as the shard sent it.
     pub ok: Option<OkPacket>,
-    /// What the last packet says of changes of the session.
+    /// Session state changes reported by the last packet.
     pub session_state: Vec<u8>,
-    /// The error.
+    /// The ERR packet, if the statement failed.
     pub err: Option<ErrPacket>,
-    /// Bytes in all.
+    /// Total size of the response.
     pub bytes: usize,
-    /// Bytes of the client's file.
+    /// Size of the client's local file.
     pub file_bytes: u64,
-    /// The statement was ended by KILL QUERY, or was over before that came.
+    /// KILL QUERY was sent; the statement may have finished before it arrived.
     pub killed: bool,
 }

@@ -1,6 +1,6 @@
-//! What of a shard's answer goes to the client as it is, and what is changed on its way.
+//! Packet forwarding: copies a shard's response to the client and rewrites its control packets.
 
-use super::names::names;
+use super::names::column_names;
 use super::options::{Part, RelayEnd, RelayOptions};
 use crate::session::client_io::ClientIo;
 use crate::session::err_packet;
@@ -13,24 +13,24 @@ use wire::packet::HEADER_LEN;
 use wire::reply::{ErrPacket, OkPacket};
 
 pub(super) enum PassError {
-    /// The client is gone.
+    /// The client disconnected.
     Gone,
-    /// The server sent what no server sends.
+    /// The server violated the protocol.
     Malformed(wire::Malformed),
-    /// The shard has other columns than those before it.
-    OtherColumns,
+    /// The shard's columns differ from those of the preceding shards.
+    ColumnMismatch,
 }
 
-pub(super) type Passed = (usize, Result<(), PassError>);
+pub(super) type PassResult = (usize, Result<(), PassError>);
 
-/// Passes what of a buffer makes whole steps; says how many bytes it took.
+/// Forwards all complete framer steps in `buf`. Returns the number of bytes consumed.
 pub(super) fn pass(
     io: &mut ClientIo,
     framer: &mut Framer,
     options: &RelayOptions,
     end: &mut RelayEnd,
     buf: &mut [u8],
-) -> Passed {
+) -> PassResult {
     let mut at = 0;
     while !framer.is_done() && !framer.wants_file() {
         let columns_first = !framer.is_in_rows();
@@ -80,20 +80,20 @@ pub(super) fn pass(
     (at, Ok(()))
 }
 
-/// Rows go to the client behind the columns of the first shard. While a change of structure is under way,
-/// the others may have different ones.
+/// Checks a shard's columns against the first shard's, which the client has received. They may differ during
+/// a schema change.
 fn check_columns(options: &RelayOptions, end: &RelayEnd) -> Result<(), PassError> {
     let Some(first) = &options.columns else {
         return Ok(());
     };
-    let pair = names(first).and_then(|a| Ok((a, names(&end.columns)?)));
+    let pair = column_names(first).and_then(|a| Ok((a, column_names(&end.columns)?)));
     match pair.map_err(PassError::Malformed)? {
         (a, b) if a == b => Ok(()),
-        _ => Err(PassError::OtherColumns),
+        _ => Err(PassError::ColumnMismatch),
     }
 }
 
-/// Passes a packet that ends something, changed where the client must see something else.
+/// Forwards a control packet (OK, ERR, EOF), rewritten where the client must see something else.
 fn pass_control(
     io: &mut ClientIo,
     options: &RelayOptions,
@@ -105,20 +105,20 @@ fn pass_control(
     let payload = &packet[HEADER_LEN..];
     if options.part == Part::Discard {
         if control == Control::Err {
-            guarded::reword(end.err.insert(ErrPacket::decode(payload)?));
+            guarded::rewrite_error(end.err.insert(ErrPacket::decode(payload)?));
         }
         return Ok(());
     }
     if options.part == Part::File && control != Control::Infile {
-        return keep_end(end, control, payload);
+        return record_end(end, control, payload);
     }
     match control {
         Control::Err => {
             let mut err = ErrPacket::decode(payload)?;
-            if shard::account::hide(&mut err) {
-                shard::account::show_client(&mut err, &io.user.name);
+            if shard::account::mask_account(&mut err) {
+                shard::account::insert_client_name(&mut err, &io.user.name);
             }
-            guarded::reword(&mut err);
+            guarded::rewrite_error(&mut err);
             if options.deadlock.as_ref().is_some_and(|d| d.get()) {
                 err = err_packet(&TransactionError::Deadlock.into());
             }
@@ -139,19 +139,19 @@ fn pass_control(
             io.seq = packet[3];
             io.put_ok(&ok);
         }
-        // The next part goes on with this packet's number.
+        // The next part continues with this packet's sequence id.
         Control::RowsEnd if matches!(options.part, Part::First | Part::Middle) => {
             io.seq = packet[3]
         }
         Control::RowsEnd => pass_rows_end(io, options, end, packet)?,
         Control::ColumnsEnd if matches!(options.part, Part::Middle | Part::Last) => {}
-        // Statements that ask for one are refused before they are sent.
+        // Statements that would request a file are refused before they are sent.
         Control::Infile if io.capabilities & CLIENT_LOCAL_FILES == 0 => {
             return Err(wire::Malformed(
-                "it asks for a file of a client that sends none",
+                "file request for a client without CLIENT_LOCAL_FILES",
             ));
         }
-        // A server says here too that more results follow.
+        // A server sets the more-results flag here too.
         Control::ColumnsEnd if options.changes_status() => {
             let (warnings, status) = wire::reply::decode_eof(payload)?;
             io.seq = packet[3];
@@ -165,17 +165,17 @@ fn pass_control(
     Ok(())
 }
 
-/// Keeps how a statement ended of which the client is told later.
-fn keep_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
+/// Records the final packet of a statement whose result is reported to the client later.
+fn record_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
     match control {
-        Control::Err => guarded::reword(end.err.insert(ErrPacket::decode(payload)?)),
+        Control::Err => guarded::rewrite_error(end.err.insert(ErrPacket::decode(payload)?)),
         Control::Ok => end.ok = Some(OkPacket::decode(payload, true)?),
         _ => {}
     }
     Ok(())
 }
 
-/// Keeps what a shard says of the session; the client is told less.
+/// Records the shard's session state changes, and leaves in `ok` only those that the client tracks.
 fn note_session_state(
     options: &RelayOptions,
     end: &mut RelayEnd,

@@ -1,4 +1,4 @@
-//! The aggregate of all rows from those of each shard, written as a constant of its type.
+//! Combines per-shard aggregates and writes the result as a SQL constant of the aggregate's type.
 
 use crate::exec::merge::decimal::Decimal;
 use crate::exec::partial::DIGITS_MAX;
@@ -8,25 +8,26 @@ use wire::column::{ResultColumn, column_type as t};
 
 const UNSIGNED_FLAG: u16 = 1 << 5;
 
-/// `values` are those that are not NULL. `None` if no constant means exactly the same.
+/// Combines the shards' non-NULL `values` into a constant. Returns `None` if no constant is exactly
+/// equivalent.
 pub(super) fn constant(
     (subquery, function): (&SubqueryRoute, &str),
     column: &ResultColumn,
     values: &[String],
 ) -> Option<String> {
-    match subquery.of_moments {
-        true => moment(function, column, values),
+    match subquery.is_temporal {
+        true => temporal(function, column, values),
         false => number((subquery, function), column, values),
     }
 }
 
-fn moment(function: &str, column: &ResultColumn, values: &[String]) -> Option<String> {
+fn temporal(function: &str, column: &ResultColumn, values: &[String]) -> Option<String> {
     let (word, kind) = match column.kind {
         t::DATE => ("DATE", "DATE".to_string()),
         t::DATETIME => ("TIMESTAMP", format!("DATETIME({})", column.decimals)),
         _ => return None,
     };
-    // Their digits stand in fixed places.
+    // The format has a fixed width, so string order is chronological.
     let value = match function {
         "MIN" => values.iter().min(),
         "MAX" => values.iter().max(),
@@ -49,7 +50,7 @@ fn number(
             "UNSIGNED".to_string()
         }
         t::TINY | t::SHORT | t::INT24 | t::LONG | t::LONGLONG => "SIGNED".to_string(),
-        // A sum that has all digits that there can be may be cut already.
+        // A sum of maximum precision may already have been truncated.
         t::NEWDECIMAL if column.length <= DIGITS_MAX => {
             let marks = u32::from(column.decimals > 0) + u32::from(!is_unsigned);
             format!(
@@ -60,7 +61,7 @@ fn number(
         }
         _ => return None,
     };
-    // ZEROFILL shows in texts that are made of it.
+    // ZEROFILL padding would show in strings derived from the value.
     let is_plain = |text: &String, n: &Decimal| n.text() == text.as_bytes();
     let numbers = values
         .iter()
@@ -72,13 +73,13 @@ fn number(
         _ => numbers.reduce(|sum, n| sum.plus(&n)),
     };
     let value = value.map(|v| String::from_utf8_lossy(&v.text()).into_owned());
-    // The negative of such a constant is a DECIMAL, that of a subquery an error.
+    // Negating such a constant gives a DECIMAL, but negating the subquery is an error.
     let has_negative = |v: &String| v.parse::<i64>().is_ok_and(|n| n != i64::MIN);
     if subquery.may_be_negated && column.kind != t::NEWDECIMAL && !value.iter().all(has_negative) {
         return None;
     }
     Some(match value {
-        // Plain numbers can choose a shard, and go ahead of copies.
+        // Plain literals can be used for routing and predicate pushdown.
         Some(value) if subquery.is_bare => value,
         value => format!("CAST({} AS {kind})", value.as_deref().unwrap_or("NULL")),
     })

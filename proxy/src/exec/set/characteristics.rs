@@ -1,9 +1,9 @@
-//! SET SESSION TRANSACTION, tx_isolation and the like are for the transactions that come: an open one stays
-//! what it is, on shards that it has not touched yet, too.
+//! Transaction characteristics. SET SESSION TRANSACTION, `tx_isolation` and similar settings apply to later
+//! transactions; an open transaction keeps its own, even on shards that it has not used yet.
 
-use crate::exec::{Run, default_shard, leased, or_any_up};
+use crate::exec::{Run, default_shard, leased, or_any_available};
 use crate::session::settings::is_on;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use errors::SettingError;
 use shard::Settings;
 use sql::set::{Assignment, SetTarget};
@@ -11,7 +11,7 @@ use sql::set::{Assignment, SetTarget};
 const ISOLATION: [&str; 2] = ["tx_isolation", "transaction_isolation"];
 const READ_ONLY: [&str; 2] = ["tx_read_only", "transaction_read_only"];
 
-/// The variable, if an assignment is to one of a transaction's characteristics.
+/// Returns the variable's name if the assignment sets a transaction characteristic.
 fn characteristic(a: &Assignment) -> Option<&str> {
     let SetTarget::Session(name) = &a.target else {
         return None;
@@ -19,13 +19,13 @@ fn characteristic(a: &Assignment) -> Option<&str> {
     Some(name.as_str()).filter(|n| ISOLATION.contains(n) || READ_ONLY.contains(n))
 }
 
-/// Moves what is for the next transaction alone out of the new settings. What is set for the session
-/// replaces what was said of the next one.
+/// Moves values meant for the next transaction only out of the new settings. A session-level value overrides
+/// an earlier one for the next transaction.
 pub(super) fn take_next(
     s: &mut Session,
     list: &[Assignment],
     after: &mut Settings,
-) -> Result<(), Stop> {
+) -> Result<(), ExecError> {
     if s.branches.in_transaction() {
         let is_for_next = |a: &Assignment| a.is_unscoped && characteristic(a).is_some();
         return match list.iter().any(is_for_next) {
@@ -60,13 +60,13 @@ pub(super) fn take_next(
     Ok(())
 }
 
-/// A level as SET TRANSACTION writes it.
+/// Converts an isolation level to SET TRANSACTION syntax.
 fn level_of(value: &str) -> String {
     value.trim_matches('\'').replace('-', " ")
 }
 
-/// Before the session takes new settings: notes what its open transaction goes on with.
-pub(super) async fn keep(s: &mut Session, after: &Settings, run: Run<'_>) -> Result<(), Stop> {
+/// Records the open transaction's characteristics before the session's settings change.
+pub(super) async fn preserve(s: &mut Session, after: &Settings, run: Run<'_>) -> Result<(), ExecError> {
     if !s.branches.in_transaction() {
         return Ok(());
     }
@@ -79,7 +79,7 @@ pub(super) async fn keep(s: &mut Session, after: &Settings, run: Run<'_>) -> Res
     if let Some(name) = changed(ISOLATION).filter(|_| next.isolation.is_none()) {
         let level = match before.get(name) {
             Some(level) => level.to_string(),
-            None => of_server(s, name, run).await?,
+            None => global_value(s, name, run).await?,
         };
         next.isolation = Some(level_of(&level));
     }
@@ -92,17 +92,17 @@ pub(super) async fn keep(s: &mut Session, after: &Settings, run: Run<'_>) -> Res
     Ok(())
 }
 
-/// What sessions begin with.
-async fn of_server(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, Stop> {
-    // One that the transaction has already.
+/// Reads a variable's global value, which new sessions start with.
+async fn global_value(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, ExecError> {
+    // Prefer a shard that the transaction already uses.
     let held = s.branches.iter().next().map(|b| b.shard);
     let shard = match held {
         Some(shard) => shard,
-        None => or_any_up(s, run.catalog, default_shard(s, run.catalog)?),
+        None => or_any_available(s, run.catalog, default_shard(s, run.catalog)?),
     };
     let acquired = s
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
-    Ok(leased::ask_by(s, shard, async |conn| conn.global_variable(name).await).await?)
+    Ok(leased::run_command(s, shard, async |conn| conn.global_variable(name).await).await?)
 }

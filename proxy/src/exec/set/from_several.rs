@@ -1,17 +1,17 @@
-//! SET @a = (SELECT ... FROM a table with rows on several shards): each value is read as a query of its own.
+//! `SET @a = (SELECT ...)` with a cross-shard subquery, run as `SELECT ... INTO`.
 
 use super::on_server::shard_for;
-use super::text::{ServerText, lex};
+use super::text::{ServerSet, lex};
 use crate::exec::planned_text::PlannedText;
 use crate::exec::{Run, rows};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use router::plan::shared_subqueries::with_shared_subqueries;
 use router::traits::is_word;
 use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget};
 
-/// True if no shard can compute the values, and user variables are to get them.
-pub(super) fn is_it(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<bool, Stop> {
+/// Returns true if the SET assigns only user variables and no single shard can compute the values.
+pub(super) fn applies(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<bool, ExecError> {
     let mut tokens = run.lexed.tokens.iter();
     let reads = tokens.any(|t| is_word(run.text, *t, b"SELECT"));
     let users = list
@@ -20,16 +20,16 @@ pub(super) fn is_it(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<bo
     if !reads || !users || run.bound.is_some_and(|b| !b.refs.is_empty()) {
         return Ok(false);
     }
-    let asked = ServerText::of(s, list, run)?;
-    Ok(shard_for(s, &asked)?.is_none())
+    let set = ServerSet::of(s, list, run)?;
+    Ok(shard_for(s, &set)?.is_none())
 }
 
 /// Reads all values, then assigns them.
-pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), Stop> {
-    // All are read in a table of their own first: one may be the old value of another.
+pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), ExecError> {
+    // Read all values into a derived table first: one may use the old value of another variable.
     let (mut text, mut into) = (b"SELECT * ".to_vec(), Vec::new());
     let mut values = Vec::new();
-    let whole = sql::splice::without_version_marks(run.text, &run.lexed.tokens);
+    let whole = sql::splice::without_version_delimiters(run.text, &run.lexed.tokens);
     for a in list {
         let SetTarget::UserVariable(name) = &a.target else {
             continue;
@@ -43,20 +43,20 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> R
     text.extend_from_slice(&values.join(&b", "[..]));
     text.extend_from_slice(b" LIMIT 1) AS read_first");
     if s.branches.in_transaction() || !s.client.settings.autocommit {
-        // As in every statement but SELECT, a server reads the newest rows and locks them.
+        // As in every statement except SELECT, a server reads the latest rows and locks them.
         text = with_shared_subqueries(&text, &lex(s, &text)?.tokens);
     }
     let query = PlannedText::new(s, run.catalog, &text)?;
     let inner = query.in_place_of(Run { bound: None, ..run });
-    // The client gets one answer, that of SET: what comes of the query is taken back, and so must be all that
-    // is queued.
-    s.io.flush().await.map_err(|_| Stop::Gone)?;
+    // The client must get only the SET's response. The query's output is discarded from the buffer, so flush
+    // earlier output first.
+    s.io.flush().await.map_err(|_| ExecError::Gone)?;
     let mark = s.io.mark();
     let done = Box::pin(rows::run(s, inner)).await;
     s.io.rewind(mark);
     let outcome = done?;
     if let Some(err) = outcome.error {
-        return Err(Stop::Server(*err));
+        return Err(ExecError::Server(*err));
     }
     s.client.last.insert_id = outcome.insert_id.unwrap_or(s.client.last.insert_id);
     Ok(())

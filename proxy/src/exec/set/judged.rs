@@ -1,62 +1,62 @@
-//! A SET whose effect is what the server says it is.
+//! Applies a SET to the session as a server evaluated it, caching the effect of constant assignments.
 
-use super::text::{ServerText, is_proxys, value_text};
+use super::text::{ServerSet, is_tracking_variable, value_text};
 use super::{characteristics, on_server, tracking};
 use crate::exec::Run;
-use crate::session::allowed::{check_size, keeps_texts, refuse_unsafe};
+use crate::session::allowed::{check_size, retains_query_text, check_supported};
 use crate::session::outcome::Conditions;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use shard::Settings;
-use shard::verbs::read_back::is_nothing;
+use shard::verbs::read_back::is_null_literal;
 use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget, SetValueKind};
 
-/// Longer texts are not remembered with their effect.
-const KNOWN_TEXT_BYTES_MAX: usize = 256;
-/// Nor those of sessions with more settings than this.
-const KNOWN_SETTINGS_BYTES_MAX: usize = 1024;
+/// The effect of a longer SET is not cached.
+const CACHED_TEXT_BYTES_MAX: usize = 256;
+/// The effect of a SET is not cached for a session with larger settings.
+const CACHED_SETTINGS_BYTES_MAX: usize = 1024;
 
-/// The SET has taken effect: the session remembers what the server made of it.
+/// Runs the SET and stores the values that the server reports in the session.
 pub(super) async fn run(
     s: &mut Session,
     list: &[Assignment],
     run: Run<'_>,
-) -> Result<Conditions, Stop> {
-    // First, so that a value that is refused leaves everything as it was.
+) -> Result<Conditions, ExecError> {
+    // Validate these first, so that a refused value changes nothing.
     let mut tracked = Vec::new();
     for a in list {
         if let SetTarget::Session(name) = &a.target
-            && is_proxys(name)
+            && is_tracking_variable(name)
         {
             tracked.push((
                 name,
-                tracking::checked(name, &proxys_value(s, a, run).await?)?,
+                tracking::normalize(name, &evaluate_value(s, a, run).await?)?,
             ));
         }
     }
     let mut settings = None;
-    let asked = ServerText::of(s, list, run)?;
-    let mut conditions = Conditions::Kept;
-    if !asked.assignments.is_empty() {
+    let set = ServerSet::of(s, list, run)?;
+    let mut conditions = Conditions::Unchanged;
+    if !set.assignments.is_empty() {
         let before = s.client.settings.all.clone();
         let is_sure = !s.branches.iter().any(|b| b.pins.stored_code);
         let constant = is_sure
-            && asked.expressions.is_empty()
-            && !is_of_database(&asked.assignments)
-            && asked.assignments.len() <= KNOWN_TEXT_BYTES_MAX
-            && before.bytes() <= KNOWN_SETTINGS_BYTES_MAX;
-        if constant && let Some(after) = s.worker.texts.known_set(&before, &asked.assignments) {
+            && set.expressions.is_empty()
+            && !depends_on_database(&set.assignments)
+            && set.assignments.len() <= CACHED_TEXT_BYTES_MAX
+            && before.bytes() <= CACHED_SETTINGS_BYTES_MAX;
+        if constant && let Some(after) = s.worker.texts.cached_set(&before, &set.assignments) {
             settings = Some((*after).clone());
         } else {
-            let done = on_server::run(s, &asked, run).await?;
+            let done = on_server::run(s, &set, run).await?;
             let quiet = done.warnings.count() == 0;
-            let after = adopt(s, &asked, &done).await?;
+            let after = adopt(s, &set, &done).await?;
             if !quiet {
                 conditions = done.warnings.into();
             }
-            if constant && quiet && !sets_insert_id(&asked) {
+            if constant && quiet && !sets_insert_id(&set) {
                 let after = s.worker.intern(after.clone());
-                s.worker.texts.know_set(before, &asked.assignments, after);
+                s.worker.texts.cache_set(before, &set.assignments, after);
             }
             settings = Some(after);
         }
@@ -67,59 +67,59 @@ pub(super) async fn run(
     }
     check_size(&settings)?;
     characteristics::take_next(s, list, &mut settings)?;
-    characteristics::keep(s, &settings, run).await?;
+    characteristics::preserve(s, &settings, run).await?;
     s.client.settings.put(&s.worker, settings);
     Ok(conditions)
 }
 
-/// True for SET CHARACTER SET and the like, whose effect depends on the current database too.
-fn is_of_database(text: &[u8]) -> bool {
+/// Returns true for SET CHARACTER SET and similar, whose effect also depends on the current database.
+fn depends_on_database(text: &[u8]) -> bool {
     let text = text.to_ascii_uppercase();
     let has = |word: &[u8]| text.windows(word.len()).any(|w| w == word);
     has(b"CHARACTER SET") || has(b"CHARSET") || has(b"_DATABASE")
 }
 
-fn sets_insert_id(asked: &ServerText) -> bool {
-    let mut names = asked.system.iter();
+fn sets_insert_id(set: &ServerSet) -> bool {
+    let mut names = set.system.iter();
     names.any(|n| matches!(n.as_str(), "last_insert_id" | "identity"))
 }
 
-/// The session's settings with what was read back; the connection has them already. What the proxy cannot
-/// work under is taken back there, and refused.
+/// Returns the session's settings updated with the values read back, which the connection already has.
+/// Settings that the proxy cannot support are reverted on the connection and refused.
 async fn adopt(
     s: &mut Session,
-    asked: &ServerText,
-    done: &on_server::Done,
-) -> Result<Settings, Stop> {
+    set: &ServerSet,
+    done: &on_server::SetResult,
+) -> Result<Settings, ExecError> {
     let before = s.client.settings.all.clone();
     let mut after = (*before).clone();
-    if let Some((charset, collation)) = &asked.names {
+    if let Some((charset, collation)) = &set.names {
         after.set_names(charset, collation.as_deref());
     }
-    asked.fresh.iter().for_each(|n| after.set(n, "DEFAULT"));
-    let written = asked.written.iter();
+    set.fresh.iter().for_each(|n| after.set(n, "DEFAULT"));
+    let written = set.written.iter();
     let readings = done.system.iter().chain(&done.user).chain(written);
     readings.for_each(|(name, value)| after.set(name, value));
-    let allowed = refuse_unsafe(&after).and_then(|()| check_size(&after));
+    let allowed = check_supported(&after).and_then(|()| check_size(&after));
     let conn = s.branches.held(done.shard)?.conn()?;
     let now = s.worker.intern(after.clone());
     conn.settings = now;
     if let Err(stop) = allowed {
         if let Some(back) = conn.settings.change_to(&before) {
             conn.run(&back).await?;
-            conn.state_is_known();
+            conn.mark_state_known();
         }
         conn.settings = before;
-        if keeps_texts(&after) {
-            // What it has kept meanwhile is not for other sessions.
-            conn.state_is_doubtful();
+        if retains_query_text(&after) {
+            // Statement texts that the connection retained meanwhile must not reach other sessions.
+            conn.mark_state_unknown();
         }
         return Err(stop);
     }
     Ok(after)
 }
 
-/// The literal that a bare word stands for.
+/// Converts a bare word to the literal that it stands for.
 fn literal_of(value: &str) -> String {
     match value.to_ascii_lowercase().as_str() {
         "on" | "true" => "1".to_string(),
@@ -130,31 +130,31 @@ fn literal_of(value: &str) -> String {
     }
 }
 
-/// True for what means the same under every sql_mode: it is a part of later statements.
+/// Returns true if the value means the same under every `sql_mode`. It is embedded in later statements.
 fn is_plain(value: &[u8]) -> bool {
     let quoted = value.strip_prefix(b"'").and_then(|v| v.strip_suffix(b"'"));
     let plain = |b: &u8| b.is_ascii_alphanumeric() || b"_.,* -+".contains(b);
     quoted.unwrap_or(value).iter().all(plain)
 }
 
-/// The value of a variable that no shard is told.
-async fn proxys_value(s: &mut Session, a: &Assignment, run: Run<'_>) -> Result<String, Stop> {
+/// Evaluates the value of a variable that is never set on a shard.
+async fn evaluate_value(s: &mut Session, a: &Assignment, run: Run<'_>) -> Result<String, ExecError> {
     let value = value_text(s, a, run)?;
     if a.kind != SetValueKind::Expression && is_plain(&value) {
         return Ok(literal_of(&String::from_utf8_lossy(&value)));
     }
     const SCRATCH: &str = "shardwright_value";
     let head = format!("@{} = ", quote_name(SCRATCH));
-    let asked = ServerText {
+    let set = ServerSet {
         assignments: [head.as_bytes(), &value].concat(),
         user: vec![SCRATCH.to_string()],
         expressions: vec![value],
         ..Default::default()
     };
-    let done = on_server::run(s, &asked, run).await?;
+    let done = on_server::run(s, &set, run).await?;
     let conn = s.branches.held(done.shard)?.conn()?;
     conn.clear_user_variable(SCRATCH).await?;
     let read = done.user.into_iter().next().map(|(_, literal)| literal);
-    let value = read.filter(|literal| !is_nothing(literal));
+    let value = read.filter(|literal| !is_null_literal(literal));
     Ok(value.unwrap_or_else(|| "NULL".to_string()))
 }

@@ -1,34 +1,34 @@
-//! SET of the proxy's own variables, which no server knows.
+//! SET of the proxy's `shardwright_*` variables, which no server knows.
 
 use crate::exec::Run;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use errors::{SettingError, TransactionError};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use txn::TransactionMode;
 
-/// What names of such variables begin with.
+/// The name prefix of proxy variables.
 const PREFIX: &str = "shardwright_";
 const MODE: &str = "shardwright_transaction_mode";
 const CONSISTENT: &str = "shardwright_consistent_read";
 
-fn own_name(a: &Assignment) -> Option<&str> {
+fn proxy_variable(a: &Assignment) -> Option<&str> {
     match &a.target {
         SetTarget::Session(name) if name.starts_with(PREFIX) => Some(name),
         _ => None,
     }
 }
 
-/// True if the statement names one.
-pub(super) fn is_own(list: &[Assignment]) -> bool {
-    list.iter().any(|a| own_name(a).is_some())
+/// Returns true if the statement assigns a proxy variable.
+pub(super) fn sets_proxy_variable(list: &[Assignment]) -> bool {
+    list.iter().any(|a| proxy_variable(a).is_some())
 }
 
-/// Sets it; nothing else may be set along with it, since a server may refuse that.
-pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), Stop> {
-    let name = list.iter().find_map(own_name).unwrap_or_default();
+/// Sets a proxy variable. It must be the only assignment, since a server might refuse the others.
+pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), ExecError> {
+    let name = list.iter().find_map(proxy_variable).unwrap_or_default();
     let variable = name.to_string();
     let [only] = list else {
-        return Err(SettingError::OwnVariableApart { variable }.into());
+        return Err(SettingError::MixedProxyVariable { variable }.into());
     };
     if s.branches.in_transaction() {
         return Err(SettingError::InTransaction.into());
@@ -50,18 +50,18 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
                 .any(|v| value.eq_ignore_ascii_case(v));
             if !on && !off {
                 let allowed = "ON and OFF";
-                return Err(refused(CONSISTENT, value, allowed));
+                return Err(invalid_value(CONSISTENT, value, allowed));
             }
             s.client.transactions.consistent_read = on;
         }
-        _ => return Err(SettingError::UnknownOwnVariable { variable }.into()),
+        _ => return Err(SettingError::UnknownProxyVariable { variable }.into()),
     }
     Ok(())
 }
 
-fn refused(variable: &str, value: String, allowed: &'static str) -> Stop {
+fn invalid_value(variable: &str, value: String, allowed: &'static str) -> ExecError {
     let variable = variable.to_string();
-    SettingError::OwnValue {
+    SettingError::InvalidProxyValue {
         variable,
         value,
         allowed,
@@ -69,9 +69,9 @@ fn refused(variable: &str, value: String, allowed: &'static str) -> Stop {
     .into()
 }
 
-fn choose_mode(s: &mut Session, value: String) -> Result<(), Stop> {
+fn choose_mode(s: &mut Session, value: String) -> Result<(), ExecError> {
     let Some(mode) = TransactionMode::named(&value) else {
-        return Err(refused(
+        return Err(invalid_value(
             MODE,
             value,
             "auto, xa, compensating, single and best_effort",

@@ -1,12 +1,12 @@
-//! The SET that a server is given, and which variables it changes.
+//! Builds the SET statement for a server, and lists the variables that it changes.
 
 use crate::exec::{Run, session_values};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use errors::SettingError;
 use router::Refusal;
 use sql::ident::{quote_name, quote_string};
 use sql::set::{Assignment, SetTarget, SetValueKind};
-use sql::splice::without_version_marks;
+use sql::splice::without_version_delimiters;
 use sql::{Lexed, Op, TokenKind};
 
 /// Variables that SET CHARACTER SET and SET NAMES DEFAULT change.
@@ -15,41 +15,41 @@ const CHARACTER_SETS: [&str; 3] = [
     "character_set_results",
     "collation_connection",
 ];
-/// Reading these does not give what was set.
+/// Variables that do not read back as the value that was set.
 const UNREADABLE: [&str; 2] = ["rand_seed1", "rand_seed2"];
 
-/// What a server is asked.
+/// A SET statement for a server, with the variables that it affects.
 #[derive(Debug, Default)]
-pub(super) struct ServerText {
-    /// What stands behind SET.
+pub(super) struct ServerSet {
+    /// The assignment list after SET.
     pub assignments: Vec<u8>,
     /// System variables to read back.
     pub system: Vec<String>,
     /// User variables to read back.
     pub user: Vec<String>,
-    /// SET NAMES with a character set, which is remembered as it is once the server has taken it.
+    /// The character set and collation of SET NAMES, stored as written once the server has accepted them.
     pub names: Option<(String, Option<String>)>,
-    /// Variables that become what a fresh session has.
+    /// Variables that are reset to a new session's values.
     pub fresh: Vec<String>,
-    /// Variables that are remembered as they are written.
+    /// Variables whose values are stored as written.
     pub written: Vec<(String, String)>,
-    /// Values that are more than a literal.
+    /// The values that are expressions rather than literals.
     pub expressions: Vec<Vec<u8>>,
 }
 
-/// What the proxy keeps for itself: shards report to it alone.
-pub(super) fn is_proxys(name: &str) -> bool {
+/// Returns true for `session_track_*` variables, which are not forwarded: shards report to the proxy only.
+pub(super) fn is_tracking_variable(name: &str) -> bool {
     name.starts_with("session_track_")
 }
 
-pub(super) fn lex(s: &Session, text: &[u8]) -> Result<Lexed, Stop> {
+pub(super) fn lex(s: &Session, text: &[u8]) -> Result<Lexed, ExecError> {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     Ok(Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?)
 }
 
-impl ServerText {
-    /// Of all assignments but those that are the proxy's own.
-    pub(super) fn of(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<Self, Stop> {
+impl ServerSet {
+    /// Builds the SET from all assignments except those that the proxy handles itself.
+    pub(super) fn of(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<Self, ExecError> {
         let mut out = Self::default();
         for a in list {
             let value = value_text(s, a, run)?;
@@ -62,28 +62,28 @@ impl ServerText {
         Ok(out)
     }
 
-    fn add(&mut self, s: &Session, a: &Assignment, value: &[u8]) -> Result<(), Stop> {
+    fn add(&mut self, s: &Session, a: &Assignment, value: &[u8]) -> Result<(), ExecError> {
         match &a.target {
             SetTarget::UserVariable(name) => {
                 self.put(&format!("@{} = ", quote_name(name)), value);
                 self.user.push(name.clone());
             }
-            SetTarget::Session(name) if name == "autocommit" || is_proxys(name) => {}
+            SetTarget::Session(name) if name == "autocommit" || is_tracking_variable(name) => {}
             SetTarget::Session(name) => {
                 if UNREADABLE.contains(&&**name) && !value.iter().all(u8::is_ascii_digit) {
                     let variable = name.clone();
-                    return Err(SettingError::NumberOnly { variable }.into());
+                    return Err(SettingError::IntegerOnly { variable }.into());
                 }
                 self.put(&format!("SESSION {} = ", quote_name(name)), value);
                 self.note_system(name, a.kind, value);
             }
             SetTarget::Names { charset, collation } => {
-                // A server stops to read such a name at a NUL.
+                // A server truncates such a name at a NUL.
                 let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
                 let mut names = charset.iter().chain(collation);
                 if let Some(name) = names.find(|n| !n.chars().all(is_name)) {
                     let name = name.escape_default().to_string();
-                    return Err(SettingError::CharacterSet { name }.into());
+                    return Err(SettingError::ClientCharacterSet { name }.into());
                 }
                 self.add_names(charset, collation);
             }
@@ -115,7 +115,7 @@ impl ServerText {
         self.names = Some((charset.clone(), collation.clone()));
     }
 
-    /// SET SESSION TRANSACTION, as the variables that it sets.
+    /// Adds SET SESSION TRANSACTION as the equivalent variable assignments.
     fn add_transaction(&mut self, s: &Session, isolation: Option<&str>, read_only: Option<bool>) {
         let prefix = match s.worker.flavor.get().mariadb {
             true => "tx",
@@ -144,7 +144,7 @@ impl ServerText {
 
     fn note_system(&mut self, name: &str, kind: SetValueKind, value: &[u8]) {
         let is_charset = name.starts_with("character_set_") || name == "collation_connection";
-        // 0 lets the clock run.
+        // 0 leaves the clock running.
         let runs = name == "timestamp" && value.iter().all(|b| matches!(b, b'0' | b'.'));
         let is_read = is_charset || shard::Settings::default_is_not_fresh(name);
         if (kind == SetValueKind::Default && !is_read) || runs {
@@ -157,7 +157,7 @@ impl ServerText {
         }
     }
 
-    /// `@a := ...` inside of a value.
+    /// Records the user variables assigned by `@a := ...` within a value.
     fn note_assigned(&mut self, value: &[u8], lexed: &Lexed) {
         let pairs = lexed.tokens.iter().zip(lexed.tokens.iter().skip(1));
         let assigned = pairs.filter(|(t, next)| {
@@ -168,14 +168,14 @@ impl ServerText {
     }
 }
 
-/// The text of a value as a server is to read it.
-pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, Stop> {
+/// Returns the text of a value as it is sent to a server.
+pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, ExecError> {
     let text = match run.lexed.version_comment && a.kind == SetValueKind::Expression {
-        true => without_version_marks(run.text, &run.lexed.tokens),
+        true => without_version_delimiters(run.text, &run.lexed.tokens),
         false => run.text.into(),
     };
     let value = text.get(a.value.clone()).unwrap_or_default();
-    if a.kind != SetValueKind::Expression || !run.plan.traits.of_session() {
+    if a.kind != SetValueKind::Expression || !run.plan.flags.uses_session_values() {
         return Ok(value.to_vec());
     }
     let lexed = lex(s, value)?;

@@ -1,10 +1,10 @@
-//! Session tracking toward clients: their session_track_ variables, and what the answer to a SET
-//! reports by them. Drivers decode results by these reports, and learn their isolation level from them.
+//! Session state tracking for clients: their `session_track_*` variables, and the changes reported in the
+//! response to a SET. Drivers rely on these reports to decode results and to learn the isolation level.
 
-use super::text::is_proxys;
+use super::text::is_tracking_variable;
 use crate::exec::{Run, any_shard, leased};
 use crate::session::settings::SessionSettings;
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use errors::SettingError;
 use shard::Settings;
 use sql::set::{Assignment, SetTarget};
@@ -17,11 +17,11 @@ const CHARACTER_SETS: [&str; 3] = [
     "character_set_results",
 ];
 
-/// The literal that the session keeps for a session_track_ variable, from the one that it was given.
-pub(super) fn checked(variable: &str, literal: &str) -> Result<String, SettingError> {
+/// Validates the value of a `session_track_*` variable and returns the literal to store in the session.
+pub(super) fn normalize(variable: &str, literal: &str) -> Result<String, SettingError> {
     let value = text_of(literal).to_ascii_lowercase();
     let is_listed = |b: u8| b.is_ascii_alphanumeric() || b"_,* ".contains(&b);
-    let kept = match (variable.trim_start_matches("session_track_"), &*value) {
+    let normalized = match (variable.trim_start_matches("session_track_"), &*value) {
         _ if literal == "DEFAULT" => Ok(literal.to_string()),
         ("schema" | "state_change", "1" | "on") => Ok("1".to_string()),
         ("schema" | "state_change", "0" | "off") => Ok("0".to_string()),
@@ -29,40 +29,40 @@ pub(super) fn checked(variable: &str, literal: &str) -> Result<String, SettingEr
         ("system_variables", list) if list != "null" && list.bytes().all(is_listed) => {
             Ok(format!("'{list}'"))
         }
-        ("system_variables", _) => Err("names of variables with commas between them, or *"),
+        ("system_variables", _) => Err("a comma-separated list of variable names, or *"),
         ("transaction_info" | "gtids", "0" | "off") => Ok("'OFF'".to_string()),
-        ("transaction_info" | "gtids", _) => Err("OFF alone here: each shard would report its own"),
+        ("transaction_info" | "gtids", _) => Err("only OFF, because each shard would report its own state"),
         _ => {
-            return Err(SettingError::UnknownOwnVariable {
+            return Err(SettingError::UnknownProxyVariable {
                 variable: variable.to_string(),
             });
         }
     };
-    kept.map_err(|allowed| SettingError::OwnValue {
+    normalized.map_err(|allowed| SettingError::InvalidProxyValue {
         variable: variable.to_string(),
         value,
         allowed,
     })
 }
 
-/// What a literal of the settings says: `'text'`, a number, or `_charset x'hex'`.
+/// Decodes a settings literal: `'text'`, a number, or `_charset x'hex'`.
 fn text_of(literal: &str) -> String {
     let Some((_, hex)) = literal
         .split_once(" x'")
         .filter(|_| literal.starts_with('_'))
     else {
-        return plain(literal);
+        return unquote(literal);
     };
     let pairs = (0..).map_while(|n| u8::from_str_radix(hex.get(2 * n..2 * n + 2)?, 16).ok());
     String::from_utf8_lossy(&pairs.collect::<Vec<_>>()).into_owned()
 }
 
-/// The session state of the OK packet: what was assigned, whether it is another value or not.
+/// Builds the OK packet's session state. Reports every assigned variable, even if its value is unchanged.
 pub(super) async fn report(
     s: &mut Session,
     list: &[Assignment],
     run: Run<'_>,
-) -> Result<Vec<u8>, Stop> {
+) -> Result<Vec<u8>, ExecError> {
     if s.io.capabilities & CLIENT_SESSION_TRACK == 0 {
         return Ok(Vec::new());
     }
@@ -73,12 +73,12 @@ pub(super) async fn report(
     for name in names.filter(|n| settings.tracking.has(n.as_bytes())) {
         match value_of(settings, &name) {
             Some(value) => known.push((name, value)),
-            None if is_proxys(&name) => {}
+            None if is_tracking_variable(&name) => {}
             None => others.push(name),
         }
     }
     if !others.is_empty() {
-        known.extend(shown(s, &others, run).await?);
+        known.extend(shown_values(s, &others, run).await?);
     }
     let is_state = |a: &Assignment| match &a.target {
         SetTarget::Session(name) => mariadb || name != "session_track_state_change",
@@ -92,7 +92,7 @@ pub(super) async fn report(
     Ok(s.client.settings.tracking.report(variables.chain(changed)))
 }
 
-/// The system variables that an assignment sets.
+/// Returns the system variables that an assignment sets.
 fn assigned(a: &Assignment, mariadb: bool) -> Vec<String> {
     match &a.target {
         SetTarget::Names { .. } | SetTarget::CharacterSet(_) => {
@@ -114,19 +114,19 @@ fn assigned(a: &Assignment, mariadb: bool) -> Vec<String> {
     }
 }
 
-/// Variables with their values as a server writes them (`ON`, not 1).
-async fn shown(
+/// Fetches variables with their values as a server displays them (`ON`, not 1).
+async fn shown_values(
     s: &mut Session,
     names: &[String],
     run: Run<'_>,
-) -> Result<Vec<(String, String)>, Stop> {
+) -> Result<Vec<(String, String)>, ExecError> {
     let held = s.branches.iter().next().map(|b| b.shard);
     let shard = held.unwrap_or_else(|| any_shard(s, run.catalog));
     let raw = s.client.settings.mode.no_backslash_escapes;
     s.branches
         .acquire_to_read(&s.worker, &s.client, shard, false)
         .await?;
-    match leased::ask_by(s, shard, async |conn| {
+    match leased::run_command(s, shard, async |conn| {
         conn.shown_variables(names, raw).await
     })
     .await
@@ -141,11 +141,11 @@ fn value_of(settings: &SessionSettings, name: &str) -> Option<String> {
     Some(match name {
         "autocommit" if settings.autocommit => "ON".to_string(),
         "autocommit" => "OFF".to_string(),
-        "time_zone" => plain(all.get(name).unwrap_or("SYSTEM")),
+        "time_zone" => unquote(all.get(name).unwrap_or("SYSTEM")),
         "character_set_client" => all.client_charset().to_string(),
         "character_set_results" => charset(all, all.get(name)),
         "character_set_connection" => {
-            let collation = all.get("collation_connection").map(plain);
+            let collation = all.get("collation_connection").map(unquote);
             let of_collation = collation.as_deref().and_then(|c| c.split('_').next());
             charset(all, all.get(name).or(of_collation))
         }
@@ -153,16 +153,16 @@ fn value_of(settings: &SessionSettings, name: &str) -> Option<String> {
     })
 }
 
-/// The value of a variable, or what SET NAMES gave it.
+/// Returns the value of a character set variable, falling back to that of SET NAMES.
 fn charset(settings: &Settings, value: Option<&str>) -> String {
     let names = || settings.get("names").and_then(|n| n.split(' ').next());
     match value.or_else(names) {
         Some(null) if null.eq_ignore_ascii_case("NULL") => String::new(),
-        Some(name) => plain(name),
+        Some(name) => unquote(name),
         None => "utf8mb4".to_string(),
     }
 }
 
-fn plain(literal: &str) -> String {
+fn unquote(literal: &str) -> String {
     literal.trim_matches('\'').to_string()
 }

@@ -1,20 +1,20 @@
-//! Rows that an INSERT or REPLACE added to the stand-in are inserted on their shards.
+//! Applies a staged INSERT or REPLACE: inserts the temporary table's new rows on their shards.
 
 use super::place::{Cell, cells, put_row, shards_of};
-use super::reported::Reported;
-use super::writer::{Options, Sum, Writer, counted};
-use crate::exec::gather::scratch::Scratch;
+use super::reported::WriteResponse;
+use super::writer::{Options, Totals, Writer, counted};
+use crate::exec::gather::scratch::GatherConn;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::exec::stored_id::is_id_known;
 use crate::exec::write::{Duplicates, common_time};
 use crate::exec::{Run, new_ids, stored_id};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::{Placement, SameName};
 use errors::{InsertError, ReadError};
 use router::args::ParamRef;
-use router::plan::staged::{Added, Changing, ROW, RowStatement};
-use router::traits::Traits;
+use router::plan::staged::{Added, StagingTable, ROW_COLUMN, RowStatement};
+use router::traits::StatementFlags;
 use shard::StreamEnd;
 use sql::TokenRange;
 use sql::insert::InsertVerb;
@@ -23,95 +23,93 @@ use wire::column::{ResultColumn, column_type};
 
 /// The AUTO_INCREMENT values of the new rows.
 struct Ids {
-    /// Place of the column.
+    /// The index of the AUTO_INCREMENT column.
     at: usize,
-    /// Those that the proxy gives, in order; `None` where the table's server gives them.
-    given: Option<std::vec::IntoIter<u64>>,
-    /// 0 is a value.
+    /// The ids that the proxy allocated, in order; `None` if the table's server generates them.
+    generated: Option<std::vec::IntoIter<u64>>,
+    /// NO_AUTO_VALUE_ON_ZERO: 0 is an explicit value.
     zero_is_value: bool,
-    /// The first that is given.
+    /// The first generated id.
     first: Option<u64>,
-    /// The last that the statement gives itself.
-    last_own: Option<u64>,
+    /// The last id that the statement specified explicitly.
+    last_explicit: Option<u64>,
 }
 
-/// Inserts the rows.
+/// Inserts the new rows on their shards and updates `response`.
 pub(super) async fn write(
     s: &mut Session,
-    scratch: &mut Scratch,
-    one: &Changing,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
     (added, run): (&Added, Run<'_>),
-    reported: &mut Reported,
-) -> Result<(), Stop> {
-    let mut ids = ids(s, scratch, one, added).await?;
-    let given = ids.as_ref().and_then(|ids| ids.given.clone());
-    let drawn = given.as_ref().map_or(&[][..], |ids| ids.as_slice());
+    response: &mut WriteResponse,
+) -> Result<(), ExecError> {
+    let mut ids = ids(s, gather, staging, added).await?;
+    let generated = ids.as_ref().and_then(|ids| ids.generated.clone());
+    let allocated = generated.as_ref().map_or(&[][..], |ids| ids.as_slice());
     let tail = tail(added, run);
-    let of_tail = traits_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
-    let mut events = one.table.definition.triggers.iter().map(|t| &t.event);
-    let has_triggers = events.any(|e| e.ends_with("INSERT") || added.replace);
+    let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
+    let mut triggers = staging.table.definition.triggers.iter();
+    let has_triggers = triggers.any(|t| t.event.ends_with("INSERT") || added.replace);
     let clock = common_time(s);
     let settings = client_settings(&s.worker, &s.client);
-    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
     if !tail.is_empty() || has_triggers {
-        // What it says of the rows must mean the same there, and so must the time zone to triggers.
+        // ON DUPLICATE KEY UPDATE and triggers need the client's settings and time zone.
         sources = sources.with_client_settings();
-        scratch.conn()?.plan_session(&settings, None);
-        check_moments(scratch, one).await?;
+        gather.conn()?.plan_session(&settings, None);
+        check_timestamps(gather, staging).await?;
     }
-    let counted = counted(run.catalog, &one.table);
+    let counted = counted(run.catalog, &staging.table);
+    let tail_bound = run.bound.filter(|_| !tail.is_empty());
     let options = Options {
         counted,
-        is_split: one.table.sharding().is_some(),
+        is_split: staging.table.sharding().is_some(),
         duplicates: Duplicates::of(added.ignore),
         clock: clock.filter(|_| counted.is_some() || has_triggers),
         insert_id: (of_tail.last_insert_id || has_triggers).then_some(client.last.insert_id),
-        behind: run
-            .bound
-            .filter(|_| !tail.is_empty())
-            .map(|b| (b, added.params_before)),
+        tail_params: tail_bound.map(|b| (b, added.params_before)),
     };
-    let insert = RowStatement::insert(one, InsertVerb::of(added.replace, added.ignore), tail);
+    let insert = RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
     let mut writer = Writer::new(sources, vec![insert], options);
     let mut by_expression = None;
     let work = async {
         let written = async {
-            rows(scratch, one, run, &mut ids, &mut writer).await?;
+            rows(gather, staging, run, &mut ids, &mut writer).await?;
             writer.flush().await?;
-            by_expression = set_by_tail(&mut writer, of_tail, is_id_known(run, drawn)).await?;
+            by_expression = set_by_tail(&mut writer, of_tail, is_id_known(run, allocated)).await?;
             Ok(())
         };
-        let done = written.await;
-        writer.end(done).await
+        let result = written.await;
+        writer.end(result).await
     };
-    let done = steps.wait((worker, &s.io, client), thread, work).await;
-    let sums = s.branches.after_steps(client, done).await?;
+    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    let sums = s.branches.after_steps(client, result).await?;
     let last_id = sums.last().map_or(0, |sum| sum.last_id);
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
-    let is_load = run.plan.traits.loads;
+    let is_load = run.plan.flags.loads;
     for sum in sums {
-        report(reported, sum, ids.as_ref(), (counts_itself, is_load));
+        report(response, sum, ids.as_ref(), (counts_itself, is_load));
     }
-    report_id(s, (one, added, run), drawn, reported).await?;
-    if reported.insert_id.is_none() && added.on_duplicate.is_some() {
-        // Without a new row a server says the id of the last row, or what an expression made of it.
-        (reported.insert_id, reported.ok.last_insert_id) = (by_expression, last_id);
+    report_id(s, (staging, added, run), allocated, response).await?;
+    if response.insert_id.is_none() && added.on_duplicate.is_some() {
+        // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
+        (response.insert_id, response.ok.last_insert_id) = (by_expression, last_id);
     }
-    let ids = added.returning.map_or(&[][..], |_| drawn);
-    if let Some(put_ids) = one.put_ids(ids, s.client.settings.zero_is_value) {
-        scratch.conn()?.run(&put_ids).await?;
+    let ids = added.returning.map_or(&[][..], |_| allocated);
+    if let Some(assign_ids) = staging.assign_ids(ids, s.client.settings.zero_is_value) {
+        gather.conn()?.run(&assign_ids).await?;
     }
     Ok(())
 }
 
-/// What LAST_INSERT_ID(expression) in ON DUPLICATE KEY UPDATE has left.
+/// Returns the value that LAST_INSERT_ID(expr) set in ON DUPLICATE KEY UPDATE.
 async fn set_by_tail(
     writer: &mut Writer<'_>,
-    of_tail: Traits,
+    of_tail: StatementFlags,
     last_row_decides: bool,
-) -> Result<Option<u64>, Stop> {
+) -> Result<Option<u64>, ExecError> {
     match of_tail.sets_last_insert_id {
         false => Ok(None),
         true if writer.has_one_order() || last_row_decides => writer.last_insert_id().await,
@@ -119,73 +117,73 @@ async fn set_by_tail(
     }
 }
 
-fn traits_of(range: TokenRange, run: Run<'_>) -> Traits {
+fn flags_of(range: TokenRange, run: Run<'_>) -> StatementFlags {
     let tokens = run
         .lexed
         .tokens
         .get(range.start as usize..range.end as usize);
-    Traits::of(run.text, tokens.unwrap_or_default())
+    StatementFlags::of(run.text, tokens.unwrap_or_default())
 }
 
-/// Finds the first of the drawn ids that a row has kept.
+/// Reports the first allocated id that an inserted row actually has.
 async fn report_id(
     s: &mut Session,
-    (one, added, run): (&Changing, &Added, Run<'_>),
-    drawn: &[u64],
-    reported: &mut Reported,
-) -> Result<(), Stop> {
-    let is_load = run.plan.traits.loads;
+    (staging, added, run): (&StagingTable, &Added, Run<'_>),
+    allocated: &[u64],
+    response: &mut WriteResponse,
+) -> Result<(), ExecError> {
+    let is_load = run.plan.flags.loads;
     let is_whole =
-        is_load && reported.ok.affected_rows == drawn.len() as u64 && reported.ok.warnings == 0;
-    if (added.ignore || added.on_duplicate.is_some()) && !drawn.is_empty() && !is_whole {
-        let counted = counted(run.catalog, &one.table);
-        let sharding = one.table.sharding();
+        is_load && response.ok.affected_rows == allocated.len() as u64 && response.ok.warnings == 0;
+    if (added.ignore || added.on_duplicate.is_some()) && !allocated.is_empty() && !is_whole {
+        let counted = counted(run.catalog, &staging.table);
+        let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
-        let said = (&mut reported.ok, &mut reported.diagnostics);
-        reported.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
-        reported.ok.last_insert_id = reported.insert_id.filter(|_| !is_load).unwrap_or(0);
+        let reported = (&mut response.ok, &mut response.diagnostics);
+        response.insert_id = stored_id::first_inserted(s, (&staging.table, shards), allocated, reported).await;
+        response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
     let rows_end = added
         .on_duplicate
         .map_or(run.lexed.tokens.len() as u32, |tail| tail.start);
-    let is_set_by_rows = || traits_of(TokenRange::new(0, rows_end), run).sets_last_insert_id;
-    // The ids of the stand-in have taken the place of that value.
-    match run.plan.traits.sets_last_insert_id && reported.insert_id.is_none() && is_set_by_rows() {
+    let is_set_by_rows = || flags_of(TokenRange::new(0, rows_end), run).sets_last_insert_id;
+    // The temporary table's ids have overwritten the value of LAST_INSERT_ID(expr).
+    match run.plan.flags.sets_last_insert_id && response.insert_id.is_none() && is_set_by_rows() {
         true => Err(ReadError::LastInsertId.into()),
         false => Ok(()),
     }
 }
 
-/// Refuses rows that would not arrive as they are, written as times in the session's zone.
-async fn check_moments(scratch: &mut Scratch, one: &Changing) -> Result<(), Stop> {
-    let columns = one.table.definition.columns.iter();
-    let moments = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
-    let moments = Vec::from_iter(moments.map(|c| &*c.name));
-    let new = (ROW, one.copied);
-    match scratch
+/// Refuses rows whose TIMESTAMP values are ambiguous when written in the session's time zone.
+async fn check_timestamps(gather: &mut GatherConn, staging: &StagingTable) -> Result<(), ExecError> {
+    let columns = staging.table.definition.columns.iter();
+    let timestamps = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
+    let timestamps = Vec::from_iter(timestamps.map(|c| &*c.name));
+    let new = (ROW_COLUMN, staging.copied);
+    match gather
         .conn()?
-        .has_repeated_time(&one.table.name, &moments, new)
+        .has_ambiguous_timestamp(&staging.table.name, &timestamps, new)
         .await?
     {
         false => Ok(()),
         true => {
-            let table = one.table.name.to_string();
-            Err(errors::WriteError::RepeatedHour { table }.into())
+            let table = staging.table.name.to_string();
+            Err(errors::WriteError::AmbiguousTimestamp { table }.into())
         }
     }
 }
 
 /// Sends each new row to its shards.
 async fn rows(
-    scratch: &mut Scratch,
-    one: &Changing,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
     run: Run<'_>,
     ids: &mut Option<Ids>,
     writer: &mut Writer<'_>,
-) -> Result<(), Stop> {
-    let columns = &one.target.columns;
-    let select = one.new_rows();
-    let conn = scratch.conn()?;
+) -> Result<(), ExecError> {
+    let columns = &staging.target.columns;
+    let select = staging.new_rows();
+    let conn = gather.conn()?;
     let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
     let mut id_column = None;
     while rows.next(conn).await? {
@@ -201,17 +199,17 @@ async fn rows(
             let at = columns.iter().position(|c| c.is_name(name))?;
             cells.get(at).copied()
         };
-        for shard in shards_of(writer.worker(), run.catalog, &one.table, cell).await? {
+        for shard in shards_of(writer.worker(), run.catalog, &staging.table, cell).await? {
             writer.add(shard, 0, |batch| put_row(batch, &cells)).await?;
         }
     }
     match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
         _ => Ok(()),
     }
 }
 
-/// The column of ids that the proxy gives.
+/// Returns the column definition for ids that the proxy generates.
 fn id_column_like(column: &ResultColumn) -> ResultColumn {
     const UNSIGNED: u16 = 0x20;
     ResultColumn {
@@ -222,7 +220,8 @@ fn id_column_like(column: &ResultColumn) -> ResultColumn {
 }
 
 impl Ids {
-    /// The value in place of the row's own, if it has none: `Some(None)` leaves it to the server.
+    /// Returns the generated id for a row, or `None` if it has an explicit one. `Some(None)` leaves the id to
+    /// the server.
     fn next(&mut self, row: &[Cell<'_>]) -> Option<Option<[u8; 8]>> {
         let value = row.get(self.at).and_then(|(column, value)| {
             let value = ParamRef::of_cell(column, *value);
@@ -236,12 +235,12 @@ impl Ids {
             None => {}
             Some(0) if !self.zero_is_value => {}
             Some(n) => {
-                self.last_own = u64::try_from(n).ok();
+                self.last_explicit = u64::try_from(n).ok();
                 return None;
             }
         }
         let id = self
-            .given
+            .generated
             .as_mut()
             .map(|ids| ids.next().unwrap_or_default());
         self.first = self.first.or(id);
@@ -249,64 +248,64 @@ impl Ids {
     }
 }
 
-/// Draws ids for the rows that have none.
+/// Allocates ids for the rows that have none.
 async fn ids(
     s: &mut Session,
-    scratch: &mut Scratch,
-    one: &Changing,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
     added: &Added,
-) -> Result<Option<Ids>, Stop> {
-    let Some(name) = &one.target.auto_increment else {
+) -> Result<Option<Ids>, ExecError> {
+    let Some(name) = &staging.target.auto_increment else {
         return Ok(None);
     };
-    let Some(at) = one.target.columns.iter().position(|c| c == name) else {
+    let Some(at) = staging.target.columns.iter().position(|c| c == name) else {
         return Ok(None);
     };
     let zero_is_value = s.client.settings.zero_is_value;
     if zero_is_value && added.has_default_id {
-        let (column, table) = (name.to_string(), one.table.name.to_string());
+        let (column, table) = (name.to_string(), staging.table.name.to_string());
         return Err(InsertError::DefaultId { column, table }.into());
     }
-    let mut given = None;
-    // The counter of a single table is its server's.
-    let is_single = matches!(one.table.placement, Placement::Single(_));
-    if one.table.auto_increment.is_some() && !is_single {
-        let conn = scratch.conn()?;
-        let answer = conn.run(&one.count_ids(name, zero_is_value)).await?;
-        let found = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let mut generated = None;
+    // An unsharded table uses its server's own counter.
+    let is_single = matches!(staging.table.placement, Placement::Single(_));
+    if staging.table.auto_increment.is_some() && !is_single {
+        let conn = gather.conn()?;
+        let result = conn.run(&staging.count_ids(name, zero_is_value)).await?;
+        let found = result.text_rows().map_err(|e| conn.broken(e))?;
         let number = |i: usize| -> u64 {
             let cell = found.first().and_then(|r| r.get(i));
             cell.and_then(|c| c.parse().ok()).unwrap_or(0)
         };
         let (rows, missing, max) = (number(0), number(1), number(2));
         let explicit = s.worker.shared.config.explicit_ids;
-        if let Some(id) = one
+        if let Some(id) = staging
             .table
             .sequence_key()
             .filter(|_| rows > missing && !explicit)
         {
-            let (column, table) = (id.to_string(), one.table.name.to_string());
-            return Err(InsertError::GivenId { column, table }.into());
+            let (column, table) = (id.to_string(), staging.table.name.to_string());
+            return Err(InsertError::ExplicitId { column, table }.into());
         }
         if max > 0 {
-            s.worker.shared.ids.observe(one.table.id, max).await?;
+            s.worker.shared.ids.observe(staging.table.id, max).await?;
         }
-        let drawn = match missing {
+        let allocated = match missing {
             0 => Vec::new(),
-            n => new_ids::consecutive(s, &one.table, n).await?,
+            n => new_ids::allocate_ids(s, &staging.table, n).await?,
         };
-        given = Some(drawn.into_iter());
+        generated = Some(allocated.into_iter());
     }
     Ok(Some(Ids {
         at,
-        given,
+        generated,
         zero_is_value,
         first: None,
-        last_own: None,
+        last_explicit: None,
     }))
 }
 
-/// ON DUPLICATE KEY UPDATE, as the client wrote it, but for columns of the query.
+/// Returns the client's ON DUPLICATE KEY UPDATE clause, with references to the query's columns replaced.
 fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
     let Some(range) = added.on_duplicate else {
         return Vec::new();
@@ -326,7 +325,7 @@ fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
     out
 }
 
-/// The text with the number of all warnings at its end.
+/// Replaces the warning count at the end of an OK packet's info string.
 pub(super) fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
     let text = String::from_utf8_lossy(info);
     let counts = text.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -336,8 +335,8 @@ pub(super) fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
     }
 }
 
-/// "Records: 3  Deleted: 0  Skipped: 1  Warnings: 0" where so many rows were changed.
-fn loaded(info: &[u8], affected: u64) -> Vec<u8> {
+/// Adjusts the LOAD DATA info string ("Records: 3  Deleted: 0  Skipped: 1  Warnings: 0") to `affected` rows.
+fn load_data_info(info: &[u8], affected: u64) -> Vec<u8> {
     let text = String::from_utf8_lossy(info);
     let numbers = text.split(|c: char| !c.is_ascii_digit());
     let numbers: Vec<u64> = numbers.filter_map(|n| n.parse().ok()).collect();
@@ -350,35 +349,35 @@ fn loaded(info: &[u8], affected: u64) -> Vec<u8> {
         .into_bytes()
 }
 
-/// What is reported of the rows: by the statement on the copies, unless their own shards decide what
-/// becomes of them.
+/// Updates the response. Row counts come from the temporary tables, unless the shards decide how duplicates
+/// are handled.
 fn report(
-    reported: &mut Reported,
-    sum: Sum,
+    response: &mut WriteResponse,
+    sum: Totals,
     ids: Option<&Ids>,
     (counts_itself, is_load): (bool, bool),
 ) {
-    reported.ok.last_insert_id = 0;
+    response.ok.last_insert_id = 0;
     if counts_itself {
-        reported.ok.affected_rows = sum.affected;
+        response.ok.affected_rows = sum.affected;
         if is_load {
-            reported.ok.info = loaded(&reported.ok.info, sum.affected);
-        } else if !reported.ok.info.is_empty() && !sum.info.is_empty() {
-            reported.ok.info = sum.info;
+            response.ok.info = load_data_info(&response.ok.info, sum.affected);
+        } else if !response.ok.info.is_empty() && !sum.info.is_empty() {
+            response.ok.info = sum.info;
         }
         let warnings = sum.diagnostics.count() as u16;
-        reported.ok.warnings = reported.ok.warnings.saturating_add(warnings);
-        reported.diagnostics.add(sum.diagnostics);
+        response.ok.warnings = response.ok.warnings.saturating_add(warnings);
+        response.diagnostics.add(sum.diagnostics);
     }
     if counts_itself {
-        reported.ok.info = with_warnings(&reported.ok.info, reported.ok.warnings);
+        response.ok.info = with_warnings(&response.ok.info, response.ok.warnings);
     }
-    let Some(ids) = ids.filter(|_| reported.ok.affected_rows > 0) else {
+    let Some(ids) = ids.filter(|_| response.ok.affected_rows > 0) else {
         return;
     };
-    let by_server = Some(sum.insert_id).filter(|id| *id != 0 && ids.given.is_none());
-    reported.insert_id = ids.first.or(by_server);
-    // LOAD DATA says no id.
-    let said = reported.insert_id.or(ids.last_own).filter(|_| !is_load);
-    reported.ok.last_insert_id = said.unwrap_or(0);
+    let by_server = Some(sum.insert_id).filter(|id| *id != 0 && ids.generated.is_none());
+    response.insert_id = ids.first.or(by_server);
+    // LOAD DATA reports no insert id.
+    let reported = response.insert_id.or(ids.last_explicit).filter(|_| !is_load);
+    response.ok.last_insert_id = reported.unwrap_or(0);
 }

@@ -1,23 +1,24 @@
-//! Rows reach their shards in the order of the statement's ORDER BY, as its unique and foreign keys may need.
+//! Accounts for cascading deletes. Rows reach their shards in the statement's ORDER BY order, which unique
+//! and foreign keys may require.
 
-use crate::session::Stop;
+use crate::session::ExecError;
 use catalog::Table;
 use errors::WriteError;
-use router::plan::staged::{Cascaded, ChangeOrder};
+use router::plan::staged::{CascadeHandling, ChangeOrder};
 
-/// Of rows that were to be deleted, how many a cascade has taken first.
+/// Returns how many of the rows to delete a cascade had already deleted.
 pub(super) fn cascaded(
     order: &ChangeOrder,
     table: &Table,
     (expected, deleted): (u64, u64),
-) -> Result<u64, Stop> {
+) -> Result<u64, ExecError> {
     let table = || table.name.to_string();
     match (order.cascaded, expected.checked_sub(deleted)) {
         (_, Some(0)) => Ok(0),
-        (Cascaded::NotCounted, Some(taken)) => Ok(taken),
-        // The first row at least was there, so running the statement again comes to an end.
-        (Cascaded::Replaced, Some(taken)) if deleted > 0 => Ok(taken),
-        (Cascaded::Refused, Some(_)) => Err(WriteError::StagedOrder { table: table() }.into()),
-        _ => Err(WriteError::StagedLost { table: table() }.into()),
+        (CascadeHandling::NotCounted, Some(taken)) => Ok(taken),
+        // At least the first row existed, so repeating the statement terminates.
+        (CascadeHandling::Replaced, Some(taken)) if deleted > 0 => Ok(taken),
+        (CascadeHandling::Refused, Some(_)) => Err(WriteError::StagedOrder { table: table() }.into()),
+        _ => Err(WriteError::StagedRowsMissing { table: table() }.into()),
     }
 }

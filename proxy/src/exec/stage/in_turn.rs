@@ -1,136 +1,135 @@
-//! Rows that an UPDATE took on the copies are updated on their shards one after the other, so that triggers
-//! run in the statement's order.
+//! Applies a staged UPDATE to the shards row by row, so that triggers fire in the statement's order.
 
 use super::added::with_warnings;
 use super::place::{cells, put_row, shards_of};
-use super::reported::Reported;
+use super::reported::WriteResponse;
 use super::writer::{Options, Writer};
-use crate::exec::gather::scratch::Scratch;
+use crate::exec::gather::scratch::GatherConn;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::exec::request::Request;
 use crate::exec::write::common_time;
 use crate::exec::{Run, leased};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::SameName;
 use errors::WriteError;
 use router::Refusal;
-use router::plan::staged::{Changing, ROW, RowByRow, TURN};
+use router::plan::staged::{StagingTable, ROW_COLUMN, RowByRow, UPDATE_ORDER_COLUMN};
 use shard::StreamEnd;
 use sql::Lexed;
 
-/// The request for the copies, so that it gives each row its turn.
-pub(super) fn request(s: &Session, request: &Request, run: Run<'_>) -> Result<Request, Stop> {
-    let unread = || Refusal::syntax("an UPDATE whose SET was not found");
+/// Rewrites the request for the temporary tables so that it numbers the rows in update order.
+pub(super) fn request(s: &Session, request: &Request, run: Run<'_>) -> Result<Request, ExecError> {
+    let unparsable = || Refusal::syntax("UPDATE without a recognizable SET clause");
     let text = match request {
         Request::Query(text) => text,
         Request::Execute(e) => &e.text,
-        Request::Bulk(_) => return Err(unread().into()),
+        Request::Bulk(_) => return Err(unparsable().into()),
     };
     let lexed = Lexed::new(text, s.client.settings.mode, s.worker.flavor.get());
-    let text = RowByRow::with_turns(text, &lexed.map_err(Refusal::syntax)?.tokens);
-    Ok(leased::request_with(s, run, text.ok_or_else(unread)?))
+    let text = RowByRow::with_update_order(text, &lexed.map_err(Refusal::syntax)?.tokens);
+    Ok(leased::request_with(s, run, text.ok_or_else(unparsable)?))
 }
 
-/// Updates the rows. Only the shards know how many of them change.
+/// Updates the rows on their shards. Only the shards know how many of them change.
 pub(super) async fn write(
     s: &mut Session,
-    scratch: &mut Scratch,
-    one: &Changing,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
     (rows, run): (&RowByRow, Run<'_>),
-    reported: &mut Reported,
-) -> Result<(), Stop> {
-    let table = one.table.name.to_string();
-    if !one.target.is_transactional {
-        // What is refused below could not be taken back.
+    response: &mut WriteResponse,
+) -> Result<(), ExecError> {
+    let table = staging.table.name.to_string();
+    if !staging.target.is_transactional {
+        // A refusal below could not be rolled back.
         return Err(WriteError::StagedTrigger { table }.into());
     }
-    // Triggers see times in the client's zone.
+    // Triggers see times in the client's time zone.
     let settings = client_settings(&s.worker, &s.client);
-    scratch.conn()?.plan_session(&settings, None);
-    check_moments(scratch, one, rows).await?;
+    gather.conn()?.plan_session(&settings, None);
+    check_timestamps(gather, staging, rows).await?;
     let options = Options {
-        is_split: one.table.sharding().is_some(),
+        is_split: staging.table.sharding().is_some(),
         clock: common_time(s),
         ..Default::default()
     };
-    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let sources = Sources::new(worker, client, branches, (1, false)).writing();
-    let statements = vec![rows.statement(one)];
+    let statements = vec![rows.statement(staging)];
     let mut writer = Writer::new(sources.with_client_settings(), statements, options);
     let work = async {
-        let done = each(scratch, one, (rows, run), &mut writer).await;
-        writer.end(done).await
+        let result = update_rows(gather, staging, (rows, run), &mut writer).await;
+        writer.end(result).await
     };
-    let done = steps.wait((worker, &s.io, client), thread, work).await;
-    let sums = s.branches.after_steps(client, done).await?;
+    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    let sums = s.branches.after_steps(client, result).await?;
     let Some(sum) = sums.into_iter().find(|sum| !sum.info.is_empty()) else {
         return Ok(());
     };
-    if matched(&sum.info) != matched(&reported.ok.info) {
-        return Err(WriteError::StagedLost { table }.into());
+    if matched(&sum.info) != matched(&response.ok.info) {
+        return Err(WriteError::StagedRowsMissing { table }.into());
     }
     if sum.diagnostics.count() > 0 {
-        // The copies may have given the same one, and it has another row's number.
+        // The warning may duplicate one from the temporary table, and its row number is wrong.
         return Err(WriteError::StagedTrigger { table }.into());
     }
-    reported.ok.affected_rows = sum.affected;
-    reported.ok.info = with_warnings(&sum.info, reported.ok.warnings);
+    response.ok.affected_rows = sum.affected;
+    response.ok.info = with_warnings(&sum.info, response.ok.warnings);
     Ok(())
 }
 
-/// The first number of "Rows matched: 2  Changed: 1  Warnings: 0", in whatever language.
+/// Returns the first number of "Rows matched: 2  Changed: 1  Warnings: 0", in any message language.
 fn matched(info: &[u8]) -> Option<&[u8]> {
     info.split(|b| !b.is_ascii_digit()).find(|n| !n.is_empty())
 }
 
-/// Refuses values and keys that would not arrive as they are, written as times in the session's zone.
-async fn check_moments(scratch: &mut Scratch, one: &Changing, rows: &RowByRow) -> Result<(), Stop> {
-    let is_moment = |name: &&String| {
-        let column = one.table.definition.column(name);
+/// Refuses TIMESTAMP values and keys that are ambiguous when written in the session's time zone.
+async fn check_timestamps(gather: &mut GatherConn, staging: &StagingTable, rows: &RowByRow) -> Result<(), ExecError> {
+    let is_datetime = |name: &&String| {
+        let column = staging.table.definition.column(name);
         column.is_some_and(|c| c.base_type() == "timestamp")
     };
     for (table, columns, number) in [
-        (&one.table.name, &rows.assigned, TURN),
-        (&one.before(), &one.target.primary, ROW),
+        (&staging.table.name, &rows.assigned, UPDATE_ORDER_COLUMN),
+        (&staging.before(), &staging.target.primary, ROW_COLUMN),
     ] {
-        let moments = Vec::from_iter(columns.iter().filter(is_moment).map(String::as_str));
-        let conn = scratch.conn()?;
-        if conn.has_repeated_time(table, &moments, (number, 0)).await? {
-            let table = one.table.name.to_string();
-            return Err(WriteError::RepeatedHour { table }.into());
+        let timestamps = Vec::from_iter(columns.iter().filter(is_datetime).map(String::as_str));
+        let conn = gather.conn()?;
+        if conn.has_ambiguous_timestamp(table, &timestamps, (number, 0)).await? {
+            let table = staging.table.name.to_string();
+            return Err(WriteError::AmbiguousTimestamp { table }.into());
         }
     }
     Ok(())
 }
 
-async fn each(
-    scratch: &mut Scratch,
-    one: &Changing,
+async fn update_rows(
+    gather: &mut GatherConn,
+    staging: &StagingTable,
     (plan, run): (&RowByRow, Run<'_>),
     writer: &mut Writer<'_>,
-) -> Result<(), Stop> {
-    let (select, locating) = (plan.rows(one), RowByRow::locating(one));
+) -> Result<(), ExecError> {
+    let (select, locator_columns) = (plan.rows(staging), RowByRow::locator_columns(staging));
     let assigned = plan.assigned.len();
-    let conn = scratch.conn()?;
+    let conn = gather.conn()?;
     let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
     while rows.next(conn).await? {
         writer.check_interruption()?;
         let cells = cells(&rows).map_err(|e| conn.broken(e))?;
         let cell = |name: &str| {
-            let at = locating.iter().position(|c| c.is_name(name))?;
+            let at = locator_columns.iter().position(|c| c.is_name(name))?;
             cells.get(assigned + at).copied()
         };
-        let values = &cells[..cells.len().min(assigned + one.target.primary.len())];
-        for shard in shards_of(writer.worker(), run.catalog, &one.table, cell).await? {
+        let values = &cells[..cells.len().min(assigned + staging.target.primary.len())];
+        for shard in shards_of(writer.worker(), run.catalog, &staging.table, cell).await? {
             writer.add(shard, 0, |batch| put_row(batch, values)).await?;
         }
-        // The first row that a trigger refuses ends the statement.
+        // The first row that a trigger rejects ends the statement.
         writer.flush().await?;
     }
     match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
         _ => Ok(()),
     }
 }

@@ -1,12 +1,12 @@
-//! Where a row belongs, read from its values as a server sent them.
+//! Routes a row to its shards by the values that a server returned.
 
 use crate::exec::text_keys;
-use crate::session::Stop;
+use crate::session::ExecError;
 use crate::worker::Worker;
 use catalog::{Catalog, Placement, ShardId, Table};
 use errors::{AvailabilityError, InsertError, NameList};
 use router::args::ParamRef;
-use router::args::text_keys::TextKeys;
+use router::args::text_keys::TextKeyCache;
 use router::place::key_of;
 use shard::{Batch, RowStream};
 use smallvec::SmallVec;
@@ -15,10 +15,10 @@ use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
 
-/// A value with its column.
+/// A value with its column definition.
 pub(super) type Cell<'r> = (&'r ResultColumn, Option<&'r [u8]>);
 
-/// The current row of an answer in the binary protocol.
+/// Splits the current row of a binary-protocol result into cells.
 pub(super) fn cells(rows: &RowStream) -> Result<Vec<Cell<'_>>, Malformed> {
     let shape = RowShape {
         columns: rows.columns(),
@@ -29,7 +29,7 @@ pub(super) fn cells(rows: &RowStream) -> Result<Vec<Cell<'_>>, Malformed> {
     Ok(rows.columns().iter().zip(values).collect())
 }
 
-/// Adds a row of these values.
+/// Appends a row of these values to `batch`.
 pub(super) fn put_row(batch: &mut Batch, values: &[Cell<'_>]) {
     let mut bytes = 0;
     for (column, value) in values {
@@ -39,30 +39,30 @@ pub(super) fn put_row(batch: &mut Batch, values: &[Cell<'_>]) {
     batch.end_row(bytes);
 }
 
-/// The shards that have rows of a table like this one: one, unless it is a reference table. Where that
-/// depends on the weights of a text, a server is asked.
+/// Returns the shards that store a row: one shard, or all for a reference table. Queries a server if routing
+/// needs the weight string of a key.
 pub(super) async fn shards_of<'r>(
     worker: &Worker,
     catalog: &Catalog,
     table: &Table,
     cell: impl Fn(&str) -> Option<Cell<'r>>,
-) -> Result<SmallVec<[ShardId; 2]>, Stop> {
-    let mut placed = place(&worker.text_keys, catalog, table, &cell);
-    if worker.text_keys.is_missing_any()
+) -> Result<SmallVec<[ShardId; 2]>, ExecError> {
+    let mut shards = route_row(&worker.text_keys, catalog, table, &cell);
+    if worker.text_keys.has_misses()
         && let Some(any) = table.sharding().and_then(|s| s.shards().first())
-        && text_keys::learn(worker, catalog, *any).await
+        && text_keys::fetch_missing(worker, catalog, *any).await
     {
-        placed = place(&worker.text_keys, catalog, table, &cell);
+        shards = route_row(&worker.text_keys, catalog, table, &cell);
     }
-    placed
+    shards
 }
 
-fn place<'r>(
-    text_keys: &TextKeys,
+fn route_row<'r>(
+    text_keys: &TextKeyCache,
     catalog: &Catalog,
     table: &Table,
     cell: impl Fn(&str) -> Option<Cell<'r>>,
-) -> Result<SmallVec<[ShardId; 2]>, Stop> {
+) -> Result<SmallVec<[ShardId; 2]>, ExecError> {
     let sharding = match &table.placement {
         Placement::Single(s) | Placement::View(s) => return Ok(SmallVec::from_slice(&[*s])),
         Placement::Reference => return Ok(catalog.shards.keys().copied().collect()),
@@ -74,7 +74,7 @@ fn place<'r>(
         values.push(ParamRef::of_cell(column, value));
     }
     let key =
-        key_of(sharding, text_keys, |i| values[i]).map_err(|e| InsertError::KeyNotPlaced {
+        key_of(sharding, text_keys, |i| values[i]).map_err(|e| InsertError::InvalidKeyValue {
             value: e.value,
             column: sharding.key[e.column].name.clone(),
             table: table.name.to_string(),

@@ -1,19 +1,19 @@
-//! What the client of a write on copies gets.
+//! The response to a staged write.
 
-use crate::exec::gather::scratch::Scratch;
+use crate::exec::gather::scratch::GatherConn;
 use crate::exec::request::Request;
 use crate::session::diagnostics::Diagnostics;
 use wire::reply::OkPacket;
 
-/// What the client gets to know.
-pub(super) struct Reported {
+/// The counts, warnings and rows that a staged write reports to the client.
+pub(super) struct WriteResponse {
     pub ok: OkPacket,
     pub diagnostics: Diagnostics,
     /// LAST_INSERT_ID(), if the statement changes it.
     pub insert_id: Option<u64>,
     pub bytes: usize,
-    /// Rows that a cascade took before their turn came, and that do not count.
+    /// Rows that a cascade deleted before the statement reached them. They do not count as affected.
     pub cascaded: u64,
-    /// With the rows that the client gets, and what reads them.
-    pub scratch: Option<(Scratch, Request)>,
+    /// For RETURNING, the connection that holds the rows and the request that reads them.
+    pub returning: Option<(GatherConn, Request)>,
 }

@@ -1,21 +1,22 @@
-//! RETURNING on copies. The rows of an INSERT are on their shards as the stand-in has them, but for their
-//! ids: with these, a DELETE ... RETURNING there gives the client's columns, in the order of the rows.
+//! RETURNING for staged writes. The temporary table holds the inserted rows as the shards have them, except
+//! for their ids. Once those are filled in, a DELETE ... RETURNING on it gives the client's columns in row
+//! order.
 
 use crate::exec::request::Request;
 use crate::exec::{Run, leased};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use router::Refusal;
 use router::plan::insert::Param;
-use router::plan::staged::{Added, Changing, without_condition};
+use router::plan::staged::{Added, StagingTable, without_condition};
 use shard::prepared::ONCE;
 use sql::Lexed;
 use sql::splice::excerpt;
 use wire::reply::OkPacket;
 
-/// What gives the client its rows; `None` without RETURNING.
-pub(super) fn request(one: &Changing, added: &Added, run: Run<'_>) -> Option<Request> {
+/// Builds the request that returns the rows of an INSERT; `None` without RETURNING.
+pub(super) fn request(staging: &StagingTable, added: &Added, run: Run<'_>) -> Option<Request> {
     let clause = excerpt(run.text, &run.lexed.tokens, added.returning?);
-    let text = one.returning(&clause).into();
+    let text = staging.returning(&clause).into();
     Some(match run.bound {
         None => Request::Query(text),
         Some(bound) => {
@@ -25,13 +26,14 @@ pub(super) fn request(one: &Changing, added: &Added, run: Run<'_>) -> Option<Req
     })
 }
 
-/// The request of a DELETE, for a stand-in that holds only what went. `ok` is what its first run said.
+/// Builds the request that returns the rows of a DELETE from a temporary table that holds only the deleted
+/// rows. `ok` is the response to its first run.
 pub(super) fn of_delete(
     s: &Session,
     same: Request,
     run: Run<'_>,
     ok: &mut OkPacket,
-) -> Result<Request, Stop> {
+) -> Result<Request, ExecError> {
     let text: &[u8] = match &same {
         Request::Query(text) => text,
         Request::Execute(e) => &e.text,
@@ -42,7 +44,7 @@ pub(super) fn of_delete(
         match without_condition(text, &lexed.map_err(Refusal::syntax)?.tokens) {
             Some(text) => leased::request_with(s, run, text),
             None => {
-                // It warns again.
+                // The second run raises the same warnings.
                 ok.warnings = 0;
                 same
             }

@@ -1,11 +1,11 @@
-//! Rows on their way to their shards: batches of statements, one on its way to each shard at a time.
+//! Writes rows to their shards in batches, with one batch in flight per shard.
 
-use crate::exec::bound::Bound;
+use crate::exec::bound::BoundStatement;
 use crate::exec::gather::source::Sources;
 use crate::exec::row_numbers;
 use crate::exec::streams::ServerConns;
-use crate::exec::write::{CUT_SHORT, Duplicates, add_info, one_row};
-use crate::session::Stop;
+use crate::exec::write::{INTERRUPTIONS, Duplicates, add_info, single_row_info};
+use crate::session::ExecError;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
 use catalog::{Catalog, Placement, ShardId, Table};
@@ -14,7 +14,7 @@ use shard::{Batch, ShardError};
 use wire::reply::OkPacket;
 
 fn batch_of(statement: &RowStatement) -> Batch {
-    let batch = Batch::around(
+    let batch = Batch::from_parts(
         statement.head.clone(),
         statement.tail.clone(),
         statement.width,
@@ -29,48 +29,48 @@ fn batch_of(statement: &RowStatement) -> Batch {
     }
 }
 
-/// Of a table that is the same on every shard, one counts.
+/// For a reference table, returns the one shard whose row counts are reported.
 pub(super) fn counted(catalog: &Catalog, table: &Table) -> Option<ShardId> {
     let is_reference = table.placement == Placement::Reference;
     let first = catalog.shards.keys().next().copied();
     first.filter(|_| is_reference)
 }
 
-/// What the shards said of one kind of statement, added up.
+/// The shards' responses to one statement, summed.
 #[derive(Default)]
-pub(super) struct Sum {
+pub(super) struct Totals {
     pub affected: u64,
     pub info: Vec<u8>,
-    /// The first id that a shard gave.
+    /// The first insert id that a shard reported.
     pub insert_id: u64,
-    /// The id that the shard of the last row said last.
+    /// The latest insert id reported by the shard of the last row.
     pub last_id: u64,
     pub diagnostics: Diagnostics,
 }
 
-struct Lane {
+struct ShardQueue {
     shard: ShardId,
     batches: Vec<Batch>,
-    /// The error of its last batch, which the other shards get too before it counts.
-    failed: Option<Stop>,
-    /// What its connection is still to have as LAST_INSERT_ID().
+    /// The error of the last batch, deferred until the other shards have received that batch too.
+    failed: Option<ExecError>,
+    /// The LAST_INSERT_ID() value that has yet to be set on the connection.
     insert_id: Option<u64>,
 }
 
-/// How rows are written.
+/// Options of a [`Writer`].
 pub(super) struct Options<'s> {
-    /// Only what this shard says counts: the others do the same.
+    /// Only this shard's responses are counted, because the other shards apply the same changes.
     pub counted: Option<ShardId>,
-    /// Each shard gets other rows, and counts them by itself in errors and warnings.
+    /// Each shard gets different rows and numbers them separately in errors and warnings.
     pub is_split: bool,
-    /// What counts as a duplicate.
+    /// Which rows count as duplicates.
     pub duplicates: Duplicates,
-    /// NOW() of all shards.
+    /// The value of NOW() on all shards.
     pub clock: Option<String>,
-    /// LAST_INSERT_ID() of the session, if the statements use it.
+    /// The session's LAST_INSERT_ID(), if the statements use it.
     pub insert_id: Option<u64>,
-    /// The statement whose parameters stand behind the rows, and the first of them.
-    pub behind: Option<(&'s Bound<'s>, u16)>,
+    /// The statement whose parameters follow the row values, and the index of the first such parameter.
+    pub tail_params: Option<(&'s BoundStatement<'s>, u16)>,
 }
 
 impl Default for Options<'_> {
@@ -81,36 +81,36 @@ impl Default for Options<'_> {
             duplicates: Duplicates::Changed,
             clock: None,
             insert_id: None,
-            behind: None,
+            tail_params: None,
         }
     }
 }
 
-/// Rows on their way to their shards.
+/// Batches rows and writes them to their shards.
 pub(super) struct Writer<'s> {
     sources: Sources<'s>,
     statements: Vec<RowStatement>,
-    lanes: Vec<Lane>,
-    sums: Vec<Sum>,
+    queues: Vec<ShardQueue>,
+    sums: Vec<Totals>,
     options: Options<'s>,
-    /// Sent so far.
+    /// The number of rows sent so far.
     rows: u64,
-    /// The shard of the last row, among those that count.
+    /// The last counted shard that was given a row.
     last: Option<ShardId>,
 }
 
 impl<'s> Writer<'s> {
-    /// Over the session's own connections.
+    /// Creates a writer that uses the session's own connections.
     pub(super) fn new(
         sources: Sources<'s>,
         statements: Vec<RowStatement>,
         options: Options<'s>,
     ) -> Self {
-        let sums = statements.iter().map(|_| Sum::default()).collect();
+        let sums = statements.iter().map(|_| Totals::default()).collect();
         Self {
             sources,
             statements,
-            lanes: Vec::new(),
+            queues: Vec::new(),
             sums,
             options,
             rows: 0,
@@ -118,45 +118,45 @@ impl<'s> Writer<'s> {
         }
     }
 
-    /// Whose connections these are.
+    /// Returns the worker that owns the connections.
     pub(super) fn worker(&self) -> &'s Worker {
         self.sources.worker
     }
 
-    /// An error if the statement is being ended.
-    pub(super) fn check_interruption(&self) -> Result<(), Stop> {
+    /// Returns an error if the statement is being interrupted.
+    pub(super) fn check_interruption(&self) -> Result<(), ExecError> {
         self.sources.check_interruption()
     }
 
-    /// True if what this shard says counts.
+    /// True if this shard's responses are counted.
     pub(super) fn counts(&self, shard: ShardId) -> bool {
         self.options.counted.is_none_or(|s| s == shard)
     }
 
-    /// Adds a row to statement `kind` for a shard, and sends what is full.
+    /// Adds a row to a shard's batch for statement `kind`, and sends the batch if it is full.
     pub(super) async fn add(
         &mut self,
         shard: ShardId,
         kind: usize,
         put: impl FnOnce(&mut Batch),
-    ) -> Result<(), Stop> {
-        let at = match self.lanes.iter().position(|l| l.shard == shard) {
+    ) -> Result<(), ExecError> {
+        let at = match self.queues.iter().position(|l| l.shard == shard) {
             Some(at) => at,
             None => {
                 let batches = self.statements.iter().map(batch_of).collect();
-                self.lanes.push(Lane {
+                self.queues.push(ShardQueue {
                     shard,
                     batches,
                     failed: None,
                     insert_id: self.options.insert_id,
                 });
-                self.lanes.len() - 1
+                self.queues.len() - 1
             }
         };
         if self.counts(shard) {
             self.last = Some(shard);
         }
-        let batch = &mut self.lanes[at].batches[kind];
+        let batch = &mut self.queues[at].batches[kind];
         put(batch);
         if let Some(why) = batch.inexact() {
             return Err(errors::ReadError::InexactJson { why }.into());
@@ -164,70 +164,70 @@ impl<'s> Writer<'s> {
         if !batch.may_be_full() {
             return Ok(());
         }
-        self.settle(at).await?;
+        self.wait_for(at).await?;
         let conn = self.sources.conn(shard).await?;
-        match self.lanes[at].batches[kind].is_full_for(conn).await? {
+        match self.queues[at].batches[kind].is_full_for(conn).await? {
             true => self.send(at, kind).await,
             false => Ok(()),
         }
     }
 
-    /// Sends a batch, once its shard has done what was sent before.
-    async fn send(&mut self, at: usize, kind: usize) -> Result<(), Stop> {
-        self.settle(at).await?;
-        let lane = &mut self.lanes[at];
-        let batch = &mut lane.batches[kind];
+    /// Sends a batch, after the shard's previous batch has completed.
+    async fn send(&mut self, at: usize, kind: usize) -> Result<(), ExecError> {
+        self.wait_for(at).await?;
+        let queue = &mut self.queues[at];
+        let batch = &mut queue.batches[kind];
         if batch.rows() == 0 {
             return Ok(());
         }
-        if let Some((bound, first)) = self.options.behind {
+        if let Some((bound, first)) = self.options.tail_params {
             bound.copy_params_from(first, batch.params());
         }
         self.rows += batch.rows() as u64;
         self.sources.show_progress(self.rows);
-        let conn = self.sources.conn(lane.shard).await?;
+        let conn = self.sources.conn(queue.shard).await?;
         if let Some(clock) = &self.options.clock {
             conn.plan_clock(clock);
         }
-        if let Some(id) = lane.insert_id.take() {
+        if let Some(id) = queue.insert_id.take() {
             conn.plan_last_insert_id(id);
         }
         batch.send(conn).await?;
-        // Triggers that could change a session are refused where rows come from copies.
+        // Staged writes refuse triggers that could change session state.
         conn.expect_code(false);
-        if self.options.counted == Some(lane.shard) {
-            // Sessions queue for a reference row on the first shard, and hold nothing elsewhere meanwhile.
-            match self.settle(at).await {
-                // A table without transactions keeps the rows in front of it: every shard must come as far.
-                Err(Stop::Server(e)) if !CUT_SHORT.contains(&e.code) => {
-                    self.lanes[at].failed = Some(Stop::Server(e));
+        if self.options.counted == Some(queue.shard) {
+            // Sessions queue for a reference row on the first shard, and hold no locks elsewhere meanwhile.
+            match self.wait_for(at).await {
+                // A non-transactional table keeps the rows before the error, so every shard must get as far.
+                Err(ExecError::Server(e)) if !INTERRUPTIONS.contains(&e.code) => {
+                    self.queues[at].failed = Some(ExecError::Server(e));
                 }
-                settled => settled?,
+                result => result?,
             }
         }
         Ok(())
     }
 
-    /// Waits for what is on its way to a shard.
-    async fn settle(&mut self, at: usize) -> Result<(), Stop> {
-        if let Some(stop) = self.lanes[at].failed.take() {
-            return Err(stop);
+    /// Waits for a shard's in-flight batches and adds up their responses.
+    async fn wait_for(&mut self, at: usize) -> Result<(), ExecError> {
+        if let Some(error) = self.queues[at].failed.take() {
+            return Err(error);
         }
-        let shard = self.lanes[at].shard;
+        let shard = self.queues[at].shard;
         let counts = self.counts(shard);
         let catalog = self.worker().catalog();
         let named = self.options.is_split.then(|| catalog.shard_name(shard));
-        let batches = self.lanes[at].batches.iter_mut();
+        let batches = self.queues[at].batches.iter_mut();
         for (batch, sum) in batches.zip(&mut self.sums) {
-            if !batch.is_on_its_way() {
+            if !batch.is_in_flight() {
                 continue;
             }
             let conn = self.sources.server_conn(shard)?;
-            let mut reported = batch.finish(conn).await;
-            if let (Err(ShardError::Server { err, .. }), Some(name)) = (&mut reported, named) {
-                row_numbers::name_in_error(err, name);
+            let mut response = batch.finish(conn).await;
+            if let (Err(ShardError::Server { err, .. }), Some(name)) = (&mut response, named) {
+                row_numbers::add_shard_to_error(err, name);
             }
-            let Some(ok) = reported?.filter(|_| counts) else {
+            let Some(ok) = response?.filter(|_| counts) else {
                 continue;
             };
             sum.add(&ok, self.options.duplicates);
@@ -235,62 +235,62 @@ impl<'s> Writer<'s> {
                 sum.last_id = ok.last_insert_id;
             }
             if ok.warnings > 0 {
-                let mut said = diagnostics::fetch(conn).await?;
+                let mut warnings = diagnostics::fetch(conn).await?;
                 if let Some(name) = named {
-                    row_numbers::name_in_warnings(&mut said, name);
+                    row_numbers::add_shard_to_warnings(&mut warnings, name);
                 }
-                sum.diagnostics.add(said);
+                sum.diagnostics.add(warnings);
             }
         }
         Ok(())
     }
 
-    /// Sends the rest and waits for all.
-    pub(super) async fn flush(&mut self) -> Result<(), Stop> {
+    /// Sends the remaining rows and waits for all shards.
+    pub(super) async fn flush(&mut self) -> Result<(), ExecError> {
         for kind in 0..self.statements.len() {
-            for at in 0..self.lanes.len() {
+            for at in 0..self.queues.len() {
                 self.send(at, kind).await?;
             }
         }
-        for at in 0..self.lanes.len() {
-            self.settle(at).await?;
+        for at in 0..self.queues.len() {
+            self.wait_for(at).await?;
         }
         Ok(())
     }
 
-    /// True if rows went to one shard alone, or the same to all.
+    /// True if all rows went to one shard, or the same rows to every shard.
     pub(super) fn has_one_order(&self) -> bool {
-        !self.options.is_split || self.lanes.len() < 2
+        !self.options.is_split || self.queues.len() < 2
     }
 
-    /// LAST_INSERT_ID() as the last row has left it, once all are written.
-    pub(super) async fn last_insert_id(&mut self) -> Result<Option<u64>, Stop> {
+    /// Returns LAST_INSERT_ID() as the last row left it, once all rows are written.
+    pub(super) async fn last_insert_id(&mut self) -> Result<Option<u64>, ExecError> {
         match self.last {
             Some(shard) => Ok(self.sources.server_conn(shard)?.last_insert_id().await?),
             None => Ok(None),
         }
     }
 
-    /// What each kind of statement came to. Whatever happened, no answer may be left on a connection that the
-    /// transaction goes on with.
-    pub(super) async fn end(mut self, mut done: Result<(), Stop>) -> Result<Vec<Sum>, Stop> {
-        for at in 0..self.lanes.len() {
-            let settled = self.settle(at).await;
-            done = done.and(settled);
-            let lane = &mut self.lanes[at];
-            if let Ok(conn) = self.sources.server_conn(lane.shard) {
-                lane.batches.iter_mut().for_each(|b| b.close(conn));
+    /// Returns the totals of each statement. Even after an error, it leaves no response pending on the
+    /// transaction's connections.
+    pub(super) async fn end(mut self, mut done: Result<(), ExecError>) -> Result<Vec<Totals>, ExecError> {
+        for at in 0..self.queues.len() {
+            let result = self.wait_for(at).await;
+            done = done.and(result);
+            let queue = &mut self.queues[at];
+            if let Ok(conn) = self.sources.server_conn(queue.shard) {
+                queue.batches.iter_mut().for_each(|b| b.close(conn));
             }
         }
         done.map(|()| self.sums)
     }
 }
 
-impl Sum {
+impl Totals {
     fn add(&mut self, ok: &OkPacket, duplicates: Duplicates) {
         self.affected += ok.affected_rows;
         self.info = match ok.info.is_empty() {
-            true => add_info(&self.info, &one_row(ok, duplicates)),
+            true => add_info(&self.info, &single_row_info(ok, duplicates)),
             false => add_info(&self.info, &ok.info),
         };
         if self.insert_id == 0 {

@@ -1,15 +1,15 @@
-//! Rows of what the proxies know, and their values.
+//! Row and value types of the virtual tables.
 
-/// Digests, slow statements and changes of one query: all of them become text for a server.
+/// Maximum number of rows per table in one query, since all of them are sent to a server as SQL text.
 pub(super) const ROWS_MAX: usize = 1_000;
 
-/// A value.
+/// A value in a virtual table.
 #[derive(Debug, Clone)]
 pub(super) enum Cell {
     Text(String),
     Number(u64),
-    /// Milliseconds since 1970.
-    Moment(u64),
+    /// Milliseconds since the Unix epoch.
+    Timestamp(u64),
     Null,
 }
 
@@ -37,5 +37,5 @@ impl<T: Into<Cell>> From<Option<T>> for Cell {
     }
 }
 
-/// Values in the order of the table's columns.
+/// Rows, each with its values in column order.
 pub(super) type Rows = Vec<Vec<Cell>>;

@@ -1,38 +1,38 @@
-//! Columns of the tables of `shardwright`.
+//! Column definitions of the virtual tables in the `shardwright` database.
 
-use Kind::{Moment, Number, Text};
+use ColumnKind::{Timestamp, Number, Text};
 use router::virtual_tables::VirtualTable;
 
-/// What values of a column are.
+/// The type of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ColumnKind {
     Text,
     Number,
-    Moment,
+    Timestamp,
 }
 
-impl Kind {
-    /// As a server describes such a column.
-    pub(crate) fn described(self) -> &'static str {
+impl ColumnKind {
+    /// Returns the type as a server describes it.
+    pub(crate) fn sql_type(self) -> &'static str {
         match self {
             Text => "longtext",
             Number => "bigint(20) unsigned",
-            Moment => "datetime(3)",
+            Timestamp => "datetime(3)",
         }
     }
 
-    /// No value, of this type.
+    /// Returns a NULL expression of this type.
     pub(crate) fn null(self) -> &'static str {
         match self {
             Text => "CAST(NULL AS CHAR)",
             Number => "CAST(NULL AS UNSIGNED)",
-            Moment => "CAST(NULL AS DATETIME(3))",
+            Timestamp => "CAST(NULL AS DATETIME(3))",
         }
     }
 }
 
-/// Names and kinds, in their order.
-pub(crate) type Columns = &'static [(&'static str, Kind)];
+/// Column names and types, in order.
+pub(crate) type Columns = &'static [(&'static str, ColumnKind)];
 
 const DIGESTS: Columns = &[
     ("digest", Text),
@@ -51,11 +51,11 @@ const DIGESTS: Columns = &[
     ("rows_changed", Number),
     ("bytes", Number),
     ("shards", Text),
-    ("first_seen", Moment),
-    ("last_seen", Moment),
+    ("first_seen", Timestamp),
+    ("last_seen", Timestamp),
 ];
 const SLOW_LOG: Columns = &[
-    ("ended", Moment),
+    ("ended", Timestamp),
     ("proxy", Text),
     ("session", Number),
     ("user", Text),
@@ -125,7 +125,7 @@ const PARTITIONS: Columns = &[
 ];
 const GLOBAL_TRANSACTIONS: Columns = &[
     ("gid", Text),
-    ("home", Text),
+    ("coordinator", Text),
     ("shard", Text),
     ("age_ms", Number),
     ("state", Text),
@@ -145,7 +145,7 @@ const SETTINGS: Columns = &[
 ];
 const AUDIT: Columns = &[
     ("number", Number),
-    ("changed", Moment),
+    ("changed", Timestamp),
     ("who", Text),
     ("what", Text),
     ("epoch", Number),
@@ -155,11 +155,11 @@ const TRAFFIC_RULES: Columns = &[
     ("whose", Text),
     ("effect", Text),
     ("reason", Text),
-    ("until", Moment),
+    ("until", Timestamp),
     ("hits_here", Number),
 ];
 
-/// The columns of a table.
+/// Returns the columns of a virtual table.
 pub(crate) fn of(table: VirtualTable) -> Columns {
     match table {
         VirtualTable::Digests => DIGESTS,

@@ -1,75 +1,75 @@
-//! Rows of the tables of `shardwright`.
+//! Produces the rows of the virtual tables in the `shardwright` database.
 
 mod cluster;
 mod statements;
 
 use super::cell::{ROWS_MAX, Rows};
-use crate::session::{Session, Stop};
+use crate::session::{Session, ExecError};
 use catalog::Catalog;
-use peers::Whose;
-use peers::call::{CountersAsked, DigestsAsked, PartitionsAsked, SessionsAsked, SlowAsked};
+use peers::SessionScope;
+use peers::call::{CountersRequest, DigestsRequest, PartitionsRequest, SessionsRequest, SlowLogRequest};
 use router::virtual_tables::VirtualTable;
 use stats::{DigestOrder, merge_partitions};
-use txn::unfinished::{self, Servers};
+use txn::unfinished::{self, ShardConnections};
 
-/// The rows of a table, from all proxies where it is about them.
+/// Returns the rows of a virtual table, querying all proxies if it holds per-proxy data.
 pub(super) async fn of(
     s: &mut Session,
     table: VirtualTable,
-    whose: &Whose,
+    visibility: &SessionScope,
     catalog: &Catalog,
-) -> Result<Rows, Stop> {
+) -> Result<Rows, ExecError> {
     let peers = s.worker.shared.peers.clone();
     Ok(match table {
         VirtualTable::Digests => {
-            let asked = DigestsAsked {
+            let request = DigestsRequest {
                 order: DigestOrder::Time,
                 limit: ROWS_MAX,
                 only: None,
             };
-            statements::digests(s.unless_ended(peers.ask_all(asked)).await?)
+            statements::digests(s.cancellable(peers.call_all(request)).await?)
         }
         VirtualTable::SlowLog => {
-            let asked = SlowAsked {
-                visible_to: whose.clone(),
+            let request = SlowLogRequest {
+                visible_to: visibility.clone(),
                 digest: None,
                 limit: ROWS_MAX,
             };
-            statements::slow_log(s.unless_ended(peers.ask_all(asked)).await?, whose)
+            statements::slow_log(s.cancellable(peers.call_all(request)).await?, visibility)
         }
         VirtualTable::Sessions => {
-            let visible_to = whose.clone();
-            let asked = peers.ask_all(SessionsAsked { visible_to });
-            statements::sessions(s.unless_ended(asked).await?)
+            let visible_to = visibility.clone();
+            let request = peers.call_all(SessionsRequest { visible_to });
+            statements::sessions(s.cancellable(request).await?)
         }
         VirtualTable::Shards => cluster::shards(s, catalog),
         VirtualTable::Instances => cluster::instances(catalog),
         VirtualTable::Pools => {
-            cluster::pools(&s.unless_ended(peers.ask_all(CountersAsked {})).await?)
+            cluster::pools(&s.cancellable(peers.call_all(CountersRequest {})).await?)
         }
         VirtualTable::GlobalTransactions => {
             let shared = s.worker.shared.clone();
-            let mut servers = Servers::new(&shared.directory, catalog);
-            let found = s.unless_ended(unfinished::list(&mut servers)).await?;
+            let mut servers = ShardConnections::new(&shared.directory, catalog);
+            let found = s.cancellable(unfinished::list(&mut servers)).await?;
             cluster::global_transactions(catalog, &found)
         }
         VirtualTable::Partitions => {
-            let heard = s
-                .unless_ended(peers.ask_all(PartitionsAsked {}))
+            let replies = s
+                .cancellable(peers.call_all(PartitionsRequest {}))
                 .await?
-                .heard;
-            let loads = heard.into_iter().filter_map(|h| h.answer.ok());
+                .per_proxy;
+            let loads = replies.into_iter().filter_map(|h| h.result.ok());
             let loads = merge_partitions(loads);
             let shards = s.worker.shared.shards();
             let known = s.worker.shared.sizes.clone();
-            let sizes = s.unless_ended(known.of(&shards, catalog)).await?;
+            let sizes = s.cancellable(known.of(&shards, catalog)).await?;
             cluster::partitions(catalog, &loads, &sizes)
         }
         VirtualTable::Jobs => cluster::jobs(catalog),
         VirtualTable::TrafficRules => cluster::traffic_rules(s, catalog),
         VirtualTable::Settings | VirtualTable::Audit => {
             let meta = s.worker.shared.meta.clone();
-            let state = s.unless_ended(meta.state()).await??;
+            let state = s.cancellable(meta.state()).await??;
             match table {
                 VirtualTable::Settings => cluster::settings(&state),
                 _ => cluster::audit(&state),

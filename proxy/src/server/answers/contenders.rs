@@ -1,50 +1,52 @@
-//! Statements here that may be part of a deadlock over several shards: every worker is asked for its own.
+//! Collects from all workers the statements that may be part of a cross-shard deadlock, and kills victims.
 
-use super::epochs::WORKER_TIME;
+use super::epochs::WORKER_TIMEOUT;
 use crate::process_state::Shared;
-use crate::questions::Question;
-use peers::call::{Contender, GiveWay};
+use crate::questions::WorkerRequest;
+use peers::call::{Contender, AbortVictim};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 impl Shared {
-    /// The statements. Those of a worker that does not answer in time are missing, which ends nobody.
+    /// Lists the candidate statements. A worker that does not reply in time is omitted, which cannot cause a
+    /// wrong kill.
     pub(super) async fn contenders(&self) -> Vec<Contender> {
-        let answers = self.ask_workers(Question::Contenders).await;
-        answers.into_iter().flatten().collect()
+        let responses = self.ask_workers(WorkerRequest::Contenders).await;
+        responses.into_iter().flatten().collect()
     }
 
-    /// What the workers say that answer in time.
+    /// Sends a request to every worker and returns the replies that arrive in time.
     pub(super) async fn ask_workers<T>(
         &self,
-        question: impl Fn(oneshot::Sender<T>) -> Question,
+        request: impl Fn(oneshot::Sender<T>) -> WorkerRequest,
     ) -> Vec<T> {
-        let ask = |worker: &Sender<Question>| {
-            let (reply, answer) = oneshot::channel();
-            let sent = worker.try_send(question(reply));
-            sent.ok().map(|()| answer)
+        let ask = |worker: &Sender<WorkerRequest>| {
+            let (reply, response) = oneshot::channel();
+            let sent = worker.try_send(request(reply));
+            sent.ok().map(|()| response)
         };
-        let asked: Vec<_> = self.questions.iter().filter_map(ask).collect();
-        let until = Instant::now() + WORKER_TIME;
+        let pending: Vec<_> = self.worker_queues.iter().filter_map(ask).collect();
+        let until = Instant::now() + WORKER_TIMEOUT;
         let mut out = Vec::new();
-        for answer in asked {
-            if let Ok(Ok(answer)) = timeout_at(until, answer).await {
-                out.push(answer);
+        for response in pending {
+            if let Ok(Ok(response)) = timeout_at(until, response).await {
+                out.push(response);
             }
         }
         out
     }
 
-    /// Ends one of them, and with it its transaction; false if it has ended.
-    pub(crate) async fn give_way(&self, one: GiveWay) -> bool {
-        if one.proxy != self.peers.me().registered().incarnation {
+    /// Kills a deadlock victim, which rolls back its transaction. Returns false if the statement has already
+    /// finished.
+    pub(crate) async fn kill_victim(&self, victim: AbortVictim) -> bool {
+        if victim.proxy != self.peers.me().registered().incarnation {
             return false;
         }
-        for worker in &self.questions {
-            let (reply, answer) = oneshot::channel();
-            let sent = worker.try_send(Question::GiveWay(one.number, reply));
-            if sent.is_ok() && matches!(answer.await, Ok(true)) {
+        for worker in &self.worker_queues {
+            let (reply, response) = oneshot::channel();
+            let sent = worker.try_send(WorkerRequest::KillVictim(victim.number, reply));
+            if sent.is_ok() && matches!(response.await, Ok(true)) {
                 return true;
             }
         }

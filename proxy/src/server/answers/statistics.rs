@@ -1,27 +1,27 @@
-//! What the workers have counted by digest.
+//! Collects statement statistics from the workers.
 
 use crate::process_state::Shared;
-use crate::questions::Question;
-use peers::call::{DigestsAsked, SlowAsked};
-use stats::{DigestSums, PartitionKey, PartitionLoad, SlowStatement, merge_partitions};
+use crate::questions::WorkerRequest;
+use peers::call::{DigestsRequest, SlowLogRequest};
+use stats::{DigestReport, PartitionKey, PartitionLoad, SlowStatement, merge_partitions};
 
 impl Shared {
-    /// How much each partition is used, by all workers.
+    /// Returns the load of each partition, summed over all workers.
     pub(super) async fn partitions(&self) -> Vec<(PartitionKey, PartitionLoad)> {
-        let parts = self.ask_workers(Question::Partitions).await;
+        let parts = self.ask_workers(WorkerRequest::Partitions).await;
         merge_partitions(parts).into_iter().collect()
     }
 
-    /// Slow statements that somebody may see.
-    pub(super) fn slow_statements(&self, asked: &SlowAsked) -> Vec<SlowStatement> {
-        let is_visible = |user: &str| self.is_among(&asked.visible_to, user);
+    /// Returns the slow statements that are visible to the caller.
+    pub(super) fn slow_statements(&self, request: &SlowLogRequest) -> Vec<SlowStatement> {
+        let is_visible = |user: &str| self.is_in_scope(&request.visible_to, user);
         let statistics = &self.statistics;
-        statistics.slow_statements(asked.digest, asked.limit, is_visible)
+        statistics.slow_statements(request.digest, request.limit, is_visible)
     }
 
-    /// The digests of all workers.
-    pub(super) async fn digests(&self, asked: DigestsAsked) -> DigestSums {
-        let parts = self.ask_workers(|reply| Question::Digests(asked, reply));
-        DigestSums::merged(parts.await, asked.order)
+    /// Returns the digest statistics, merged over all workers.
+    pub(super) async fn digests(&self, request: DigestsRequest) -> DigestReport {
+        let parts = self.ask_workers(|reply| WorkerRequest::Digests(request, reply));
+        DigestReport::merged(parts.await, request.order)
     }
 }

@@ -1,15 +1,15 @@
-//! Privileges of GRANT and REVOKE, in the groups that the catalog's rights are.
+//! Maps the privileges in GRANT and REVOKE to the catalog's privilege groups: read, write and ddl.
 
-use super::{Read, SYNTAX};
+use super::{ParseResult, SYNTAX};
 use crate::cursor::Cursor;
 use crate::lexer::Op;
 
-/// Rights of the catalog that a list of privileges stands for.
+/// The catalog privileges that a privilege list maps to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Granted {
+pub enum GrantedPrivileges {
     /// ALL PRIVILEGES.
     All,
-    /// Groups; USAGE is none of them.
+    /// A set of privilege groups; USAGE sets none.
     Some {
         /// SELECT.
         read: bool,
@@ -20,8 +20,8 @@ pub enum Granted {
     },
 }
 
-/// Words of a privilege, longest first where one begins another; its group, and whether the group asks for
-/// it.
+/// Each privilege's keywords, its group, and whether the group requires it. Where one privilege is a prefix
+/// of another, the longer one comes first.
 const PRIVILEGES: [(&[&str], Group, bool); 22] = [
     (&["SELECT"], Group::Read, true),
     (&["SHOW", "VIEW"], Group::Read, false),
@@ -55,21 +55,21 @@ enum Group {
     Ddl,
 }
 
-/// Reads the list. A group is granted whole or not at all: nobody gets a right that the statement does not
-/// name.
-pub(super) fn read(c: &mut Cursor<'_>) -> Read<Granted> {
+/// Parses a privilege list. Groups cannot be granted in part, so the list must name all required privileges
+/// of a group: a user must not get one that the statement does not name.
+pub(super) fn parse(c: &mut Cursor<'_>) -> ParseResult<GrantedPrivileges> {
     if c.eat("ALL") {
         c.eat("PRIVILEGES");
-        return Ok(Granted::All);
+        return Ok(GrantedPrivileges::All);
     }
     let mut named: Vec<usize> = Vec::new();
     loop {
         let at = PRIVILEGES.iter().position(|(words, ..)| c.eat_all(words));
         named.push(
-            at.ok_or("privileges other than those on tables, views and routines, and roles")?,
+            at.ok_or("roles, or privileges other than those for tables, views and routines")?,
         );
         if c.is_op(Op::LParen) {
-            return Err("rights on columns: rights are by database");
+            return Err("column privileges");
         }
         if !c.eat_op(Op::Comma) {
             break;
@@ -79,7 +79,7 @@ pub(super) fn read(c: &mut Cursor<'_>) -> Read<Granted> {
     named.dedup();
     let has = |group: Group| {
         let in_group = |n: &&usize| PRIVILEGES[**n].1 == group;
-        let wanted = PRIVILEGES.iter().filter(|p| p.1 == group && p.2).count();
+        let required = PRIVILEGES.iter().filter(|p| p.1 == group && p.2).count();
         let core = named
             .iter()
             .filter(in_group)
@@ -87,18 +87,18 @@ pub(super) fn read(c: &mut Cursor<'_>) -> Read<Granted> {
             .count();
         match named.iter().filter(in_group).count() {
             0 => Ok(false),
-            _ if core >= wanted => Ok(true),
+            _ if core >= required => Ok(true),
             _ => Err(
-                "part of a right: `write` is INSERT, UPDATE, DELETE (with EXECUTE, LOCK TABLES, CREATE \
-                 TEMPORARY TABLES), `ddl` is CREATE, ALTER, DROP (with INDEX and the like), `read` is \
-                 SELECT; name a whole one",
+                "partial privilege groups (name a whole group: `write` is INSERT, UPDATE, DELETE and \
+                 includes EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES; `ddl` is CREATE, ALTER, DROP and \
+                 includes INDEX and similar privileges; `read` is SELECT)",
             ),
         }
     };
     if named.is_empty() {
         return Err(SYNTAX);
     }
-    Ok(Granted::Some {
+    Ok(GrantedPrivileges::Some {
         read: has(Group::Read)?,
         write: has(Group::Write)?,
         ddl: has(Group::Ddl)?,

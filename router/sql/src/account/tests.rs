@@ -1,4 +1,4 @@
-//! What is read, what is refused, and that passwords are shown nowhere.
+//! Tests of account statements: supported forms, refusals, and password redaction.
 
 use super::*;
 use crate::{Flavor, LexMode, Lexed};
@@ -33,7 +33,7 @@ fn users_with_passwords() {
         };
         assert_eq!(p(sql), Some(expected), "{sql}");
     }
-    let own = NamedUser {
+    let current_user = NamedUser {
         name: None,
         host: None,
     };
@@ -43,7 +43,7 @@ fn users_with_passwords() {
         "ALTER USER CURRENT_USER() IDENTIFIED BY 'it''s'",
     ] {
         let expected = AccountStatement::Password {
-            users: vec![(own.clone(), secret())],
+            users: vec![(current_user.clone(), secret())],
             if_exists: false,
         };
         assert_eq!(p(sql), Some(expected), "{sql}");
@@ -60,18 +60,18 @@ fn users_with_passwords() {
 }
 
 #[test]
-fn rights_are_groups() {
+fn privileges_map_to_groups() {
     let of = |sql: &str| match p(sql) {
-        Some(AccountStatement::Rights {
+        Some(AccountStatement::Privileges {
             granted, database, ..
         }) => Ok((granted, database)),
         Some(AccountStatement::Unsupported(why)) => Err(why),
         other => panic!("{sql}: {other:?}"),
     };
-    let some = |read, write, ddl| Granted::Some { read, write, ddl };
+    let some = |read, write, ddl| GrantedPrivileges::Some { read, write, ddl };
     assert_eq!(
         of("GRANT ALL ON *.* TO a WITH GRANT OPTION"),
-        Ok((Granted::All, Some("*".into())))
+        Ok((GrantedPrivileges::All, Some("*".into())))
     );
     assert_eq!(
         of(r"GRANT SELECT, SHOW VIEW ON `my\_db`.* TO a@'%'"),
@@ -107,7 +107,7 @@ fn rights_are_groups() {
 }
 
 #[test]
-fn the_rest_is_refused_or_somebody_elses() {
+fn other_statements_are_unsupported_or_not_recognized() {
     for sql in [
         "CREATE USER a",
         "CREATE ROLE r",

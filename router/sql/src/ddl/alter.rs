@@ -1,4 +1,4 @@
-//! ALTER: the actions that touch keys, names or other tables.
+//! Parser for ALTER. Extracts the actions that affect keys, names or other tables.
 
 use super::Ddl;
 use crate::TokenRange;
@@ -9,11 +9,11 @@ use crate::lexer::{Op, TokenKind};
 /// A foreign key of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeignKeyClause {
-    /// Columns of this table; empty if they stand with the column itself.
+    /// The referencing columns; empty for a REFERENCES clause inside a column definition.
     pub columns: Vec<String>,
-    /// The table referred to.
+    /// The referenced table.
     pub table: ObjectName,
-    /// Columns referred to.
+    /// The referenced columns.
     pub referred: Vec<String>,
     /// ON UPDATE.
     pub on_update: ReferenceAction,
@@ -21,10 +21,10 @@ pub struct ForeignKeyClause {
     pub on_delete: ReferenceAction,
 }
 
-/// What a foreign key does to its rows when those that they refer to change or go.
+/// The referential action applied to child rows when their parent row is updated or deleted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ReferenceAction {
-    /// RESTRICT, NO ACTION, or nothing said.
+    /// RESTRICT, NO ACTION, or unspecified.
     #[default]
     Restrict,
     /// CASCADE.
@@ -35,47 +35,47 @@ pub enum ReferenceAction {
     SetDefault,
 }
 
-/// One action of ALTER TABLE.
+/// An action of ALTER TABLE.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AlterAction {
     /// DROP, MODIFY, CHANGE, ALTER or RENAME of a column.
     Column(String),
-    /// Beside [`Self::Column`]: MODIFY, or a CHANGE that keeps the name.
+    /// MODIFY, or a CHANGE that keeps the name. Reported in addition to [`Self::Column`].
     Redefined {
-        /// Its name.
+        /// The column name.
         column: String,
-        /// The whole action.
+        /// Token range of the whole action.
         tokens: TokenRange,
     },
     /// CONVERT TO CHARACTER SET.
     Converted,
-    /// The table's character set or collation, which columns get that are defined without one.
+    /// Changes the table's default character set or collation, used by columns defined without one.
     DefaultCollation,
-    /// A UNIQUE or PRIMARY key that has these columns whole (empty if they could not be read).
+    /// Adds a UNIQUE or PRIMARY key with these fully indexed columns (empty if they could not be parsed).
     UniqueKey(Vec<String>),
-    /// ADD of an AUTO_INCREMENT column, which numbers the rows that are there.
-    NewIds,
-    /// MODIFY or CHANGE of a column to an AUTO_INCREMENT one, which numbers the rows that have no value.
-    Ids {
-        /// Its name so far.
+    /// Adds an AUTO_INCREMENT column, which generates ids for the existing rows.
+    AddAutoIncrement,
+    /// MODIFY or CHANGE of a column to AUTO_INCREMENT, which generates ids for rows that have no value.
+    MakeAutoIncrement {
+        /// The current column name.
         column: String,
-        /// Its name from now on.
+        /// The new column name.
         name: String,
     },
     /// RENAME TO.
     RenameTo(ObjectName),
     /// ADD FOREIGN KEY.
     ForeignKey(ForeignKeyClause),
-    /// COMMENT = 'shard by ...': rules are not changed this way.
+    /// COMMENT = 'shard by ...'. A sharding rule cannot be changed this way.
     RuleComment,
-    /// EXCHANGE PARTITION with this table; `None` for CONVERT PARTITION and CONVERT TABLE, by which a table
-    /// comes or goes.
+    /// EXCHANGE PARTITION with the given table; `None` for CONVERT PARTITION and CONVERT TABLE, which create
+    /// or remove a table.
     ExchangePartition(Option<ObjectName>),
     /// Anything else.
     Other,
 }
 
-/// Reads what follows ALTER.
+/// Parses the rest of an ALTER statement.
 pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
     if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
         return Some(Ddl::AlterDatabase(database_name(c)));
@@ -88,7 +88,7 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
         super::eat_wait(&mut c)?;
         let maintains = ["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"];
         if c.is_word_at(1, "PARTITION") && maintains.iter().any(|w| c.is_word(w)) {
-            // It answers with rows.
+            // Partition maintenance returns a result set.
             return Some(Ddl::Maintain(vec![table]));
         }
         return Some(Ddl::AlterTable {
@@ -112,10 +112,10 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
     None
 }
 
-/// The name after ALTER DATABASE; `None` if the options follow at once.
+/// Returns the name after ALTER DATABASE, or `None` if the options follow directly.
 fn database_name(mut c: Cursor<'_>) -> Option<String> {
     const RESERVED: [&str; 5] = ["DEFAULT", "CHARACTER", "CHAR", "COLLATE", "READ"];
-    // A database may have one of these names; an option follows it then.
+    // These words can also be a database name, in which case an option follows.
     const UNRESERVED: [&str; 3] = ["CHARSET", "COMMENT", "ENCRYPTION"];
     let is_any = |n, words: &[&str]| words.iter().any(|w| c.is_word_at(n, w));
     let option_follows = is_any(1, &RESERVED) || is_any(1, &UNRESERVED);
@@ -124,12 +124,12 @@ fn database_name(mut c: Cursor<'_>) -> Option<String> {
 }
 
 fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
-    let each = between_commas(c, usize::MAX).into_iter();
+    let each = split_at_commas(c, usize::MAX).into_iter();
     each.flat_map(|(c, end)| action(c, end)).collect()
 }
 
-/// Where each item of a list begins and ends, up to token `end`.
-fn between_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
+/// Splits a comma-separated list, up to token `end`, into each item's start cursor and end index.
+fn split_at_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
     let mut out = Vec::new();
     while !c.at_end() && c.index < end {
         let start = c;
@@ -155,7 +155,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         .map(AlterAction::ForeignKey)
         .collect();
     out.extend(unique_keys(c, end).into_iter().map(AlterAction::UniqueKey));
-    out.extend(new_ids(c, end).or_else(|| ids(c, end)));
+    out.extend(added_auto_increment(c, end).or_else(|| modified_auto_increment(c, end)));
     out.extend(redefined(c, end).or_else(|| collation(c, end)));
     if c.eat_one(&["DROP", "MODIFY", "CHANGE", "ALTER"]).is_some() {
         let key = [
@@ -188,7 +188,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
     } else if c.eat("CONVERT") && c.eat_one(&["PARTITION", "TABLE"]).is_some() {
         out.push(AlterAction::ExchangePartition(None));
     } else if !c.is_word("ADD") && (c.index..end).any(|i| is_rule_comment(c.at(i))) {
-        // Options of a table need no commas between them.
+        // Table options need not be separated by commas.
         out.push(AlterAction::RuleComment);
     }
     if out.is_empty() {
@@ -202,7 +202,7 @@ fn redefined(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
     let verb = c.eat_one(&["MODIFY", "CHANGE"])?;
     c.eat("COLUMN");
     c.eat_all(&["IF", "EXISTS"]);
-    // With the name of its table it could not be tried on another.
+    // A table-qualified column name would prevent validating the action on another table.
     let mut plain_name = || c.spelling().filter(|_| !c.is_op(Op::Dot));
     let column = plain_name()?;
     let keeps_name = verb == "MODIFY" || plain_name()?.eq_ignore_ascii_case(&column);
@@ -229,7 +229,7 @@ fn is_rule_comment(mut c: Cursor<'_>) -> bool {
     c.string().is_some_and(|text| super::is_rule_text(&text))
 }
 
-/// The name of a column, which may have that of its table and database in front of it.
+/// Consumes a column name, which may be qualified with its table and database.
 fn column_name(c: &mut Cursor<'_>) -> Option<String> {
     c.eat_op(Op::Dot);
     let mut name = c.spelling()?;
@@ -239,8 +239,8 @@ fn column_name(c: &mut Cursor<'_>) -> Option<String> {
     Some(name)
 }
 
-/// True if an index, a constraint or a partition begins here.
-fn is_no_column(c: &Cursor<'_>) -> bool {
+/// True if an index, constraint or partition definition starts at the cursor.
+fn is_non_column_definition(c: &Cursor<'_>) -> bool {
     const OTHERS: [&str; 10] = [
         "UNIQUE",
         "PRIMARY",
@@ -256,10 +256,10 @@ fn is_no_column(c: &Cursor<'_>) -> bool {
     OTHERS.iter().any(|w| c.is_word(w))
 }
 
-/// The column that an action defines: the cursor is behind its name then.
+/// Returns the column that an action defines, and leaves the cursor after its name.
 fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
     let verb = c.eat_one(&["ADD", "MODIFY", "CHANGE"])?;
-    if is_no_column(c) {
+    if is_non_column_definition(c) {
         return None;
     }
     c.eat("COLUMN");
@@ -272,10 +272,10 @@ fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
     Some(name)
 }
 
-/// True if an action defines a column as SERIAL, which is AUTO_INCREMENT and UNIQUE.
+/// True if an action defines a column as SERIAL, which implies AUTO_INCREMENT and UNIQUE.
 fn is_serial(mut c: Cursor<'_>, end: usize) -> bool {
-    let mut behind_name = c;
-    let mut found = defined_column(&mut behind_name).is_some() && behind_name.is_word("SERIAL");
+    let mut after_name = c;
+    let mut found = defined_column(&mut after_name).is_some() && after_name.is_word("SERIAL");
     while !found && c.index < end {
         // ADD (a INT, b SERIAL)
         let is_listed = (c.is_op(Op::LParen) || c.is_op(Op::Comma)) && c.is_word_at(2, "SERIAL");
@@ -286,33 +286,33 @@ fn is_serial(mut c: Cursor<'_>, end: usize) -> bool {
     found
 }
 
-fn new_ids(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
+fn added_auto_increment(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
     if c.is_word("ADD") && is_serial(c, end) {
-        return Some(AlterAction::NewIds);
+        return Some(AlterAction::AddAutoIncrement);
     }
     let mut adds = c.eat("ADD");
     while adds && c.index < end {
         if c.eat("AUTO_INCREMENT") {
-            return Some(AlterAction::NewIds);
+            return Some(AlterAction::AddAutoIncrement);
         }
         adds = c.next().is_some();
     }
     None
 }
 
-fn ids(start: Cursor<'_>, end: usize) -> Option<AlterAction> {
+fn modified_auto_increment(start: Cursor<'_>, end: usize) -> Option<AlterAction> {
     let mut c = start;
     let column = defined_column(&mut c).filter(|_| !start.is_word("ADD"))?;
     let name = c.at(c.index - 1).name()?;
-    let is_said = (c.index..end).any(|i| c.at(i).is_word("AUTO_INCREMENT"));
-    (is_said || is_serial(start, end)).then_some(AlterAction::Ids { column, name })
+    let is_explicit = (c.index..end).any(|i| c.at(i).is_word("AUTO_INCREMENT"));
+    (is_explicit || is_serial(start, end)).then_some(AlterAction::MakeAutoIncrement { column, name })
 }
 
-/// The whole columns of each UNIQUE or PRIMARY KEY within an action that adds or changes something.
+/// Returns the fully indexed columns of each UNIQUE or PRIMARY KEY in an ADD, MODIFY or CHANGE action.
 fn unique_keys(mut c: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
-    let mut behind_name = c;
-    if let Some(column) = defined_column(&mut behind_name) {
-        return Vec::from_iter(is_unique(behind_name, end).then(|| vec![column]));
+    let mut after_name = c;
+    if let Some(column) = defined_column(&mut after_name) {
+        return Vec::from_iter(is_unique(after_name, end).then(|| vec![column]));
     }
     if !c.eat("ADD") {
         return Vec::new();
@@ -323,26 +323,26 @@ fn unique_keys(mut c: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
         return Vec::from_iter(unique_index(c, end));
     }
     // ADD (a INT KEY, UNIQUE (b))
-    let item = |(mut c, end): (Cursor<'_>, usize)| match is_no_column(&c) {
+    let item = |(mut c, end): (Cursor<'_>, usize)| match is_non_column_definition(&c) {
         true => unique_index(c, end),
         false => column_name(&mut c)
             .filter(|_| is_unique(c, end))
             .map(|name| vec![name]),
     };
-    between_commas(c, end)
+    split_at_commas(c, end)
         .into_iter()
         .filter_map(item)
         .collect()
 }
 
-/// True if what follows the name of a column makes it a key. Of a column, KEY alone is the primary key.
+/// True if the column definition at the cursor declares a unique key. There, KEY alone means PRIMARY KEY.
 fn is_unique(c: Cursor<'_>, end: usize) -> bool {
     let mut words = (c.index..end).map(|i| c.at(i));
     let is_serial = |w: &Cursor<'_>| w.is_word("SERIAL") && w.is_word_at(1, "DEFAULT");
     c.is_word("SERIAL") || words.any(|w| w.is_word("UNIQUE") || w.is_word("KEY") || is_serial(&w))
 }
 
-/// The whole columns of an index that is unique; none where they cannot be read.
+/// Returns the fully indexed columns of a unique index (empty if they cannot be parsed).
 fn unique_index(mut c: Cursor<'_>, end: usize) -> Option<Vec<String>> {
     while !(c.eat("UNIQUE") || c.eat_all(&["PRIMARY", "KEY"])) {
         c.next().filter(|_| c.index < end)?;
@@ -350,10 +350,10 @@ fn unique_index(mut c: Cursor<'_>, end: usize) -> Option<Vec<String>> {
     while c.index < end && !c.is_op(Op::LParen) {
         c.next();
     }
-    Some(c.whole_columns().unwrap_or_default())
+    Some(c.fully_indexed_columns().unwrap_or_default())
 }
 
-/// Every REFERENCES between the cursor and token `end`.
+/// Parses every REFERENCES clause between the cursor and token `end`.
 pub(super) fn foreign_keys(mut c: Cursor<'_>, end: usize) -> Vec<ForeignKeyClause> {
     let mut out = Vec::new();
     let mut columns = Vec::new();
@@ -386,7 +386,7 @@ pub(super) fn foreign_keys(mut c: Cursor<'_>, end: usize) -> Vec<ForeignKeyClaus
     out
 }
 
-/// ON UPDATE and ON DELETE of a foreign key, in either order.
+/// Parses the ON UPDATE and ON DELETE clauses of a foreign key, in either order.
 fn reference_actions(c: &mut Cursor<'_>) -> (ReferenceAction, ReferenceAction) {
     let (mut on_update, mut on_delete) = Default::default();
     loop {

@@ -1,4 +1,4 @@
-//! What is read out of DDL.
+//! Tests of the DDL parser.
 
 use super::*;
 use crate::shard_by::ShardBy;
@@ -85,7 +85,7 @@ fn other_creates() {
 }
 
 #[test]
-fn the_table_of_a_trigger() {
+fn trigger_head_is_parsed() {
     let of = |sql: &str| {
         let (text, mode) = (sql.as_bytes(), LexMode::default());
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
@@ -113,7 +113,7 @@ fn the_table_of_a_trigger() {
 }
 
 #[test]
-fn alter_names_what_it_touches() {
+fn alter_actions_are_extracted() {
     let actions = |sql: &str| match p(sql) {
         Some(Ok(Ddl::AlterTable { actions, .. })) => actions,
         other => panic!("{other:?}"),

@@ -1,4 +1,4 @@
-//! What CREATE TRIGGER says in front of the body.
+//! Parser for the part of CREATE TRIGGER that precedes the body.
 
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
@@ -6,19 +6,19 @@ use crate::ident::ObjectName;
 /// `CREATE TRIGGER name BEFORE INSERT ON table FOR EACH ROW body`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TriggerHead {
-    /// Its name.
+    /// The trigger name.
     pub name: ObjectName,
-    /// Upper case, `BEFORE INSERT`.
+    /// Action time and event in upper case, for example `BEFORE INSERT`.
     pub event: String,
-    /// The table whose rows it runs for.
+    /// The subject table.
     pub table: ObjectName,
-    /// First byte of the body.
+    /// Byte offset of the body.
     pub body: usize,
-    /// OR REPLACE or IF NOT EXISTS was said: one of its name may be there.
-    pub may_be_there: bool,
+    /// OR REPLACE or IF NOT EXISTS was specified, so a trigger with this name may already exist.
+    pub may_exist: bool,
 }
 
-/// Reads it; `None` for other statements.
+/// Parses the head of CREATE TRIGGER; returns `None` for other statements.
 pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
     if !c.eat("CREATE") {
         return None;
@@ -31,7 +31,7 @@ pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
         }
         c.next()?;
     }
-    let may_be_there = c.eat_all(&["IF", "NOT", "EXISTS"]) || replaces;
+    let may_exist = c.eat_all(&["IF", "NOT", "EXISTS"]) || replaces;
     let name = c.trigger_name()?;
     let mut event = Vec::new();
     while !c.eat("ON") {
@@ -48,6 +48,6 @@ pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
         event: event.join(" "),
         table,
         body: c.position(),
-        may_be_there,
+        may_exist,
     })
 }

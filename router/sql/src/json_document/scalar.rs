@@ -1,13 +1,13 @@
-//! The types of values in a document, and the expressions that give each again.
+//! JSON value types, and the SQL expressions that reproduce a value of each type.
 
-/// Digits that a server reads into a double without rounding twice.
+/// Maximum number of digits that a server parses into a double without rounding twice.
 const EXACT_DIGITS_MAX: usize = 15;
-/// Digits of the largest DECIMAL.
+/// Maximum precision of DECIMAL.
 const DECIMAL_DIGITS_MAX: usize = 65;
-/// What a JSON_TABLE counts as, in bytes of a statement: a server makes a temporary table for each.
+/// Cost of one JSON_TABLE call, in statement bytes. The server creates a temporary table for each.
 const TABLE_COST: usize = 16 << 10;
-/// Times that a TIMESTAMP has in every time zone.
-const MOMENTS: std::ops::Range<&str> = "1970-01-02".."2038-01-18";
+/// The range of TIMESTAMP values that is valid in every time zone.
+const SAFE_TIMESTAMPS: std::ops::Range<&str> = "1970-01-02".."2038-01-18";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -19,14 +19,14 @@ pub(super) enum Kind {
     Unsigned,
     Double,
     Decimal,
-    /// With the word in front of its literal.
+    /// A date or time, with the keyword that introduces its literal.
     Temporal(&'static str),
     Timestamp,
     Opaque,
 }
 
-/// What JSON_TYPE says.
-pub(super) const NAMES: [(&str, Kind); 16] = [
+/// The type names returned by JSON_TYPE.
+pub(super) const TYPE_NAMES: [(&str, Kind); 16] = [
     ("STRING", Kind::String),
     ("INTEGER", Kind::Integer),
     ("OBJECT", Kind::Object),
@@ -49,8 +49,8 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
-fn has_digits_and(signs: &str, text: &str) -> bool {
-    !text.is_empty() && (text.chars()).all(|c| c.is_ascii_digit() || signs.contains(c))
+fn has_digits_and(extra: &str, text: &str) -> bool {
+    !text.is_empty() && (text.chars()).all(|c| c.is_ascii_digit() || extra.contains(c))
 }
 
 fn digits(text: &str) -> usize {
@@ -58,8 +58,8 @@ fn digits(text: &str) -> usize {
 }
 
 impl Kind {
-    /// True if a value of the type is printed so. Nothing else becomes a part of a statement.
-    pub(super) fn fits(self, text: &str) -> bool {
+    /// True if `text` is a valid printed value of this type. Only text that passes is embedded in SQL.
+    pub(super) fn matches_text(self, text: &str) -> bool {
         match self {
             Self::Object => text == "{",
             Self::Array => text == "[",
@@ -76,9 +76,9 @@ impl Kind {
         }
     }
 
-    /// True if a server that reads the text has this value, with this type.
-    pub(super) fn is_given_by(self, text: &str) -> bool {
-        // It takes what has more than 32 bits, and no sign, for unsigned.
+    /// True if a server that parses `text` gets the same value and type.
+    pub(super) fn round_trips(self, text: &str) -> bool {
+        // The server parses a non-negative integer wider than 32 bits as unsigned.
         let is_signed = || text.starts_with('-') || text.parse::<u32>().is_ok();
         match self {
             Self::Object | Self::Array | Self::String | Self::Word => true,
@@ -91,7 +91,7 @@ impl Kind {
         }
     }
 
-    /// The expression for a text that fits, and what it costs besides its bytes.
+    /// Returns the expression for `text`, which must match this type, and its cost beyond its length.
     pub(super) fn expression(self, text: &str) -> Option<(String, usize)> {
         let inner = text.trim_matches('"');
         let literal = match self {
@@ -106,29 +106,30 @@ impl Kind {
             Self::Decimal if text.contains('.') => text.to_string(),
             Self::Decimal => format!("{text}."),
             Self::Temporal(word) => format!("{word}'{inner}'"),
-            Self::Timestamp => return MOMENTS.contains(&inner).then(|| timestamp(inner)),
+            Self::Timestamp => return SAFE_TIMESTAMPS.contains(&inner).then(|| timestamp(inner)),
             Self::Opaque => return opaque(inner),
         };
         Some((literal, 0))
     }
 }
 
-/// Some types only a column has. `shown` is an expression of that column, `v`.
-fn of_column(shown: &str, column: &str, value: &str) -> (String, usize) {
+/// Builds a value of a type that only a column can have. `select_expr` reads that column as `v`.
+fn typed_column_value(select_expr: &str, column: &str, value: &str) -> (String, usize) {
     let table = format!("JSON_ARRAY({value}), '$[0]' COLUMNS (v {column} PATH '$' ERROR ON ERROR)");
-    let sql = format!("(SELECT {shown} FROM JSON_TABLE({table}) AS typed)");
+    let sql = format!("(SELECT {select_expr} FROM JSON_TABLE({table}) AS typed)");
     (sql, TABLE_COST)
 }
 
-/// A time that the connection's zone leaves out would move by an hour: the server fails at it instead.
+/// Builds a TIMESTAMP value. A time that the connection's time zone skips would shift by an hour, so the
+/// expression raises an error instead.
 fn timestamp(time: &str) -> (String, usize) {
     let literal = format!("TIMESTAMP'{time}'");
     let failure = "CAST(CONCAT('not in this time zone: ', v) AS JSON)";
-    let shown = format!("IF(CAST(v AS DATETIME(6)) = {literal}, CAST(v AS JSON), {failure})");
-    of_column(&shown, "TIMESTAMP(6)", &literal)
+    let select_expr = format!("IF(CAST(v AS DATETIME(6)) = {literal}, CAST(v AS JSON), {failure})");
+    typed_column_value(&select_expr, "TIMESTAMP(6)", &literal)
 }
 
-/// Bytes, printed with the number of the type of their column.
+/// Builds an opaque value from its printed form: the column type number and the bytes in base64.
 fn opaque(text: &str) -> Option<(String, usize)> {
     let (number, base64) = text.strip_prefix("base64:type")?.split_once(':')?;
     let bytes = from_base64(&base64.replace("\\n", ""))?;
@@ -146,14 +147,14 @@ fn opaque(text: &str) -> Option<(String, usize)> {
         "254" if bytes.len() <= 255 => format!("BINARY({})", bytes.len()),
         _ => return None,
     };
-    Some(of_column("CAST(v AS JSON)", &column, &value))
+    Some(typed_column_value("CAST(v AS JSON)", &column, &value))
 }
 
 fn from_base64(text: &str) -> Option<Vec<u8>> {
-    const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let (mut bytes, mut bits, mut count) = (Vec::new(), 0usize, 0);
-    for letter in text.trim_end_matches('=').bytes() {
-        bits = (bits << 6 | LETTERS.iter().position(|l| *l == letter)?) & 0xffff;
+    for byte in text.trim_end_matches('=').bytes() {
+        bits = (bits << 6 | ALPHABET.iter().position(|l| *l == byte)?) & 0xffff;
         count += 6;
         if count >= 8 {
             count -= 8;

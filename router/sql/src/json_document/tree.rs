@@ -1,10 +1,10 @@
-//! The values in the text that MySQL prints of a document, with their places.
+//! Parses MySQL's text form of a JSON document into its values and their paths.
 
-/// How a value is reached from the one around it.
+/// The path leg from a value's parent to the value.
 #[derive(Clone, Copy)]
 enum Leg<'t> {
-    Whole,
-    /// With its quotes and escapes, which a path has too.
+    Root,
+    /// The member key with its quotes and escapes, which is also its form in a path.
     Member(&'t str),
     Element(usize),
 }
@@ -12,14 +12,14 @@ enum Leg<'t> {
 struct Node<'t> {
     parent: usize,
     leg: Leg<'t>,
-    /// Of an object or an array, its first sign.
+    /// The value's text; for an object or array, only the opening bracket.
     text: &'t str,
 }
 
-/// All values in the order of the text.
+/// All values of a document, in text order.
 pub(super) struct Tree<'t>(Vec<Node<'t>>);
 
-/// Takes a string, a number, a word or a bracket from the text.
+/// Consumes a string, number, keyword or bracket from `rest`.
 fn token<'t>(rest: &mut &'t str) -> Option<&'t str> {
     let text = rest.trim_start_matches([' ', ',', ':']);
     let length = match text.bytes().next()? {
@@ -35,15 +35,15 @@ fn token<'t>(rest: &mut &'t str) -> Option<&'t str> {
         }
         _ => text.find([',', '}', ']']).unwrap_or(text.len()),
     };
-    let (token, behind) = text.split_at_checked(length)?;
-    *rest = behind;
+    let (token, remainder) = text.split_at_checked(length)?;
+    *rest = remainder;
     Some(token)
 }
 
 impl<'t> Tree<'t> {
     pub(super) fn of(mut rest: &'t str) -> Option<Self> {
         let mut nodes: Vec<Node<'t>> = Vec::new();
-        // Objects and arrays that have not ended, with how many values they have so far.
+        // Open objects and arrays, with the number of values seen so far.
         let mut open: Vec<(usize, usize)> = Vec::new();
         while nodes.is_empty() || !open.is_empty() {
             let first = token(&mut rest)?;
@@ -52,7 +52,7 @@ impl<'t> Tree<'t> {
                 continue;
             }
             let (parent, leg, text) = match open.last_mut() {
-                None => (0, Leg::Whole, first),
+                None => (0, Leg::Root, first),
                 Some((at, _)) if nodes[*at].text == "{" => {
                     (*at, Leg::Member(first), token(&mut rest)?)
                 }
@@ -69,13 +69,13 @@ impl<'t> Tree<'t> {
         rest.is_empty().then_some(Self(nodes))
     }
 
-    /// The numbers of the values as `$**` finds them: all of an object or an array before what is inside of
-    /// these. With each, 0 for the whole, 1 for a member, 2 for an element.
-    pub(super) fn as_listed(&self) -> impl Iterator<Item = (usize, usize)> {
+    /// Returns node indexes in the order that `$**` finds them: all children of an object or array before
+    /// their descendants. Each is paired with 0 for the root, 1 for a member or 2 for an element.
+    pub(super) fn in_wildcard_order(&self) -> impl Iterator<Item = (usize, usize)> {
         let mut numbers = Vec::from_iter(0..self.0.len());
         numbers.sort_by_key(|n| self.0[*n].parent);
         numbers.into_iter().map(|n| match self.0[n].leg {
-            Leg::Whole => (n, 0),
+            Leg::Root => (n, 0),
             Leg::Member(_) => (n, 1),
             Leg::Element(_) => (n, 2),
         })
@@ -89,7 +89,7 @@ impl<'t> Tree<'t> {
         let mut legs = Vec::new();
         loop {
             legs.push(match self.0[n].leg {
-                Leg::Whole => break,
+                Leg::Root => break,
                 Leg::Member(key) => format!(".{key}"),
                 Leg::Element(at) => format!("[{at}]"),
             });

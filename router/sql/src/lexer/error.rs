@@ -1,21 +1,21 @@
-//! Why a text has no tokens.
+//! Lexer errors.
 
-/// Text that cannot be cut into tokens.
+/// The reason a statement cannot be tokenized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LexError {
-    /// A quote without its end.
+    /// An unterminated string or quoted identifier.
     #[error("unterminated quoted text that starts at byte {0}")]
     Quote(usize),
-    /// A comment without its end.
+    /// An unterminated comment.
     #[error("unterminated comment that starts at byte {0}")]
     Comment(usize),
-    /// More tokens than the limit.
+    /// The statement exceeds the token limit.
     #[error("statement has more than {0} tokens")]
     TooMany(usize),
-    /// A version comment that some servers run and others do not.
+    /// A version comment that only some of the servers would execute.
     #[error(
-        "the servers of the shards have different versions, and only some run the version comment that \
-         starts at byte {0}: leave it out, or upgrade the servers to one version"
+        "the shards run different server versions, and only some would execute the version comment that \
+         starts at byte {0}: remove the comment, or upgrade all servers to the same version"
     )]
     VersionsDiffer(usize),
 }

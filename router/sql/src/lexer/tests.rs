@@ -1,4 +1,4 @@
-//! Tokens of the corners where reading wrongly would route wrongly.
+//! Tests of the lexer's edge cases, where a wrong token would misroute a statement.
 
 use super::*;
 
@@ -155,7 +155,7 @@ fn skipped_version_comments_hold_one_level_of_comments() {
 }
 
 #[test]
-fn null_needs_nothing_behind_it() {
+fn backslash_n_needs_no_separator() {
     use TokenKind::Word;
     assert_eq!(
         lex(r"\NFROM t"),
@@ -170,10 +170,10 @@ fn two_dashes_and_a_control_character_begin_a_comment() {
 }
 
 #[test]
-fn no_break_spaces_part_words_where_the_character_set_has_them() {
+fn no_break_space_is_whitespace_in_some_character_sets() {
     let words = |charset: &str| {
         let mode = LexMode {
-            beyond_ascii: BeyondAscii::of(charset),
+            non_ascii: NonAscii::of(charset),
             ..Default::default()
         };
         let l = Lexed::new(b"FROM\xa0t\xe4 --\xa0x", mode, Flavor::default()).unwrap();
@@ -185,7 +185,7 @@ fn no_break_spaces_part_words_where_the_character_set_has_them() {
 }
 
 #[test]
-fn only_the_rule_of_a_new_table_is_read_in_its_comment() {
+fn clause_comment_is_tokenized_only_in_create_table() {
     let words = |text: &str| lex(text).len();
     assert_eq!(
         words("CREATE TABLE t (a INT) /*!999990 SHARD BY HASH (a) */"),
@@ -200,7 +200,7 @@ fn only_the_rule_of_a_new_table_is_read_in_its_comment() {
         words("CREATE /*!999990 DEFINER = x */ VIEW v AS SELECT 1"),
         6
     );
-    // A server goes on behind the first end.
+    // A server ends the comment at the first terminator and parses the rest as SQL.
     let longer = b"CREATE TABLE t (a INT) /*!999990 SHARD BY LIST (a) ('*/ SELECT 1 -- ' ON s1) */";
     assert!(Lexed::new(longer, LexMode::default(), Flavor::default()).is_err());
 }

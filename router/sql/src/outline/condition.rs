@@ -1,15 +1,15 @@
-//! A condition cut at the ANDs that join its parts.
+//! Splits a condition into its conjuncts.
 
 use super::{Outline, TokenRange};
 use crate::lexer::Op;
 
 impl Outline<'_> {
-    /// The parts that AND joins outside of parentheses; the whole if something that binds less joins them.
+    /// Splits `range` at its top-level ANDs. Returns it unsplit if it has an operator of lower precedence.
     pub fn conjuncts(&self, range: TokenRange) -> Vec<TokenRange> {
         let (mut out, mut start) = (Vec::new(), range.start);
         // a BETWEEN b AND c, CASE WHEN a AND b THEN c END
         let (mut between, mut cases) = (0u32, 0u32);
-        for at in self.top(range) {
+        for at in self.top_level(range) {
             if self.is_word(at, &["CASE"]) {
                 cases += 1;
             } else if self.is_word(at, &["END"]) {

@@ -1,29 +1,29 @@
-//! The tables of a FROM clause and the conditions that join them.
+//! Locates the tables and join conditions of a FROM clause.
 
 use super::{Outline, TokenRange};
 
-/// What one item of a FROM list has outside of parentheses. `a JOIN b JOIN c ON x ON y` joins b and c first:
-/// which condition belongs to which tables, the parser knows.
+/// The top-level parts of one item in a FROM list. Only the AST tells which condition belongs to which
+/// tables: `a JOIN b JOIN c ON x ON y` joins b and c first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FromParts {
-    /// Its tables with aliases and hints, or what stands in their places, in the order of the text.
+    /// The table factors with their aliases and index hints, in text order.
     pub tables: Vec<TokenRange>,
-    /// The conditions behind ON, in the order of the text.
+    /// The ON conditions, in text order.
     pub conditions: Vec<TokenRange>,
 }
 
-/// Words that may stand before JOIN.
+/// Keywords that may precede JOIN.
 const PREFIXES: [&str; 7] = [
     "INNER", "CROSS", "LEFT", "RIGHT", "OUTER", "NATURAL", "FULL",
 ];
 
 impl Outline<'_> {
-    /// The parts of one item of a FROM list.
-    pub fn joined(&self, item: TokenRange) -> FromParts {
+    /// Splits one item of a FROM list into its tables and conditions.
+    pub fn join_parts(&self, item: TokenRange) -> FromParts {
         let mut out = FromParts::default();
-        // The part that is read: a table, a condition, or the columns of USING.
+        // The current part: a table, a condition, or a USING column list.
         let (mut start, mut in_table, mut in_condition) = (item.start, true, false);
-        for at in self.top(item) {
+        for at in self.top_level(item) {
             let is_join = self.is_word(at, &["JOIN", "STRAIGHT_JOIN"]);
             let is_on = self.is_word(at, &["ON"]);
             if !is_join && !is_on && !self.is_word(at, &["USING"]) {

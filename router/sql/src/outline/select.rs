@@ -1,4 +1,4 @@
-//! The clauses of SELECT, UPDATE and DELETE, and those that follow a whole query.
+//! Locates the clauses of SELECT, UPDATE and DELETE, and the clauses that follow a query body.
 
 use super::{Outline, TokenRange};
 use crate::lexer::{Op, TokenKind};
@@ -6,16 +6,16 @@ use crate::lexer::{Op, TokenKind};
 /// A clause with its keyword.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Clause {
-    /// All of it: WHERE a = 1.
+    /// The whole clause: `WHERE a = 1`.
     pub whole: TokenRange,
-    /// What its keyword introduces: a = 1.
+    /// The part after the keyword: `a = 1`.
     pub content: TokenRange,
 }
 
-/// Where the clauses of one SELECT, UPDATE or DELETE stand.
+/// The clause positions of one SELECT, UPDATE or DELETE.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SelectClauses {
-    /// The select list, or what UPDATE and DELETE have between their verb and the next clause.
+    /// The select list; for UPDATE and DELETE, the tokens between the verb and the next clause.
     pub items: Option<Clause>,
     /// FROM.
     pub from: Option<Clause>,
@@ -25,17 +25,17 @@ pub struct SelectClauses {
     pub using: Option<Clause>,
     /// WHERE.
     pub conditions: Option<Clause>,
-    /// GROUP BY, without WITH ROLLUP and the like in its content.
+    /// GROUP BY. Its content excludes WITH ROLLUP and WITH CUBE.
     pub group_by: Option<Clause>,
     /// HAVING.
     pub having: Option<Clause>,
     /// WINDOW.
     pub windows: Option<Clause>,
-    /// Index behind all of these.
+    /// Token index just past these clauses.
     pub end: u32,
 }
 
-/// Where the clauses behind a whole query stand.
+/// The positions of the clauses that follow a query body.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TailClauses {
     /// ORDER BY.
@@ -44,7 +44,7 @@ pub struct TailClauses {
     pub limit: Option<Clause>,
     /// RETURNING.
     pub returning: Option<Clause>,
-    /// Index behind the last of these, and of INTO, FOR UPDATE and the like.
+    /// Token index just past these clauses, including INTO, FOR UPDATE and similar.
     pub end: u32,
 }
 
@@ -60,7 +60,7 @@ enum Keyword {
     Order,
     Limit,
     Returning,
-    /// INTO in the middle of a SELECT, or behind it.
+    /// INTO, in the middle or at the end of a SELECT.
     Into,
     /// FOR UPDATE, LOCK IN SHARE MODE, PROCEDURE.
     Rest,
@@ -68,7 +68,7 @@ enum Keyword {
     Operator,
 }
 
-/// Words between SELECT and its list; those of UPDATE and DELETE are taken for part of the list.
+/// Modifiers between SELECT and the select list. Modifiers of UPDATE and DELETE count as part of the list.
 pub const SELECT_MODIFIERS: [&str; 12] = [
     "ALL",
     "DISTINCT",
@@ -85,7 +85,8 @@ pub const SELECT_MODIFIERS: [&str; 12] = [
 ];
 
 impl Outline<'_> {
-    /// The clauses of the SELECT, UPDATE or DELETE whose verb stands at `verb`; it ends before `end`.
+    /// Locates the clauses of the SELECT, UPDATE or DELETE whose verb is at `verb` and that ends before
+    /// `end`.
     pub fn select(&self, verb: u32, end: u32) -> SelectClauses {
         let mut out = SelectClauses::default();
         let mut start = verb + 1;
@@ -94,24 +95,24 @@ impl Outline<'_> {
         }
         let is_select = self.is_word(verb, &["SELECT"]);
         let mut open = (verb, start, None);
-        let mut marks = self.top(TokenRange::new(start, end)).peekable();
+        let mut indexes = self.top_level(TokenRange::new(start, end)).peekable();
         let mut finish = end;
-        while let Some(at) = marks.next() {
+        while let Some(at) = indexes.next() {
             let Some((keyword, width)) = self.keyword(at, is_select) else {
                 continue;
             };
             use Keyword::*;
-            let behind = matches!(keyword, Order | Limit | Returning | Rest | Operator);
-            // INTO may come before FROM, or behind all clauses.
+            let is_tail = matches!(keyword, Order | Limit | Returning | Rest | Operator);
+            // INTO may come before FROM or after all other clauses.
             let last_into = keyword == Into && open.2.is_some() && open.2 != Some(Into);
-            if behind || last_into {
+            if is_tail || last_into {
                 finish = at;
                 break;
             }
             out.put(open, at);
             open = (at, at + width, Some(keyword));
             for _ in 1..width {
-                marks.next();
+                indexes.next();
             }
         }
         out.put(open, finish);
@@ -128,9 +129,8 @@ impl Outline<'_> {
         out
     }
 
-    /// The clauses behind the body of a query, or behind an UPDATE or DELETE (`is_change`), up to
-    /// `range.end`.
-    pub fn tail(&self, range: TokenRange, is_change: bool) -> TailClauses {
+    /// Locates the clauses in `range`, which follows a query body or, if `is_dml`, an UPDATE or DELETE.
+    pub fn tail(&self, range: TokenRange, is_dml: bool) -> TailClauses {
         let mut out = TailClauses::default();
         let mut open: Option<(u32, u32, Keyword)> = None;
         let put = |out: &mut TailClauses, open: Option<(u32, u32, Keyword)>, end: u32| {
@@ -148,14 +148,14 @@ impl Outline<'_> {
                 _ => {}
             }
         };
-        for at in self.top(range) {
-            let keyword = self.keyword(at, !is_change);
+        for at in self.top_level(range) {
+            let keyword = self.keyword(at, !is_dml);
             // OFFSET 5 ROWS FETCH NEXT 3 ROWS ONLY is one limit.
-            let goes_on = matches!(
+            let continues = matches!(
                 (open, keyword),
                 (Some((.., Keyword::Limit)), Some((Keyword::Limit, _)))
             );
-            let Some((keyword, width)) = keyword.filter(|_| !goes_on) else {
+            let Some((keyword, width)) = keyword.filter(|_| !continues) else {
                 continue;
             };
             if keyword == Keyword::Operator {
@@ -171,31 +171,30 @@ impl Outline<'_> {
         out
     }
 
-    /// The query of an INSERT that begins where the range does: it ends before ON DUPLICATE KEY and
-    /// RETURNING.
-    pub fn inserted(&self, range: TokenRange) -> TokenRange {
+    /// The source query of an INSERT: from the start of `range` up to ON DUPLICATE KEY or RETURNING.
+    pub fn insert_source(&self, range: TokenRange) -> TokenRange {
         let ends = |at: &u32| {
             self.is_word(*at, &["ON"]) && self.is_word(at + 1, &["DUPLICATE"])
                 || self.is_word(*at, &["RETURNING"])
         };
-        let end = self.top(range).find(ends);
+        let end = self.top_level(range).find(ends);
         TokenRange::new(range.start, end.unwrap_or(range.end))
     }
 
-    /// Index behind the rows of the VALUES at `verb`, which end before `end`.
+    /// Token index just past the rows of the VALUES at `verb`, at most `end`.
     pub fn values(&self, verb: u32, end: u32) -> Option<u32> {
         if !self.is_word(verb, &["VALUES", "VALUE"]) {
             return None;
         }
-        let mut behind = self.top(TokenRange::new(verb + 1, end));
+        let mut rest = self.top_level(TokenRange::new(verb + 1, end));
         Some(
-            behind
+            rest
                 .find(|at| self.keyword(*at, true).is_some())
                 .unwrap_or(end),
         )
     }
 
-    /// The set operator at an index and the index behind it; `true` with ALL.
+    /// Parses the set operator at `at`; returns whether it has ALL, and the index just past it.
     pub fn set_operator(&self, at: u32) -> Option<(bool, u32)> {
         if !self.is_word(at, &["UNION", "EXCEPT", "INTERSECT"]) {
             return None;
@@ -212,14 +211,14 @@ impl Outline<'_> {
             || self.token(at).is_some_and(|t| t.kind == TokenKind::Hint)
     }
 
-    /// The keyword that begins a clause at an index outside of parentheses, and how many tokens it has.
+    /// Returns the clause keyword at the top-level index `at`, and its length in tokens.
     fn keyword(&self, at: u32, is_select: bool) -> Option<(Keyword, u32)> {
         if self.token(at)?.kind != TokenKind::Word {
             return None;
         }
         let is = |words: &[&str]| self.is_word(at, words);
         let then = |words: &[&str]| self.is_word(at + 1, words);
-        // USE INDEX FOR ORDER BY (i) is no clause.
+        // USE INDEX FOR ORDER BY (i) is an index hint, not a clause.
         let hint = at > 0 && self.is_word(at - 1, &["FOR"]);
         Some(match () {
             () if is(&["FROM"]) => (Keyword::From, 1),
@@ -245,7 +244,7 @@ impl Outline<'_> {
         })
     }
 
-    /// `name AS (`: WINDOW is a name for MariaDB.
+    /// True for `name AS (`. This check is needed because MariaDB allows WINDOW as an identifier.
     fn defines_window(&self, name: u32) -> bool {
         self.is_word(name + 1, &["AS"]) && self.is_op(name + 2, Op::LParen)
     }

@@ -1,9 +1,9 @@
-//! Clauses of odd texts.
+//! Tests of clause boundaries in unusual statements.
 
 use super::*;
 use crate::{Flavor, LexMode, Lexed};
 
-/// Runs `f` on the outline of a text; token ranges become their text.
+/// Calls `f` with the outline of `sql` and a function that returns the text of a token range.
 fn outlined<T>(sql: &str, f: impl Fn(&Outline<'_>, &dyn Fn(TokenRange) -> String) -> T) -> T {
     let l = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
     let outline = Outline::new(sql.as_bytes(), &l.tokens).unwrap();
@@ -92,7 +92,7 @@ fn clauses_of_a_select() {
 }
 
 #[test]
-fn clauses_of_changes() {
+fn clauses_of_update_and_delete() {
     assert_eq!(
         clauses(
             "update low_priority t join u using (a) set b = 1, c = 2 where d order by e limit 5"
@@ -113,9 +113,9 @@ fn clauses_of_changes() {
 
 #[test]
 fn lists_and_joins() {
-    let joined = |sql: &str| {
+    let join_parts = |sql: &str| {
         outlined(sql, |o, text| {
-            let items = o.list(o.whole()).into_iter().map(|i| o.joined(i));
+            let items = o.list(o.whole()).into_iter().map(|i| o.join_parts(i));
             let all = |list: Vec<TokenRange>| list.into_iter().map(text).collect::<Vec<_>>();
             let items = items.map(|p| (all(p.tables).join("|"), all(p.conditions).join("|")));
             items.collect::<Vec<_>>()
@@ -125,14 +125,14 @@ fn lists_and_joins() {
                join g using (h) straight_join i";
     let pair = |a: &str, b: &str| (a.to_string(), b.to_string());
     assert_eq!(
-        joined(sql),
+        join_parts(sql),
         [
             pair("a", ""),
             pair("b x|(c join d on 1)|f|g|i", "left(e, 1) = 2")
         ]
     );
     assert_eq!(
-        joined("a join b left join c on x and z on y join d"),
+        join_parts("a join b left join c on x and z on y join d"),
         [pair("a|b|c|d", "x and z|y")]
     );
 }
@@ -161,9 +161,9 @@ fn conjuncts_of_a_condition() {
 fn parentheses() {
     let l = Lexed::new(b"a)(", LexMode::default(), Flavor::default()).unwrap();
     assert!(Outline::new(b"a)(", &l.tokens).is_none());
-    outlined("(a) + (b)", |o, _| assert_eq!(o.unwrapped(o.whole()), None));
+    outlined("(a) + (b)", |o, _| assert_eq!(o.strip_parentheses(o.whole()), None));
     outlined("((a))", |o, text| {
-        let inner = o.unwrapped(o.whole()).unwrap();
+        let inner = o.strip_parentheses(o.whole()).unwrap();
         assert_eq!(text(inner), "(a)");
         assert_eq!(o.inside(1).map(text).unwrap(), "a");
         assert_eq!((o.inside(2), o.closed_by(0)), (None, None));

@@ -1,43 +1,45 @@
-//! Items of select lists that a server names by their text: who changes that text must give them the name.
+//! Finds select list items without an alias. The server names such a column after its text, so a rewrite of
+//! that text must add an alias.
 
 use super::{Outline, TokenRange};
 use crate::lexer::{Op, TokenKind};
 
-/// Reserved words that end a value, and END, which a CASE takes before an alias can.
-const LAST_OF_VALUES: [&str; 5] = ["NULL", "TRUE", "FALSE", "CURRENT_USER", "END"];
-/// Reserved words behind which a value must follow.
-const BEFORE_VALUES: [&str; 9] = [
+/// Reserved words that end an expression, plus END, which closes an open CASE rather than being an alias.
+const EXPRESSION_END_WORDS: [&str; 5] = ["NULL", "TRUE", "FALSE", "CURRENT_USER", "END"];
+/// Reserved words that must be followed by an operand.
+const OPERATOR_WORDS: [&str; 9] = [
     "AND", "OR", "XOR", "NOT", "LIKE", "REGEXP", "DIV", "MOD", "COLLATE",
 ];
 
 impl Outline<'_> {
-    /// The items of all SELECTs that certainly have no alias, each with true if it stands in no parentheses.
-    pub(crate) fn unnamed_items(&self) -> Vec<(TokenRange, bool)> {
+    /// Returns the items of all SELECTs that certainly have no alias, each with `true` if its SELECT is not
+    /// in parentheses.
+    pub(crate) fn unaliased_items(&self) -> Vec<(TokenRange, bool)> {
         let (whole, mut out) = (self.whole(), Vec::new());
-        let mut around: Vec<TokenRange> = Vec::new();
+        let mut enclosing: Vec<TokenRange> = Vec::new();
         for at in whole.start..whole.end {
-            around.pop_if(|inside| inside.end == at);
-            around.extend(self.inside(at));
+            enclosing.pop_if(|inside| inside.end == at);
+            enclosing.extend(self.inside(at));
             if self.is_word(at, &["SELECT"])
-                && let Some(items) = self.select(at, around.last().unwrap_or(&whole).end).items
+                && let Some(items) = self.select(at, enclosing.last().unwrap_or(&whole).end).items
             {
-                let unnamed = self
+                let unaliased = self
                     .list(items.content)
                     .into_iter()
-                    .filter(|i| self.is_unnamed(*i));
-                out.extend(unnamed.map(|item| (item, around.is_empty())));
+                    .filter(|i| self.is_unaliased(*i));
+                out.extend(unaliased.map(|item| (item, enclosing.is_empty())));
             }
         }
         out
     }
 
-    fn is_unnamed(&self, item: TokenRange) -> bool {
+    fn is_unaliased(&self, item: TokenRange) -> bool {
         if item.end <= item.start + 1 {
             return !item.is_empty();
         }
         let mut between = (item.start + 1..item.end).step_by(2);
         if between.all(|at| self.is_op(at, Op::Dot)) {
-            // A column has its own name, and a star none.
+            // A column reference keeps its own name, and `*` has none.
             return false;
         }
         let (before, last) = (item.end - 2, item.end - 1);
@@ -51,10 +53,10 @@ impl Outline<'_> {
                 .filter(|at| self.is_word(*at, &[word]))
                 .count()
         };
-        let ends_value = self.is_word(last, &LAST_OF_VALUES) && count("END") == count("CASE");
+        let ends_value = self.is_word(last, &EXPRESSION_END_WORDS) && count("END") == count("CASE");
         let is_operand = match kind(before) {
             Some(TokenKind::Op(op)) => !matches!(op, Op::RParen | Op::RBrace),
-            _ => self.is_word(before, &BEFORE_VALUES),
+            _ => self.is_word(before, &OPERATOR_WORDS),
         };
         !could_be_alias || ends_value || is_operand
     }

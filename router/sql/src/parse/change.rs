@@ -1,9 +1,10 @@
-//! Forms of UPDATE and DELETE that the parser knows in other words or another order.
+//! Adapts forms of UPDATE and DELETE that sqlparser supports only with other keywords or in another order.
 
 use super::{is_word, top_level};
 use crate::lexer::{Op, Token, TokenKind};
 
-/// The places of the tokens: the parser wants the RETURNING of a DELETE in front of ORDER BY and LIMIT.
+/// Returns token indexes in sqlparser's order: it expects the RETURNING of a DELETE before ORDER BY and
+/// LIMIT.
 pub(super) fn parser_order(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = usize> {
     let is_clause = |i: usize, word: &[u8]| {
         is_word(text, tokens, i, word) && tokens[i - 1].kind != TokenKind::Op(Op::Dot)
@@ -22,8 +23,8 @@ pub(super) fn parser_order(text: &[u8], tokens: &[Token]) -> impl Iterator<Item 
     (0..order).chain(tail).chain(end..tokens.len())
 }
 
-/// Commas between the tables of `UPDATE a, b SET`, which the parser knows as joins only; none beside a RIGHT
-/// JOIN, which binds closer than a comma.
+/// Finds the commas between the tables of `UPDATE a, b SET`, which sqlparser supports only as joins. Returns
+/// none if there is a RIGHT JOIN, which binds tighter than a comma.
 pub(super) fn joining_commas(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
     let verb = verb_at(text, tokens);
@@ -43,7 +44,7 @@ pub(super) fn joining_commas(text: &[u8], tokens: &[Token]) -> Vec<usize> {
         .collect()
 }
 
-/// `.*` behind the targets of `DELETE a.* FROM` and `DELETE FROM a.* USING`.
+/// Finds the `.*` tokens after the targets of `DELETE a.* FROM` and `DELETE FROM a.* USING`.
 pub(super) fn target_stars(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
     let first = |w: &[u8]| top_level(tokens).find(|i| is(*i, w));
@@ -58,22 +59,23 @@ pub(super) fn target_stars(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     dots.flat_map(|i| [i, i + 1]).collect()
 }
 
-/// False for the USING of a join, which has columns in parentheses.
+/// False for the USING of a join, which is followed by a parenthesized column list.
 fn is_targets_end(tokens: &[Token], using: usize) -> bool {
     tokens
         .get(using + 1)
         .is_none_or(|t| t.kind != TokenKind::Op(Op::LParen))
 }
 
-/// Where the verb of an UPDATE or DELETE stands: behind its WITH, if it has one. 0 for other statements.
+/// Returns the token index of an UPDATE or DELETE verb, which may follow a WITH clause; 0 for other
+/// statements.
 pub fn verb_at(text: &[u8], tokens: &[Token]) -> usize {
     let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
     if !is(0, b"WITH") {
         return 0;
     }
     let closing = top_level(tokens).filter(|i| tokens[*i].kind == TokenKind::Op(Op::RParen));
-    let mut behind = closing.map(|i| i + 1);
-    behind
+    let mut following = closing.map(|i| i + 1);
+    following
         .find(|i| is(*i, b"UPDATE") || is(*i, b"DELETE"))
         .unwrap_or(0)
 }

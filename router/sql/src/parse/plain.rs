@@ -1,9 +1,9 @@
-//! Reads that mean the same under sql_mode ORACLE.
+//! Recognizes simple queries that mean the same under sql_mode=ORACLE.
 
 use super::is_word;
 use crate::lexer::{Op, Token, TokenKind};
 
-/// Words that this grammar reads in its own way, or that bring in other queries.
+/// Words that the ORACLE grammar interprets differently, or that introduce other queries.
 const OTHER_WORDS: [&str; 12] = [
     "ROWNUM",
     "SYSDATE",
@@ -18,10 +18,10 @@ const OTHER_WORDS: [&str; 12] = [
     "UNIQUE",
     "WITH",
 ];
-/// In front of a parenthesis these call nothing.
+/// Keywords that can precede a parenthesis without being a function call.
 const BEFORE_PARENTHESIS: [&str; 6] = ["WHERE", "ON", "AND", "OR", "NOT", "IN"];
 
-/// True for one SELECT of nothing but names, values, comparisons, lists and logic.
+/// True for a single SELECT with only identifiers, values, comparisons, lists and logical operators.
 pub fn is_plain_select(text: &[u8], tokens: &[Token]) -> bool {
     let is = |at, words: &[&str]| {
         words
@@ -35,10 +35,10 @@ pub fn is_plain_select(text: &[u8], tokens: &[Token]) -> bool {
             is(at - 1, &BEFORE_PARENTHESIS) || tokens[at - 1].kind == TokenKind::Op(Op::LParen)
         }
         TokenKind::Op(_) => {
-            let signs = [
+            let operators = [
                 "=", "<", ">", "<=", ">=", "<>", "!=", ",", ".", "*", "-", ")", ";",
             ];
-            signs
+            operators
                 .iter()
                 .any(|s| text.get(tokens[at].range()) == Some(s.as_bytes()))
         }

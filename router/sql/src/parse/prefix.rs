@@ -1,15 +1,15 @@
-//! BINARY and `!` in front of an operand. A server binds them tighter than any comparison; the parser gives
-//! BINARY all that follows, and does not know `!`. So it gets `CAST(operand AS BINARY)` and `(NOT operand)`,
-//! wherever the tokens alone say where the operand ends.
+//! The prefix operators BINARY and `!`. A server binds them tighter than any comparison, but sqlparser
+//! applies BINARY to the rest of the expression and does not support `!`. They are converted to `CAST(operand
+//! AS BINARY)` and `(NOT operand)` wherever the tokens alone show where the operand ends.
 
 use super::is_word;
 use crate::lexer::{Op, Token, TokenKind};
 use sqlparser::tokenizer::Token as Pt;
 
-/// Words that begin an operand whose end only a parser finds.
+/// Words that start an operand whose end cannot be found without parsing.
 const OPEN_ENDED: [&str; 4] = ["BINARY", "CASE", "INTERVAL", "NOT"];
 /// Words that cannot continue an operand.
-const BEHIND_OPERAND: [&str; 39] = [
+const AFTER_OPERAND: [&str; 39] = [
     "AND",
     "AS",
     "ASC",
@@ -50,10 +50,10 @@ const BEHIND_OPERAND: [&str; 39] = [
     "WHERE",
     "XOR",
 ];
-/// Behind these, BINARY names a type, a character set or a collation.
+/// Keywords after which BINARY names a type, character set or collation.
 const BEFORE_NAME: [&str; 5] = ["AS", "CHARSET", "COLLATE", "SET", "USING"];
 
-/// One of the two operators.
+/// A prefix operator: BINARY or `!`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Prefix {
     Binary,
@@ -61,7 +61,7 @@ pub(super) enum Prefix {
 }
 
 impl Prefix {
-    /// The operator that a token is, if it is one.
+    /// Returns the prefix operator at token `at`, if any.
     pub(super) fn at(text: &[u8], tokens: &[Token], at: usize) -> Option<Self> {
         if is_op(tokens, at, Op::Not) {
             return Some(Self::Not);
@@ -74,7 +74,7 @@ impl Prefix {
         is_operator.then_some(Self::Binary)
     }
 
-    /// What the parser gets in its place.
+    /// The sqlparser tokens that replace the operator.
     pub(super) fn opening(self) -> [Pt; 2] {
         match self {
             Self::Binary => [Pt::make_keyword("CAST"), Pt::LParen],
@@ -82,7 +82,7 @@ impl Prefix {
         }
     }
 
-    /// What the parser gets behind the operand.
+    /// The sqlparser tokens that follow the operand.
     pub(super) fn closing(self) -> impl Iterator<Item = Pt> {
         let words: &[&str] = match self {
             Self::Binary => &["AS", "BINARY"],
@@ -93,13 +93,14 @@ impl Prefix {
     }
 }
 
-/// The last token of the operand of the operator at `at`: a value, a column, a call or parentheses.
+/// Returns the index of the last token of the operand of the operator at `at`. The operand must be a value,
+/// column, function call or parenthesized expression.
 pub(super) fn operand_end(text: &[u8], tokens: &[Token], at: usize) -> Option<usize> {
     let first = at + 1;
     let end = match tokens.get(first)?.kind {
         TokenKind::Word if is_any(text, tokens, first, &OPEN_ENDED) => return None,
         TokenKind::Word | TokenKind::QuotedName => end_of_name_or_call(tokens, first)?,
-        // The length of the type, in CONVERT(a, BINARY(4)).
+        // This is the type's length, as in CONVERT(a, BINARY(4)).
         TokenKind::Op(Op::LParen) if is_length(tokens, first) => return None,
         TokenKind::Op(Op::LParen) => closing_parenthesis(tokens, first)?,
         TokenKind::Op(_) | TokenKind::Hint => return None,
@@ -108,7 +109,7 @@ pub(super) fn operand_end(text: &[u8], tokens: &[Token], at: usize) -> Option<us
     let is_ended = match tokens.get(end + 1).map(|t| t.kind) {
         None => true,
         Some(TokenKind::Op(op)) => ends_operand(op),
-        Some(_) => is_any(text, tokens, end + 1, &BEHIND_OPERAND),
+        Some(_) => is_any(text, tokens, end + 1, &AFTER_OPERAND),
     };
     is_ended.then_some(end)
 }
@@ -168,7 +169,7 @@ fn is_any(text: &[u8], tokens: &[Token], at: usize, words: &[&str]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::parse::{Doubt, Parsed, parse};
+    use crate::parse::{ParseHazard, Parsed, parse};
     use crate::{Flavor, LexMode, Lexed};
 
     fn condition(text: &str) -> Option<Parsed> {
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn they_take_their_operand_and_no_more() {
+    fn prefix_operators_bind_only_their_operand() {
         for (text, read) in [
             (
                 "binary a = 'x' and id = 1",
@@ -206,12 +207,12 @@ mod tests {
                 parsed.ast.to_string(),
                 format!("SELECT 1 FROM t WHERE {read}")
             );
-            assert_eq!(parsed.doubt, None, "{text}");
+            assert_eq!(parsed.hazard, None, "{text}");
         }
     }
 
     #[test]
-    fn other_operands_are_doubted() {
+    fn other_operands_are_hazards() {
         for text in [
             "binary a collate latin1_bin = b",
             "binary case when a then b end = c",
@@ -225,8 +226,8 @@ mod tests {
             "binary (a",
             "binary a.",
         ] {
-            let doubt = condition(text).map(|p| p.doubt);
-            assert!(matches!(doubt, None | Some(Some(Doubt::Prefix))), "{text}");
+            let hazard = condition(text).map(|p| p.hazard);
+            assert!(matches!(hazard, None | Some(Some(ParseHazard::Prefix))), "{text}");
         }
     }
 }

@@ -1,10 +1,10 @@
-//! SET GLOBAL.
+//! Parser for SET GLOBAL.
 
 use super::{Assignment, SetTarget, SetValueKind, value};
 use crate::cursor::Cursor;
 use crate::lexer::{Op, Token, TokenKind};
 
-/// The assignments behind SET, all to global variables and independent of the session; else none.
+/// Returns the assignments after SET if all are global and independent of the session; otherwise none.
 pub(super) fn assignments(c: Cursor<'_>) -> Vec<Assignment> {
     read(c).unwrap_or_default()
 }
@@ -23,7 +23,7 @@ fn is_session_independent(c: Cursor<'_>, token: Token) -> bool {
 
 fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
     let mut out = Vec::new();
-    // The word holds for those behind it too.
+    // GLOBAL also applies to the assignments that follow.
     let mut global = false;
     loop {
         global |= c.eat("GLOBAL");

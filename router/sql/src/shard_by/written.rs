@@ -1,4 +1,5 @@
-//! Rules as text that reads the same wherever it is read: in whatever mode, and character set, it was given.
+//! Formats sharding rules as canonical text, independent of the sql_mode and character set they were given
+//! in.
 
 use super::{Rule, RuleValue, ShardBy};
 use crate::ident::{ObjectName, quote_name, quote_string};

@@ -1,18 +1,18 @@
-//! What joins and conditions say about keys: which tables have the key of which others.
+//! Sharding key equalities that joins and conditions establish between tables.
 
-use super::Reader;
-use super::rows::Rows;
-use crate::analyze::block::{Block, FromItem, Join, JoinKind, Meaning, NamedColumn, Piece};
+use super::LocalityChecker;
+use super::rows::Distribution;
+use crate::analyze::block::{Block, FromItem, Join, JoinKind, Binding, ColumnRef, AnalyzedExpr};
 use crate::analyze::expression::is_name;
 use crate::analyze::facts::KeyColumnRef;
 use crate::analyze::instance::TableInstanceId;
 use sqlparser::ast::{BinaryOperator, Expr};
 
-/// What holds of the first column holds of the second, in every row that matters.
+/// A directed equality: a constraint on the first column also holds for the second, in every relevant row.
 pub(super) type Edge = (KeyColumnRef, KeyColumnRef);
 
-impl<'a> Reader<'_, 'a> {
-    /// Those of `own` whose rows share the shard of what is `reached` already, with that.
+impl<'a> LocalityChecker<'_, 'a> {
+    /// Extends `reached` with the instances of `own` whose rows are colocated with it.
     pub(super) fn reached(
         &self,
         mut reached: Vec<TableInstanceId>,
@@ -21,38 +21,38 @@ impl<'a> Reader<'_, 'a> {
     ) -> Vec<TableInstanceId> {
         loop {
             let mut rest = own.iter().filter(|i| !reached.contains(i));
-            match rest.find(|i| self.follows(**i, &reached, edges)) {
+            match rest.find(|i| self.is_joined_on_key(**i, &reached, edges)) {
                 Some(i) => reached.push(*i),
                 None => return reached,
             }
         }
     }
 
-    /// True if each column of a table's key equals that of something reached.
-    fn follows(&self, i: TableInstanceId, reached: &[TableInstanceId], edges: &[Edge]) -> bool {
-        let Some(Rows::Apart(own)) = self.instance(i) else {
+    /// True if each key column of table `i` equals the same key column of a reached table.
+    fn is_joined_on_key(&self, i: TableInstanceId, reached: &[TableInstanceId], edges: &[Edge]) -> bool {
+        let Some(Distribution::Sharded(own)) = self.instance(i) else {
             return false;
         };
-        let is_placed_alike = |from: TableInstanceId| {
+        let is_colocated = |from: TableInstanceId| {
             let from = self.instance(from);
-            matches!(from, Some(Rows::Apart(a)) if a.group == own.group)
+            matches!(from, Some(Distribution::Sharded(a)) if a.group == own.group)
         };
         let equals = |part: usize| {
             let mut edges = edges.iter().filter(|(_, to)| *to == (i, part));
             edges.any(|((from, at), _)| {
-                *at == part && reached.contains(from) && is_placed_alike(*from)
+                *at == part && reached.contains(from) && is_colocated(*from)
             })
         };
         (0..own.key.len()).all(equals)
     }
 
-    /// What the conditions of a block and of its joins say about its keys.
+    /// The key equalities established by a block's WHERE and joins.
     pub(super) fn edges(&self, block: &Block<'a>) -> Vec<Edge> {
-        let known = self.a.facts.edges.iter();
+        let known = self.a.constraints.edges.iter();
         let is_own = |e: &&Edge| block.instances.contains(&e.1.0);
         let mut out: Vec<_> = known.filter(is_own).copied().collect();
-        for piece in &block.conditions {
-            self.add_equality(piece, &block.instances, &mut out);
+        for expression in &block.conditions {
+            self.add_equality(expression, &block.instances, &mut out);
         }
         for item in &block.from {
             self.add_joins(item, &mut out);
@@ -66,9 +66,9 @@ impl<'a> Reader<'_, 'a> {
         };
         self.add_joins(&join.left, out);
         self.add_joins(&join.right, out);
-        let looked_up = join.looked_up();
-        for piece in &join.on {
-            self.add_equality(piece, &looked_up, out);
+        let filtered_tables = join.filtered_tables();
+        for expression in &join.on {
+            self.add_equality(expression, &filtered_tables, out);
         }
         let (left, right) = (join.left.instances(), join.right.instances());
         for column in &join.using {
@@ -77,22 +77,22 @@ impl<'a> Reader<'_, 'a> {
                 all.find_map(|i| Some((i, self.part(i, &column.value)?)))
             };
             if let (Some(a), Some(b)) = (of(&left), of(&right)) {
-                self.add_edges(a, b, &looked_up, out);
+                self.add_edges(a, b, &filtered_tables, out);
             }
         }
     }
 
-    /// `a = b` of two columns with keys. It says something of the rows of `into` alone.
-    fn add_equality(&self, piece: &Piece<'a>, into: &[TableInstanceId], out: &mut Vec<Edge>) {
+    /// Adds the edges of `a = b` between two key columns. The condition constrains only the tables in `into`.
+    fn add_equality(&self, expression: &AnalyzedExpr<'a>, into: &[TableInstanceId], out: &mut Vec<Edge>) {
         let Expr::BinaryOp {
             left,
             op: BinaryOperator::Eq,
             right,
-        } = piece.expr
+        } = expression.expr
         else {
             return;
         };
-        let [a, b] = &piece.columns[..] else {
+        let [a, b] = &expression.columns[..] else {
             return;
         };
         if is_name(left)
@@ -111,7 +111,7 @@ impl<'a> Reader<'_, 'a> {
         out: &mut Vec<Edge>,
     ) {
         let kind = |(i, part): KeyColumnRef| match self.instance(i) {
-            Some(Rows::Apart(apart)) => apart.key.get(part).copied(),
+            Some(Distribution::Sharded(sharded)) => sharded.key.get(part).copied(),
             _ => None,
         };
         if kind(a)
@@ -125,13 +125,13 @@ impl<'a> Reader<'_, 'a> {
 
     fn part(&self, i: TableInstanceId, column: &str) -> Option<usize> {
         match self.instance(i)? {
-            Rows::Apart(apart) => apart.part(column),
-            Rows::Same => None,
+            Distribution::Sharded(sharded) => sharded.part(column),
+            Distribution::Replicated => None,
         }
     }
 
-    pub(super) fn key_column(&self, column: &NamedColumn<'a>) -> Option<KeyColumnRef> {
-        let Meaning::Instance(i) = column.meaning else {
+    pub(super) fn key_column(&self, column: &ColumnRef<'a>) -> Option<KeyColumnRef> {
+        let Binding::Instance(i) = column.binding else {
             return None;
         };
         Some((i, self.part(i, &column.name.last()?.value)?))
@@ -139,8 +139,9 @@ impl<'a> Reader<'_, 'a> {
 }
 
 impl Join<'_> {
-    /// Tables whose rows its condition chooses: all, or those that it may leave empty.
-    pub(super) fn looked_up(&self) -> Vec<TableInstanceId> {
+    /// The tables whose rows the join condition filters: all for an inner join, the nullable side for an
+    /// outer join.
+    pub(super) fn filtered_tables(&self) -> Vec<TableInstanceId> {
         let (left, right) = (self.left.instances(), self.right.instances());
         match self.kind {
             JoinKind::Inner | JoinKind::Straight => [left, right].concat(),

@@ -1,7 +1,7 @@
-//! What tables and queries give: the same rows on every shard, or on each those of its keys.
+//! The row distribution of tables and queries: replicated on every shard, or sharded by key.
 
-use super::joined::Joined;
-use super::{Reader, has_limit};
+use super::joined::ShardedSources;
+use super::{LocalityChecker, has_limit};
 use crate::analyze::block::{Block, BlockId, Body, ItemKind, QueryId};
 use crate::analyze::instance::{Relation, TableInstanceId};
 use catalog::SameName;
@@ -10,27 +10,27 @@ use sqlparser::ast::SetOperator;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// Where rows are.
+/// The distribution of a row source over the shards.
 #[derive(Debug, Clone)]
-pub(super) enum Rows<'s> {
-    /// Every shard has all of them.
-    Same,
-    /// Each shard has those of its keys.
-    Apart(Rc<Apart<'s>>),
+pub(super) enum Distribution<'s> {
+    /// Every shard has all rows.
+    Replicated,
+    /// Each shard has the rows of its keys.
+    Sharded(Rc<ShardedRows<'s>>),
 }
 
-/// Rows of which each shard has those of its keys.
+/// A row source that is distributed by sharding key.
 #[derive(Debug)]
-pub(super) struct Apart<'s> {
-    /// The tables that are placed alike.
+pub(super) struct ShardedRows<'s> {
+    /// The table group that determines the placement.
     pub group: GroupId,
-    /// Types of the key's columns.
+    /// The types of the key columns.
     pub key: Vec<&'s KeyType>,
-    /// Columns of these rows that equal one of the key, with its number.
+    /// The output columns that equal a key column, each with the index of that key column.
     pub columns: Vec<(&'s str, usize)>,
 }
 
-impl<'s> Apart<'s> {
+impl<'s> ShardedRows<'s> {
     fn of(sharding: &'s Sharding) -> Self {
         let names = sharding.key.iter().map(|k| &*k.name);
         Self {
@@ -40,15 +40,15 @@ impl<'s> Apart<'s> {
         }
     }
 
-    /// Which column of the key a column equals.
+    /// The index of the key column that `column` equals.
     pub(super) fn part(&self, column: &str) -> Option<usize> {
         let mut columns = self.columns.iter();
         let found = columns.find(|(name, _)| name.is_name(column));
         found.map(|(_, part)| *part)
     }
 
-    fn with(&self, columns: Vec<(&'s str, usize)>) -> Rows<'s> {
-        Rows::Apart(Rc::new(Self {
+    fn with(&self, columns: Vec<(&'s str, usize)>) -> Distribution<'s> {
+        Distribution::Sharded(Rc::new(Self {
             group: self.group,
             key: self.key.clone(),
             columns,
@@ -56,35 +56,35 @@ impl<'s> Apart<'s> {
     }
 }
 
-/// What queries give.
-pub(super) struct Known<'s>(RefCell<Vec<State<'s>>>);
+/// The memoized distributions of a statement's queries.
+pub(super) struct DistributionCache<'s>(RefCell<Vec<State<'s>>>);
 
 #[derive(Clone)]
 enum State<'s> {
     New,
-    /// It is being looked at: a query that uses itself.
-    Busy,
-    /// `None` if shards cannot compute it for themselves.
-    Done(Option<Rows<'s>>),
+    /// The query is being visited; reaching it again means that it is recursive.
+    Visiting,
+    /// `None` if the query is not shard-local.
+    Done(Option<Distribution<'s>>),
 }
 
-impl Known<'_> {
+impl DistributionCache<'_> {
     pub(super) fn new(queries: usize) -> Self {
         Self(RefCell::new(vec![State::New; queries]))
     }
 }
 
-impl<'s, 'a> Reader<'s, 'a> {
-    /// What a table or a query in FROM gives; `None` if shards cannot compute it for themselves.
-    pub(super) fn instance(&self, i: TableInstanceId) -> Option<Rows<'s>> {
+impl<'s, 'a> LocalityChecker<'s, 'a> {
+    /// The distribution of a table, derived table or CTE; `None` if it is not shard-local.
+    pub(super) fn instance(&self, i: TableInstanceId) -> Option<Distribution<'s>> {
         let instance = &self.a.instances[i];
         let (rows, is_renamed) = match &instance.relation {
             Relation::Table(t) => match &t.placement {
-                Placement::Reference => return Some(Rows::Same),
-                Placement::Sharded(s) => return Some(Rows::Apart(Rc::new(Apart::of(s)))),
+                Placement::Reference => return Some(Distribution::Replicated),
+                Placement::Sharded(s) => return Some(Distribution::Sharded(Rc::new(ShardedRows::of(s)))),
                 Placement::Single(_) | Placement::View(_) => return None,
             },
-            Relation::Dual => return Some(Rows::Same),
+            Relation::Dual => return Some(Distribution::Replicated),
             Relation::Derived {
                 query: Some(q),
                 is_lateral: false,
@@ -96,26 +96,26 @@ impl<'s, 'a> Reader<'s, 'a> {
             _ => return None,
         };
         Some(match rows {
-            // Which of its columns has the key is not followed through new names.
-            Rows::Apart(apart) if is_renamed || !instance.column_names.is_empty() => {
-                apart.with(Vec::new())
+            // Key columns are not tracked through a column list that renames them.
+            Distribution::Sharded(sharded) if is_renamed || !instance.column_names.is_empty() => {
+                sharded.with(Vec::new())
             }
             rows => rows,
         })
     }
 
-    /// What a query gives that uses nothing around it.
-    pub(super) fn query(&self, q: QueryId) -> Option<Rows<'s>> {
+    /// The distribution of an uncorrelated query; `None` if it is not shard-local.
+    pub(super) fn query(&self, q: QueryId) -> Option<Distribution<'s>> {
         let known = self.known.0.borrow()[q].clone();
         match known {
             State::Done(rows) => return rows,
-            State::Busy => return None,
+            State::Visiting => return None,
             State::New => {}
         }
-        self.known.0.borrow_mut()[q] = State::Busy;
+        self.known.0.borrow_mut()[q] = State::Visiting;
         let query = &self.a.queries[q];
-        let is_whole = !has_limit(query) && query.outer.is_empty();
-        let rows = if is_whole {
+        let is_independent = !has_limit(query) && query.outer.is_empty();
+        let rows = if is_independent {
             self.body(&query.body)
         } else {
             None
@@ -124,8 +124,8 @@ impl<'s, 'a> Reader<'s, 'a> {
         rows
     }
 
-    /// The same for what stands before ORDER BY.
-    pub(super) fn body(&self, body: &'s Body<'a>) -> Option<Rows<'s>> {
+    /// The distribution of a query body; `None` if it is not shard-local.
+    pub(super) fn body(&self, body: &'s Body<'a>) -> Option<Distribution<'s>> {
         match body {
             Body::Block(b) => self.block(*b),
             Body::Query(q) => self.query(*q),
@@ -135,50 +135,50 @@ impl<'s, 'a> Reader<'s, 'a> {
                 left,
                 right,
             } => match (self.body(left)?, self.body(right)?) {
-                (Rows::Same, Rows::Same) => Some(Rows::Same),
-                (Rows::Apart(rows), Rows::Apart(_)) if *all && *operator == SetOperator::Union => {
+                (Distribution::Replicated, Distribution::Replicated) => Some(Distribution::Replicated),
+                (Distribution::Sharded(rows), Distribution::Sharded(_)) if *all && *operator == SetOperator::Union => {
                     Some(rows.with(Vec::new()))
                 }
                 _ => None,
             },
-            Body::Rows(pieces) => {
-                let plain = pieces.iter().all(|p| p.queries.is_empty());
-                plain.then_some(Rows::Same)
+            Body::Rows(expressions) => {
+                let plain = expressions.iter().all(|p| p.queries.is_empty());
+                plain.then_some(Distribution::Replicated)
             }
             Body::Unknown => None,
         }
     }
 
-    fn block(&self, id: BlockId) -> Option<Rows<'s>> {
+    fn block(&self, id: BlockId) -> Option<Distribution<'s>> {
         let block = &self.a.blocks[id];
-        let joined = self.joined(id)?;
-        let Some(apart) = joined.first() else {
-            return Some(Rows::Same);
+        let sources = self.sharded_sources(id)?;
+        let Some(sharded) = sources.first() else {
+            return Some(Distribution::Replicated);
         };
-        self.is_whole(id, &joined)
-            .then(|| apart.with(self.key_columns(block, &joined)))
+        self.has_local_groups(id, &sources)
+            .then(|| sharded.with(self.key_columns(block, &sources)))
     }
 
-    /// The columns of a select list that have the key, by the names they get.
-    fn key_columns(&self, block: &'s Block<'a>, joined: &Joined<'s>) -> Vec<(&'s str, usize)> {
+    /// The select list columns that equal a key column, by output name.
+    fn key_columns(&self, block: &'s Block<'a>, sources: &ShardedSources<'s>) -> Vec<(&'s str, usize)> {
         let mut out = Vec::new();
         for item in &block.items {
             match &item.kind {
-                ItemKind::Value(piece) => {
-                    let column = piece.plain_column();
-                    let part = column.and_then(|c| Some((c, self.part_of(c, joined)?)));
+                ItemKind::Value(expression) => {
+                    let column = expression.plain_column();
+                    let part = column.and_then(|c| Some((c, self.part_of(c, sources)?)));
                     if let Some((column, part)) = part {
                         let name = item.alias.or(column.name.last().copied());
                         out.extend(name.map(|n| (&*n.value, part)));
                     }
                 }
-                ItemKind::All => out.extend(joined.certain().flat_map(|(_, a)| &a.columns)),
+                ItemKind::All => out.extend(sources.non_nullable().flat_map(|(_, a)| &a.columns)),
                 ItemKind::AllOf(name) => {
-                    let is_it = |i: TableInstanceId| {
+                    let is_match = |i: TableInstanceId| {
                         name.last()
                             .is_some_and(|n| n.value == self.a.instances[i].alias)
                     };
-                    let all = joined.certain().filter(|(i, _)| is_it(*i));
+                    let all = sources.non_nullable().filter(|(i, _)| is_match(*i));
                     out.extend(all.flat_map(|(_, a)| &a.columns));
                 }
             }

@@ -1,42 +1,42 @@
-//! Windows of rows of one key each.
+//! Checks that window functions are partitioned by the sharding key.
 
-use super::Reader;
-use super::joined::Joined;
-use crate::analyze::block::{BlockId, BlockKind, NamedColumn, Piece};
+use super::LocalityChecker;
+use super::joined::ShardedSources;
+use crate::analyze::block::{BlockId, BlockKind, ColumnRef, AnalyzedExpr};
 use crate::analyze::expression::{Part, parts};
 use catalog::SameName;
 use sqlparser::ast::{Expr, Ident, NamedWindowExpr, Select, WindowSpec, WindowType};
 
-/// Windows that are named by others, one after the other.
+/// The longest chain of named windows that is followed.
 const NAMES_MAX: usize = 16;
 
-impl<'s, 'a> Reader<'s, 'a> {
-    /// True if PARTITION BY of every window of a block has the whole key.
+impl<'s, 'a> LocalityChecker<'s, 'a> {
+    /// True if the PARTITION BY of every window in a block includes the whole key.
     pub(super) fn has_windows_by_key(
         &self,
         id: BlockId,
-        pieces: &[&'s Piece<'a>],
-        joined: &Joined<'s>,
+        expressions: &[&'s AnalyzedExpr<'a>],
+        sources: &ShardedSources<'s>,
     ) -> bool {
-        let is_windowed = |p: &&&Piece<'a>| p.calls.iter().any(|c| self.a.calls[*c].is_windowed);
-        let mut windowed = pieces.iter().filter(is_windowed).peekable();
-        if joined.is_same() || windowed.peek().is_none() {
+        let is_windowed = |p: &&&AnalyzedExpr<'a>| p.calls.iter().any(|c| self.a.calls[*c].is_windowed);
+        let mut windowed = expressions.iter().filter(is_windowed).peekable();
+        if sources.is_replicated() || windowed.peek().is_none() {
             return true;
         }
         let BlockKind::Select(select) = self.a.blocks[id].kind else {
             return false;
         };
-        windowed.all(|piece| {
-            windows(piece.expr).into_iter().all(|window| {
+        windowed.all(|expression| {
+            windows(expression.expr).into_iter().all(|window| {
                 let by = partition(window, select).unwrap_or_default();
-                let columns = by.iter().filter_map(|e| named(pieces, e));
-                self.has_key(columns, joined)
+                let columns = by.iter().filter_map(|e| named(expressions, e));
+                self.has_key(columns, sources)
             })
         })
     }
 }
 
-/// The windows of an expression, those of its subqueries left aside.
+/// The windows of an expression, excluding those of its subqueries.
 fn windows(e: &Expr) -> Vec<&WindowType> {
     let (mut out, mut todo) = (Vec::new(), vec![Part::Expr(e)]);
     while let Some(part) = todo.pop() {
@@ -50,7 +50,7 @@ fn windows(e: &Expr) -> Vec<&WindowType> {
     out
 }
 
-/// PARTITION BY of a window, or of the one that it names.
+/// The PARTITION BY of a window, or of the named window that it refers to.
 fn partition<'a>(window: &'a WindowType, select: &'a Select) -> Option<&'a [Expr]> {
     let called = |name: &Ident| {
         let mut all = select.named_window.iter();
@@ -80,8 +80,8 @@ fn partition<'a>(window: &'a WindowType, select: &'a Select) -> Option<&'a [Expr
     None
 }
 
-/// The column that a part of an expression is.
-fn named<'p, 'a>(pieces: &[&'p Piece<'a>], mut e: &Expr) -> Option<&'p NamedColumn<'a>> {
+/// The column reference that the subexpression `e` consists of, if any.
+fn named<'p, 'a>(expressions: &[&'p AnalyzedExpr<'a>], mut e: &Expr) -> Option<&'p ColumnRef<'a>> {
     while let Expr::Nested(inner) = e {
         e = inner;
     }
@@ -90,6 +90,6 @@ fn named<'p, 'a>(pieces: &[&'p Piece<'a>], mut e: &Expr) -> Option<&'p NamedColu
         Expr::CompoundIdentifier(parts) => parts.first()?,
         _ => return None,
     };
-    let mut columns = pieces.iter().flat_map(|p| &p.columns);
+    let mut columns = expressions.iter().flat_map(|p| &p.columns);
     columns.find(|c| c.name.first().is_some_and(|n| std::ptr::eq(*n, first)))
 }

@@ -1,16 +1,16 @@
-//! The columns that derived tables and queries of WITH have.
+//! Determines the output columns of derived tables and CTEs.
 
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
 use crate::analyze::instance::{Relation, TableInstanceId};
 
-/// Names of columns; `None` for those that a server makes of the text of an expression.
+/// Column names; `None` for a name that the server derives from the text of an expression.
 pub(super) type Columns = Vec<Option<String>>;
-/// Columns that a table may have.
+/// The maximum number of columns in a table.
 const COLUMNS_MAX: usize = 4096;
 
-/// The columns of queries, looked up once each.
-pub(super) struct Known<'s, 'a> {
+/// The memoized output columns of a statement's queries.
+pub(super) struct ColumnCache<'s, 'a> {
     analysis: &'s Analysis<'a>,
     queries: Vec<State>,
 }
@@ -18,21 +18,21 @@ pub(super) struct Known<'s, 'a> {
 #[derive(Clone)]
 enum State {
     New,
-    /// It is being looked at: a query that uses itself.
-    Busy,
-    /// `None` if not all are known.
+    /// The query is being visited; reaching it again means that it is recursive.
+    Visiting,
+    /// `None` if not all columns are known.
     Done(Option<Columns>),
 }
 
-impl<'s, 'a> Known<'s, 'a> {
+impl<'s, 'a> ColumnCache<'s, 'a> {
     pub(super) fn of(analysis: &'s Analysis<'a>) -> Self {
         let mut out = Self {
             analysis,
             queries: vec![State::New; analysis.queries.len()],
         };
-        // Queries of WITH use those before them: in order, no chain of them is followed far.
+        // A CTE references earlier ones; visiting them in order keeps the recursion shallow.
         for (id, q) in analysis.queries.iter().enumerate() {
-            if let Place::With(_) = q.place {
+            if let QueryPosition::With(_) = q.position {
                 out.of_query(id);
             }
         }
@@ -68,10 +68,10 @@ impl<'s, 'a> Known<'s, 'a> {
     fn of_query(&mut self, q: QueryId) -> Option<Columns> {
         match &self.queries[q] {
             State::Done(columns) => return columns.clone(),
-            State::Busy => return None,
+            State::Visiting => return None,
             State::New => {}
         }
-        self.queries[q] = State::Busy;
+        self.queries[q] = State::Visiting;
         let mut body = &self.analysis.queries[q].body;
         let columns = loop {
             match body {
@@ -91,12 +91,12 @@ impl<'s, 'a> Known<'s, 'a> {
         let mut out = Vec::new();
         for item in &block.items {
             match &item.kind {
-                ItemKind::Value(piece) => {
-                    let name = piece.plain_column().and_then(|c| c.name.last().copied());
+                ItemKind::Value(expression) => {
+                    let name = expression.plain_column().and_then(|c| c.name.last().copied());
                     out.push(item.alias.or(name).map(|n| n.value.clone()));
                 }
                 ItemKind::All => {
-                    // Columns that are compared by name are there once.
+                    // `*` lists the common columns of USING and NATURAL joins only once.
                     if block.from.iter().any(merges_columns) {
                         return None;
                     }

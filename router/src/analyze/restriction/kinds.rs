@@ -1,41 +1,41 @@
-//! Expressions that cannot fail or warn: their values are compared with others of their kind only.
+//! Type-checks predicates that cannot fail or warn because they only compare values of the same type.
 
 use crate::analyze::condition::source;
-use crate::args::Source;
+use crate::args::ValueSource;
 use catalog::definition::{Column, TableDefinition};
 use sql::Token;
 use sqlparser::ast::*;
 
-/// What is compared without a conversion that could warn.
+/// A family of types that compare without a conversion that could warn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ComparedKind {
     /// Numbers.
     Number,
-    /// Texts and bytes.
+    /// Character and binary strings.
     Text,
-    /// Dates and date-times; a text must be one of the calendar.
-    Moment,
+    /// Dates and datetimes. A string value must be a valid calendar date.
+    DateTime,
 }
 
-use ComparedKind::{Moment, Number, Text};
+use ComparedKind::{DateTime, Number, Text};
 
-/// An operand.
+/// An operand of a comparison.
 enum Operand {
-    /// Of a kind whatever its value is.
+    /// An operand whose type is known at planning time.
     Known(ComparedKind),
-    /// A value of this execution.
-    Value(Source),
+    /// A literal or parameter, whose type is checked at execution.
+    Value(ValueSource),
 }
 
-/// Reads one condition.
-pub(super) struct Kinds<'s> {
+/// Type-checks one condition.
+pub(super) struct TypeChecker<'s> {
     definition: &'s TableDefinition,
     tokens: &'s [Token],
-    /// What its values must be.
-    pub values: Vec<(Source, ComparedKind)>,
+    /// The types that the condition's literals and parameters must have.
+    pub values: Vec<(ValueSource, ComparedKind)>,
 }
 
-impl<'s> Kinds<'s> {
+impl<'s> TypeChecker<'s> {
     pub(super) fn new(definition: &'s TableDefinition, tokens: &'s [Token]) -> Self {
         Self {
             definition,
@@ -44,7 +44,7 @@ impl<'s> Kinds<'s> {
         }
     }
 
-    /// `None` if it is not of this sort.
+    /// Checks a predicate; `None` if it may fail or warn.
     pub(super) fn predicate(&mut self, e: &Expr) -> Option<()> {
         match e {
             Expr::Nested(e)
@@ -53,10 +53,10 @@ impl<'s> Kinds<'s> {
                 expr: e,
             } => self.predicate(e),
             Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
-            Expr::InList { expr, list, .. } => self.alike(expr, list),
+            Expr::InList { expr, list, .. } => self.same_type(expr, list),
             Expr::Between {
                 expr, low, high, ..
-            } => self.alike(expr, [low.as_ref(), high.as_ref()]),
+            } => self.same_type(expr, [low.as_ref(), high.as_ref()]),
             Expr::Like {
                 expr,
                 pattern,
@@ -64,12 +64,12 @@ impl<'s> Kinds<'s> {
                 any: false,
                 ..
             } => match self.operand(expr)? {
-                Operand::Known(Text) => self.alike(expr, [pattern.as_ref()]),
+                Operand::Known(Text) => self.same_type(expr, [pattern.as_ref()]),
                 _ => None,
             },
             Expr::IsNull(e) | Expr::IsNotNull(e) => {
                 let column = self.column(e)?;
-                (kind(column).is_some() && !is_null_finds_more(column)).then_some(())
+                (kind(column).is_some() && !has_special_is_null(column)).then_some(())
             }
             Expr::IsTrue(e) | Expr::IsNotTrue(e) | Expr::IsFalse(e) | Expr::IsNotFalse(e) => {
                 self.flag(e)
@@ -87,7 +87,7 @@ impl<'s> Kinds<'s> {
         }
     }
 
-    /// A column of numbers as a condition.
+    /// Checks a numeric column that is used as a condition.
     fn flag(&self, e: &Expr) -> Option<()> {
         (kind(self.column(e)?)? == Number).then_some(())
     }
@@ -96,7 +96,7 @@ impl<'s> Kinds<'s> {
         use BinaryOperator::*;
         match op {
             And | Or => {
-                // Chains are long and lean to the left.
+                // Chains can be long and are left-deep.
                 let (mut todo, mut chain) = (vec![left], vec![right]);
                 while let Some(e) = todo.pop() {
                     match e {
@@ -113,13 +113,13 @@ impl<'s> Kinds<'s> {
                 }
                 chain.into_iter().try_for_each(|e| self.predicate(e))
             }
-            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => self.alike(left, [right]),
+            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => self.same_type(left, [right]),
             _ => None,
         }
     }
 
-    /// All of one kind, which at least one of them has whatever the values are.
-    fn alike<'e>(
+    /// Checks that all operands have the same type, which at least one of them must have at planning time.
+    fn same_type<'e>(
         &mut self,
         first: &Expr,
         others: impl IntoIterator<Item = &'e Expr>,
@@ -144,18 +144,18 @@ impl<'s> Kinds<'s> {
 
     fn operand(&mut self, e: &Expr) -> Option<Operand> {
         if let Some(source) = source(self.tokens, e) {
-            return (source != Source::Database).then_some(Operand::Value(source));
+            return (source != ValueSource::Database).then_some(Operand::Value(source));
         }
         let known = match e {
             Expr::Nested(e) => return self.operand(e),
             Expr::Identifier(_) | Expr::CompoundIdentifier(_) => kind(self.column(e)?)?,
             Expr::Extract { field, expr, .. } => {
-                let is_moment = kind(self.column(expr)?)? == Moment;
+                let is_datetime = kind(self.column(expr)?)? == DateTime;
                 let date = matches!(
                     field,
                     DateTimeField::Year | DateTimeField::Month | DateTimeField::Day
                 );
-                (is_moment && date).then_some(Number)?
+                (is_datetime && date).then_some(Number)?
             }
             Expr::Function(f) => self.call(f)?,
             _ => self.constant(e)?,
@@ -163,14 +163,15 @@ impl<'s> Kinds<'s> {
         Some(Operand::Known(known))
     }
 
-    /// Sums of numbers and dates with intervals, without columns: what they say, they say once.
+    /// The type of constant arithmetic on numbers, or on dates and intervals. Such an expression warns at
+    /// most once.
     fn constant(&mut self, e: &Expr) -> Option<ComparedKind> {
         match e {
             Expr::Nested(e) => self.constant(e),
             Expr::TypedString(t) => {
                 let moment = matches!(t.data_type, DataType::Date);
                 let text = matches!(t.value.value, Value::SingleQuotedString(_));
-                (moment && text).then_some(Moment)
+                (moment && text).then_some(DateTime)
             }
             Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Boolean(_)) => {
                 Some(Number)
@@ -180,9 +181,9 @@ impl<'s> Kinds<'s> {
                 op: BinaryOperator::Plus | BinaryOperator::Minus,
                 right,
             } => match (self.constant(left)?, right.as_ref()) {
-                (Moment, Expr::Interval(i)) => {
+                (DateTime, Expr::Interval(i)) => {
                     let simple = i.last_field.is_none() && source(self.tokens, &i.value).is_some();
-                    simple.then_some(Moment)
+                    simple.then_some(DateTime)
                 }
                 (Number, right) => self.constant(right).filter(|k| *k == Number),
                 _ => None,
@@ -212,8 +213,8 @@ impl<'s> Kinds<'s> {
             _ if !plain => None,
             Text if is(&["LOWER", "UPPER", "LCASE", "UCASE"]) => Some(Text),
             Text if is(&["LENGTH", "CHAR_LENGTH", "OCTET_LENGTH"]) => Some(Number),
-            Moment if is(&["YEAR", "MONTH", "DAY", "DAYOFMONTH", "QUARTER"]) => Some(Number),
-            Moment if is(&["DATE"]) => Some(Moment),
+            DateTime if is(&["YEAR", "MONTH", "DAY", "DAYOFMONTH", "QUARTER"]) => Some(Number),
+            DateTime if is(&["DATE"]) => Some(DateTime),
             _ => None,
         }
     }
@@ -228,14 +229,15 @@ impl<'s> Kinds<'s> {
     }
 }
 
-/// In some places of a condition IS NULL finds the last id, or the date 0000-00-00.
-pub(super) fn is_null_finds_more(column: &Column) -> bool {
+/// True if IS NULL can also match the last insert ID or the date 0000-00-00, depending on its position in a
+/// condition.
+pub(super) fn has_special_is_null(column: &Column) -> bool {
     let is_date = matches!(column.base_type(), "date" | "datetime" | "timestamp");
     column.auto_increment || is_date && !column.nullable
 }
 
-/// What a column's values are. A TIMESTAMP depends on the time zone, others convert what they are
-/// compared with.
+/// The type family of a column. `None` for TIMESTAMP, which depends on the time zone, and for types that
+/// convert the other operand.
 fn kind(column: &Column) -> Option<ComparedKind> {
     Some(match column.base_type() {
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float"
@@ -243,7 +245,7 @@ fn kind(column: &Column) -> Option<ComparedKind> {
         "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => Text,
         "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => Text,
         "enum" => Text,
-        "date" | "datetime" => Moment,
+        "date" | "datetime" => DateTime,
         _ => return None,
     })
 }

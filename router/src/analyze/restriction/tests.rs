@@ -1,4 +1,4 @@
-//! What restricts a table, and what must not.
+//! Tests of which predicates are pushed down and which must not be.
 
 use crate::analyze::Analysis;
 use crate::plan::PlanContext;
@@ -37,28 +37,28 @@ fn catalog() -> Catalog {
     c
 }
 
-/// The quiet restrictions of each instance, in the order of the text.
-fn restrictions(sql: &str) -> Vec<Vec<String>> {
-    restrictions_that(sql, |r| r.values.is_some())
+/// The warning-free pushed predicates of each instance, in text order.
+fn pushdown_predicates(sql: &str) -> Vec<Vec<String>> {
+    predicates_where(sql, |r| r.values.is_some())
 }
 
-fn restrictions_that(sql: &str, fits: fn(&super::Restriction) -> bool) -> Vec<Vec<String>> {
+fn predicates_where(sql: &str, fits: fn(&super::PushdownPredicate) -> bool) -> Vec<Vec<String>> {
     let (mode, flavor) = (LexMode::default(), Flavor::default());
     let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let parsed = sql::parse::parse(sql.as_bytes(), &l.tokens, mode).unwrap();
     let catalog = catalog();
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: &catalog,
         database: Some("d"),
         mode,
         flavor,
     };
     let a = Analysis::of(ctx, sql.as_bytes(), &l.tokens, &parsed);
-    let text = |r: &super::Restriction| sql[r.tokens.bytes(&l.tokens)].to_string();
+    let text = |r: &super::PushdownPredicate| sql[r.tokens.bytes(&l.tokens)].to_string();
     (0..a.instances.len())
         .map(|i| {
-            a.restrictions(i)
+            a.pushdown_predicates(i)
                 .iter()
                 .filter(|r| fits(r))
                 .map(text)
@@ -68,7 +68,7 @@ fn restrictions_that(sql: &str, fits: fn(&super::Restriction) -> bool) -> Vec<Ve
 }
 
 #[test]
-fn conditions_of_one_table_with_values_of_their_kind() {
+fn same_type_comparisons_are_pushed_down() {
     for taken in [
         "na = 5",
         "ea = 'x'",
@@ -86,7 +86,7 @@ fn conditions_of_one_table_with_values_of_their_kind() {
         "na is not null",
         "a.na <=> null",
     ] {
-        let found = &restrictions(&format!("select * from a where {taken}"))[0];
+        let found = &pushdown_predicates(&format!("select * from a where {taken}"))[0];
         let joined = found.join(" and ");
         let outer = taken.strip_prefix('(').and_then(|t| t.strip_suffix(')'));
         assert_eq!(joined, outer.unwrap_or(taken), "{taken}");
@@ -107,16 +107,16 @@ fn conditions_of_one_table_with_values_of_their_kind() {
         "da > now()",
         "nope = 1",
     ] {
-        let found = restrictions(&format!("select * from a where {left_out}"));
+        let found = pushdown_predicates(&format!("select * from a where {left_out}"));
         assert!(found[0].is_empty(), "{left_out}: {found:?}");
     }
 }
 
 #[test]
-fn conditions_of_one_row_under_the_settings_of_the_session() {
+fn row_local_conditions_are_pushed_down() {
     let of = |condition| {
-        restrictions_that(&format!("select * from a where {condition}"), |r| {
-            r.is_of_row
+        predicates_where(&format!("select * from a where {condition}"), |r| {
+            r.is_row_local
         })
     };
     for taken in [
@@ -145,8 +145,8 @@ fn conditions_of_one_row_under_the_settings_of_the_session() {
 }
 
 #[test]
-fn outer_joins_keep_what_they_look_up() {
-    let of = |sql: &str| restrictions(&format!("select * from {sql}"));
+fn outer_joins_push_down_only_safe_conditions() {
+    let of = |sql: &str| pushdown_predicates(&format!("select * from {sql}"));
     let none: [&str; 0] = [];
     let found = of("a left join b on na = nb and nb = 1 and na = 2 where nb = 3 and na = 4");
     assert_eq!(found[0], ["na = 4"]);
@@ -166,8 +166,8 @@ fn outer_joins_keep_what_they_look_up() {
 }
 
 #[test]
-fn subqueries_restrict_their_own_tables() {
-    let found = restrictions(
+fn subquery_conditions_apply_to_their_own_tables() {
+    let found = pushdown_predicates(
         "with q as (select nb from b where nb > 1) select * from a \
          where na in (select nc from c where nc = 1 and na = 2) and na < 9 and exists (select 1 from q)",
     );

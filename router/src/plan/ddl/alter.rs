@@ -1,4 +1,4 @@
-//! Which changes of a table its placement allows.
+//! Checks which ALTER TABLE actions a table's placement allows.
 
 use super::check::{check_definition, check_sequences};
 use super::steps::shards_of;
@@ -9,8 +9,8 @@ use errors::{DdlError, RuleObstacle};
 use sql::Token;
 use sql::ddl::AlterAction;
 
-/// Refuses an ALTER TABLE by which rows would not be where they belong, or shards would differ. Foreign keys
-/// are checked when it runs: what they may refer to depends on the session.
+/// Refuses an ALTER TABLE that would leave rows on the wrong shard or make shards diverge. Foreign keys are
+/// checked at execution, because what they may reference depends on the session.
 pub fn check_alter(
     catalog: &Catalog,
     table: &Table,
@@ -27,7 +27,7 @@ pub fn check_alter(
         .iter()
         .any(|a| matches!(a, AlterAction::RenameTo(_)));
     if renames || has(b"AUTO_INCREMENT") && table.auto_increment.is_none() {
-        check_unused(catalog, &table.name, &[])?;
+        check_not_used_by_triggers(catalog, &table.name, &[])?;
     }
     for action in actions {
         let refused = match action {
@@ -39,8 +39,8 @@ pub fn check_alter(
                 check_unique(table, columns)?;
                 continue;
             }
-            AlterAction::NewIds if shards_of(catalog, table).len() > 1 => {
-                DdlError::NewIds { table: name() }
+            AlterAction::AddAutoIncrement if shards_of(catalog, table).len() > 1 => {
+                DdlError::AddAutoIncrement { table: name() }
             }
             AlterAction::RuleComment if is_sharded => DdlError::RuleComment { table: name() },
             AlterAction::ExchangePartition(other)
@@ -64,8 +64,8 @@ pub fn check_alter(
     }
 }
 
-/// True if one action names the column, and gives it a new definition under its name. A server has to say
-/// what that makes of it.
+/// True if exactly one action names the column, and redefines it without renaming it. Only a server can
+/// determine the resulting type.
 fn is_redefined(name: &str, actions: &[AlterAction]) -> bool {
     let names = |a: &&AlterAction| matches!(a, AlterAction::Column(c) if c.is_name(name));
     let redefines = |a: &AlterAction| match a {
@@ -75,15 +75,16 @@ fn is_redefined(name: &str, actions: &[AlterAction]) -> bool {
     actions.iter().filter(names).count() == 1 && actions.iter().any(redefines)
 }
 
-/// No trigger of a sharded table counts on where a table's rows are, but for those of tables that go too.
-pub fn check_unused(
+/// Refuses the change if a trigger of a sharded table depends on the placement of table `name`. Triggers of
+/// the `dropped` tables are ignored.
+pub fn check_not_used_by_triggers(
     catalog: &Catalog,
     name: &TableName,
-    going: &[TableName],
+    dropped: &[TableName],
 ) -> Result<(), Refusal> {
     match catalog
         .triggers_using(name)
-        .find(|(of, _)| !going.contains(of))
+        .find(|(of, _)| !dropped.contains(of))
     {
         Some((of, trigger)) => Err(DdlError::UsedByTrigger {
             table: name.to_string(),
@@ -95,7 +96,8 @@ pub fn check_unused(
     }
 }
 
-/// A unique key has the sharding key, or the ids, which are unique over the shards.
+/// Refuses a unique key that contains neither the whole sharding key nor the generated id, which is unique
+/// across shards.
 pub fn check_unique(table: &Table, columns: &[String]) -> Result<(), Refusal> {
     let has = |name: &str| columns.iter().any(|c| c.is_name(name));
     let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
@@ -108,14 +110,15 @@ pub fn check_unique(table: &Table, columns: &[String]) -> Result<(), Refusal> {
     }
 }
 
-/// A column of the sharding key stays, with its name; one whose values are unique because the proxies give
-/// them stays one of ids, and one that triggers use does not become one.
+/// Checks a change of one column. A sharding key column cannot be dropped or renamed. A column that is unique
+/// because the proxies generate its ids must remain such a column, and a column used by triggers must not
+/// become one.
 fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<(), Refusal> {
     let Some(sharding) = table.sharding() else {
         return Ok(());
     };
     let as_ids = actions.iter().find_map(|a| match a {
-        AlterAction::Ids { column: c, name } if c.is_name(column) => Some(name),
+        AlterAction::MakeAutoIncrement { column: c, name } if c.is_name(column) => Some(name),
         _ => None,
     });
     let stays = as_ids.is_some_and(|name| name.is_name(column));
@@ -124,13 +127,13 @@ fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<
     let is_key = sharding.key_index(column).is_some() && !is_redefined(column, actions);
     let (table, column) = (table.name.to_string(), column.to_string());
     let refused = match used {
-        _ if is_id && !stays => DdlError::IdColumn { table, column },
+        _ if is_id && !stays => DdlError::AlterIdColumn { table, column },
         Some(t) if as_ids.is_some() => {
             let trigger = t.name.clone();
             let why = RuleObstacle::TriggerUsesId { trigger, column };
-            DdlError::TriggerApart { table, why }
+            DdlError::UnsupportedTrigger { table, why }
         }
-        _ if is_key => DdlError::KeyColumn { table, column },
+        _ if is_key => DdlError::AlterShardingKey { table, column },
         _ => return Ok(()),
     };
     Err(refused.into())

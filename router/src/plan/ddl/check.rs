@@ -1,8 +1,8 @@
-//! What structure must not contain, because shards would fill it in each in its own way.
+//! Refuses definitions that each shard would evaluate differently.
 
 use crate::Refusal;
 use crate::functions::{Effects, effects};
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use catalog::{Placement, ShardId, Table};
 use errors::DdlError;
 use sql::ident::name_of;
@@ -15,9 +15,9 @@ fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> boo
         _ => name_of(text, *t).is_some_and(|n| wanted(effects(n.as_bytes(), true))),
     };
     let before = i.checked_sub(1).and_then(|b| tokens.get(b));
-    // KEY rand (rand) is an index, CREATE TABLE rand (...) a table.
+    // `KEY rand (rand)` names an index, and `CREATE TABLE rand (...)` a table.
     let names_something = before.is_some_and(|t| {
-        let behind = [
+        let keywords = [
             "KEY",
             "INDEX",
             "UNIQUE",
@@ -27,16 +27,16 @@ fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> boo
             "EXISTS",
             "REFERENCES",
         ];
-        t.kind == TokenKind::Op(Op::Dot) || behind.iter().any(|w| is_word(text, *t, w.as_bytes()))
+        t.kind == TokenKind::Op(Op::Dot) || keywords.iter().any(|w| is_word(text, *t, w.as_bytes()))
     });
     is(i + 1, Op::LParen) && !names_something && named(&tokens[i])
 }
 
-/// Defaults and generated columns of a table's definition.
+/// Checks the defaults and generated columns of a table definition.
 pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Result<(), Refusal> {
     let definition = tokens.iter().take_while(|t| !is_word(text, **t, b"SELECT"));
-    let of_server = definition.clone().find(|t| t.kind == TokenKind::SysVar);
-    if let Some(t) = of_server.filter(|_| is_reference) {
+    let system_variable = definition.clone().find(|t| t.kind == TokenKind::SysVar);
+    if let Some(t) = system_variable.filter(|_| is_reference) {
         let function = String::from_utf8_lossy(&text[t.range()]).into_owned();
         return Err(DdlError::ReferenceDefault { function }.into());
     }
@@ -49,10 +49,10 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
     }
     for (i, t) in tokens.iter().enumerate() {
         let empty = tokens.get(i + 2).map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
-        let of_session =
+        let is_session_value =
             calls((text, tokens), i, |e| e.session) && empty || is_word(text, *t, b"CURRENT_USER");
         let function = || String::from_utf8_lossy(&text[t.range()]).to_ascii_uppercase();
-        if of_session {
+        if is_session_value {
             let function = function();
             return Err(DdlError::SessionDefault { function }.into());
         }
@@ -64,7 +64,7 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
     Ok(())
 }
 
-/// The definition of a table on several shards: a sequence is on one of them.
+/// Refuses sequences in the definition of a table on several shards: a sequence exists on only one of them.
 pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     match crate::traits::uses_sequences(text, tokens) {
         true => Err(DdlError::SequenceDefault.into()),
@@ -72,26 +72,26 @@ pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     }
 }
 
-/// A routine whose statements are texts could name tables that nobody sees here, and one that changes
-/// structure would change one shard.
+/// Checks a routine definition. Dynamic SQL could reference tables that the planner cannot see, and DDL in a
+/// routine would change only one shard.
 pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     if !is(0, b"CREATE") && !is(0, b"ALTER") {
         return Ok(());
     }
     crate::routine::check(text, tokens)?;
-    match Traits::of(text, tokens).named_locks {
+    match StatementFlags::of(text, tokens).named_locks {
         true => Err(DdlError::LockInRoutine.into()),
         false => Ok(()),
     }
 }
 
-/// Refuses a CREATE OR REPLACE on these shards that would not reach the `old` table.
+/// Refuses a CREATE OR REPLACE on `shards` that would not reach the `old` table.
 pub fn check_replaced(old: &Table, shards: &[ShardId]) -> Result<(), Refusal> {
     match old.placement {
         Placement::Single(shard) if !shards.contains(&shard) => {
             let table = old.name.to_string();
-            Err(DdlError::ReplaceElsewhere { table }.into())
+            Err(DdlError::ReplaceOnOtherShard { table }.into())
         }
         _ => Ok(()),
     }

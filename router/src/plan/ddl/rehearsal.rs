@@ -1,18 +1,18 @@
-//! An ALTER TABLE as it is tried on a temporary copy, which has no foreign keys, names its constraints
-//! otherwise, and is never changed in place.
+//! Rewrites an ALTER TABLE for validation on a temporary copy of the table. The copy has no foreign keys, has
+//! different constraint names, and is never altered in place.
 
 use sql::cursor::Cursor;
 use sql::splice::Splices;
 use sql::{LexMode, Op, Token};
 
-/// The statement with what a copy would refuse, whatever its rows are, replaced by what does nothing.
-pub fn for_copy(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<u8> {
+/// Replaces the clauses that the copy would reject regardless of its rows with no-ops.
+pub fn for_validation_table(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<u8> {
     let (mut c, mut splices) = (Cursor::new(text, tokens, mode), Splices::default());
     while !c.at_end() {
-        let (start, mut behind) = (c.position(), c);
-        if let Some(instead) = refused_by_copy(&mut behind) {
-            splices.replace(start..behind.end_of_last(), instead);
-            c = behind;
+        let (start, mut after) = (c.position(), c);
+        if let Some(replacement) = skip_unsupported_clause(&mut after) {
+            splices.replace(start..after.end_of_last(), replacement);
+            c = after;
         } else if c.next().is_none() {
             break;
         }
@@ -20,8 +20,8 @@ pub fn for_copy(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<u8> {
     splices.apply(text)
 }
 
-/// Moves behind such a clause, and gives the one that takes its place.
-fn refused_by_copy(c: &mut Cursor<'_>) -> Option<&'static str> {
+/// If the cursor is at such a clause, skips the clause and returns its replacement.
+fn skip_unsupported_clause(c: &mut Cursor<'_>) -> Option<&'static str> {
     match c.eat_one(&["ALGORITHM", "LOCK", "DROP", "ADD"])? {
         "ALGORITHM" => {
             c.eat_op(Op::Eq);
@@ -56,14 +56,14 @@ mod tests {
     use sql::{Flavor, Lexed};
 
     #[test]
-    fn only_what_a_copy_refuses_is_replaced() {
+    fn only_unsupported_clauses_are_replaced() {
         let text =
             b"ALTER TABLE t DROP FOREIGN KEY f, ADD algorithm INT, ADD CONSTRAINT g FOREIGN KEY \
                      (a, b) REFERENCES r (a, b), DROP c, ALGORITHM=INPLACE, LOCK NONE";
         let mode = LexMode::default();
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         assert_eq!(
-            String::from_utf8(for_copy(text, &lexed.tokens, mode)).unwrap(),
+            String::from_utf8(for_validation_table(text, &lexed.tokens, mode)).unwrap(),
             "ALTER TABLE t FORCE, ADD algorithm INT, FORCE, DROP c, ALGORITHM = DEFAULT, LOCK = DEFAULT"
         );
     }

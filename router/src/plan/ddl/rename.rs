@@ -1,26 +1,27 @@
-//! RENAME TABLE: which tables get which names, on which shards.
+//! Plans RENAME TABLE: the old and new names, and the shards involved.
 
-use super::alter::check_unused;
+use super::alter::check_not_used_by_triggers;
 use super::steps::shards_of;
 use crate::Refusal;
 use catalog::{Catalog, Placement, ShardId, TableName};
 use errors::DdlError;
 
-/// What a RENAME TABLE does.
+/// The effect of a RENAME TABLE.
 #[derive(Debug, Default)]
 pub struct Renames {
-    /// Old and new names, in the statement's order.
+    /// Old and new names, in statement order.
     pub pairs: Vec<(TableName, TableName)>,
-    /// Where the rows of each new name are.
+    /// The placement of the table behind each new name.
     pub placements: Vec<(TableName, Placement)>,
     /// The shards that have all of the tables.
     pub shards: Vec<ShardId>,
-    /// The errors for tables that are not there, which IF EXISTS makes notes.
+    /// Errors for tables that do not exist; IF EXISTS turns them into notes.
     pub missing: Vec<Refusal>,
 }
 
 impl Renames {
-    /// Refuses tables of different shards, and a name that goes to a table with another placement.
+    /// Resolves the pairs. Refuses tables on different shards, and moving a name to a table with a different
+    /// placement.
     pub fn of(
         catalog: &Catalog,
         pairs: Vec<(TableName, TableName)>,
@@ -28,7 +29,7 @@ impl Renames {
     ) -> Result<Self, Refusal> {
         let mut out = Self::default();
         for (from, to) in pairs {
-            // A name may be one that an earlier pair of this statement made.
+            // The source name may have been created by an earlier pair of this statement.
             let made = out.pairs.iter().rev().find(|(_, t)| *t == from);
             let Some(table) = catalog.tables.get(made.map_or(&from, |(f, _)| f)) else {
                 let missing = Refusal::no_such_table(&from.database, &from.table);
@@ -43,14 +44,14 @@ impl Renames {
                 .get(&to)
                 .is_some_and(|t| t.placement != table.placement)
             {
-                // Statements that wait for the name while it changes hands know where its rows were.
+                // Statements that wait for the name during the swap were routed by its old placement.
                 let table = to.to_string();
-                return Err(DdlError::RenameOtherwisePlaced { table }.into());
+                return Err(DdlError::RenameChangesRule { table }.into());
             }
-            check_unused(catalog, &from, &[])?;
+            check_not_used_by_triggers(catalog, &from, &[])?;
             let shards = shards_of(catalog, table);
             if !out.pairs.is_empty() && out.shards != shards {
-                return Err(DdlError::RenameApart.into());
+                return Err(DdlError::RenameAcrossShards.into());
             }
             out.shards = shards;
             out.placements.push((to.clone(), table.placement.clone()));

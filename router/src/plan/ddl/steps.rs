@@ -1,18 +1,18 @@
-//! What a change of structure sends to shards: one job for each step, one after the other.
+//! The steps of a DDL statement. Each step runs as one job, and the jobs run in sequence.
 
 use super::text::SchemaObject;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use sql::ident::quote_name;
 use sql::shard_by::{Rule, ShardBy};
 
-/// One job: its objects are locked against others, its statement goes to each of its shards in turn.
+/// One DDL job: locks its objects against other jobs, then runs its statement on each shard in sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobStep {
-    /// Tables, or a database with an empty table name.
+    /// The tables to lock; an empty table name means the database.
     pub objects: Vec<TableName>,
-    /// Where the statement goes.
+    /// The shards that run the statement.
     pub shards: Vec<ShardId>,
-    /// The statement.
+    /// The SQL text.
     pub sql: String,
 }
 
@@ -20,14 +20,14 @@ pub struct JobStep {
 pub fn shards_of(catalog: &Catalog, table: &Table) -> Vec<ShardId> {
     match &table.placement {
         Placement::Single(s) | Placement::View(s) => vec![*s],
-        // A sharded table is defined everywhere, so that partitions can move.
+        // A sharded table is defined on every shard, so that partitions can move.
         Placement::Reference | Placement::Sharded(_) => catalog.shard_ids(),
     }
 }
 
-/// The shard of a single table that refers to one of these. It alone may refuse a change for that foreign
-/// key, so it must be asked before another does it.
-pub fn shard_of_referring(catalog: &Catalog, tables: &[TableName]) -> Option<ShardId> {
+/// The shard of an unsharded table with a foreign key to one of `tables`. Only that shard can reject a change
+/// because of the foreign key, so it must run the change first.
+pub fn referencing_table_shard(catalog: &Catalog, tables: &[TableName]) -> Option<ShardId> {
     catalog.tables.values().find_map(|t| {
         let mut keys = t.definition.foreign_keys.iter();
         match t.placement {
@@ -37,18 +37,18 @@ pub fn shard_of_referring(catalog: &Catalog, tables: &[TableName]) -> Option<Sha
     })
 }
 
-/// Shards that get a new table by a rule, or by none.
-pub(crate) fn shards_by(catalog: &Catalog, rule: Option<&Rule>, home: ShardId) -> Vec<ShardId> {
+/// The shards on which a new table is created under `rule`.
+pub(crate) fn shards_by(catalog: &Catalog, rule: Option<&Rule>, default_shard: ShardId) -> Vec<ShardId> {
     match rule.map(|r| &r.by) {
-        None | Some(ShardBy::Single { shard: None }) => vec![home],
+        None | Some(ShardBy::Single { shard: None }) => vec![default_shard],
         Some(ShardBy::Single { shard: Some(name) }) => {
-            vec![catalog.shard_named(name).map_or(home, |s| s.id)]
+            vec![catalog.shard_named(name).map_or(default_shard, |s| s.id)]
         }
         Some(_) => catalog.shard_ids(),
     }
 }
 
-/// DROP TABLE of one table.
+/// The step that drops one table.
 pub fn drop_table(catalog: &Catalog, table: &Table) -> JobStep {
     JobStep {
         objects: vec![table.name.clone()],
@@ -57,7 +57,7 @@ pub fn drop_table(catalog: &Catalog, table: &Table) -> JobStep {
     }
 }
 
-/// DROP VIEW of one view.
+/// The step that drops one view.
 pub fn drop_view(view: &TableName, shards: Vec<ShardId>) -> JobStep {
     JobStep {
         objects: vec![view.clone()],
@@ -66,7 +66,7 @@ pub fn drop_view(view: &TableName, shards: Vec<ShardId>) -> JobStep {
     }
 }
 
-/// TRUNCATE TABLE.
+/// The step for TRUNCATE TABLE.
 pub fn truncate(catalog: &Catalog, table: &Table) -> JobStep {
     JobStep {
         objects: vec![table.name.clone()],
@@ -75,7 +75,7 @@ pub fn truncate(catalog: &Catalog, table: &Table) -> JobStep {
     }
 }
 
-/// DROP DATABASE.
+/// The step for DROP DATABASE.
 pub fn drop_database(catalog: &Catalog, name: &str) -> JobStep {
     of_database(
         catalog,
@@ -84,7 +84,7 @@ pub fn drop_database(catalog: &Catalog, name: &str) -> JobStep {
     )
 }
 
-/// A statement about a database.
+/// A step that runs a database-level statement on all shards.
 pub fn of_database(catalog: &Catalog, name: &str, sql: String) -> JobStep {
     JobStep {
         objects: vec![TableName::new(name, "")],

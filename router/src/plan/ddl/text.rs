@@ -1,6 +1,6 @@
-//! Changes of structure that are sent as text of our own. Names are given quoted.
+//! Builds the DDL statements that the proxy generates. Names must already be quoted.
 
-/// What can be dropped.
+/// A kind of object that can be dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum SchemaObject {
@@ -14,7 +14,7 @@ pub enum SchemaObject {
 }
 
 impl SchemaObject {
-    /// How statements call it.
+    /// The SQL keyword for this kind of object.
     pub fn word(self) -> &'static str {
         match self {
             Self::Database => "DATABASE",
@@ -27,18 +27,18 @@ impl SchemaObject {
         }
     }
 
-    /// Fails where there is none.
+    /// A DROP statement that fails if the object does not exist.
     pub fn drop_existing(self, name: &str) -> String {
         format!("DROP {} {name}", self.word())
     }
 
-    /// Can be sent again, and to a shard that never had it.
+    /// An idempotent DROP statement, which also succeeds on a shard that never had the object.
     pub fn drop_if_exists(self, name: &str) -> String {
         format!("DROP {} IF EXISTS {name}", self.word())
     }
 }
 
-/// The words of CREATE TABLE in front of the name.
+/// The options of CREATE TABLE that precede the table name.
 #[derive(Debug, Clone, Copy, Default)]
 #[allow(missing_docs)]
 pub struct NewTable {
@@ -48,7 +48,7 @@ pub struct NewTable {
 }
 
 impl NewTable {
-    /// The statement; `definition` is all that follows the name.
+    /// Builds the statement; `definition` is everything after the name.
     pub fn text(self, name: &str, definition: &str) -> String {
         let word = |has: bool, word| if has { word } else { "" };
         format!(
@@ -60,12 +60,12 @@ impl NewTable {
     }
 }
 
-/// `clauses` have commas between them.
+/// Builds an ALTER TABLE from comma-separated `clauses`.
 pub fn alter_table(name: &str, clauses: &str) -> String {
     format!("ALTER TABLE {name} {clauses}")
 }
 
-/// Unlike ALTER TABLE ... RENAME, it needs no right to drop tables for a temporary one.
+/// Builds a RENAME TABLE. Unlike ALTER TABLE ... RENAME, it needs no DROP privilege for a temporary table.
 pub fn rename_table(from: &str, to: &str) -> String {
     format!("RENAME TABLE {from} TO {to}")
 }

@@ -1,22 +1,24 @@
-//! Texts travel between servers as UTF-8, but for those that could change by it.
+//! Encodes column values for transfer between servers. Strings travel as UTF-8 unless the conversion could
+//! change them.
 
 use catalog::{SameName, Table};
 use sql::ident::quote_name;
 
-/// The columns of a table that travel otherwise than a session sees them: texts as the bytes that they are.
+/// The columns of a table that need a special encoding in transit, such as strings sent as raw bytes.
 #[derive(Debug, Clone)]
-pub struct AsBytes {
-    texts: Vec<String>,
-    /// TIMESTAMP columns that are read in a time zone other than UTC, and travel as the time in UTC.
-    moments: Vec<String>,
-    /// MySQL's JSON columns, which travel with the types of their values.
+pub struct TransferEncoding {
+    strings: Vec<String>,
+    /// TIMESTAMP columns that are read in a time zone other than UTC and transferred as UTC.
+    timestamps: Vec<String>,
+    /// MySQL JSON columns, which are transferred with the types of their values.
     documents: Vec<String>,
-    /// Its columns may be any expressions.
+    /// The table is a view, so its columns may be arbitrary expressions.
     of_view: bool,
 }
 
-impl AsBytes {
-    /// Sharding keys are not among them: a row is placed by their letters.
+impl TransferEncoding {
+    /// The encoding for a table. Sharding key columns are never sent as bytes: rows are routed by their
+    /// characters.
     pub fn of(table: &Table) -> Self {
         let columns = table
             .definition
@@ -28,53 +30,53 @@ impl AsBytes {
                 .sharding()
                 .is_some_and(|s| s.key_index(name).is_some())
         };
-        let texts = columns.map(|c| c.name.clone()).filter(|name| !is_key(name));
+        let strings = columns.map(|c| c.name.clone()).filter(|name| !is_key(name));
         let all = table.definition.columns.iter();
         let documents = all.filter(|c| c.base_type() == "json");
         Self {
             documents: documents.map(|c| c.name.clone()).collect(),
             of_view: table.is_view(),
-            texts: texts.collect(),
-            moments: Vec::new(),
+            strings: strings.collect(),
+            timestamps: Vec::new(),
         }
     }
 
-    /// The same for a table that is read under the session's settings.
-    pub(super) fn in_any_zone(table: &Table) -> Self {
+    /// Like [`Self::of`], for a table that is read under the session's settings, including its time zone.
+    pub(super) fn in_session_zone(table: &Table) -> Self {
         let columns = table.definition.columns.iter();
-        let moments = columns.filter(|c| c.base_type() == "timestamp");
+        let timestamps = columns.filter(|c| c.base_type() == "timestamp");
         Self {
-            moments: moments.map(|c| c.name.clone()).collect(),
+            timestamps: timestamps.map(|c| c.name.clone()).collect(),
             ..Self::of(table)
         }
     }
 
-    /// The same for a connection whose time zone is UTC.
+    /// This encoding for a connection whose time zone is UTC.
     pub(super) fn in_utc(&self) -> Self {
         Self {
-            moments: Vec::new(),
+            timestamps: Vec::new(),
             ..self.clone()
         }
     }
 
-    /// True if the column is read as a JSON document of MySQL.
+    /// True if `column` is read as a MySQL JSON document.
     pub fn is_document(&self, column: &str) -> bool {
         self.documents.iter().any(|c| c.is_name(column))
     }
 
-    /// The select list that reads columns to be copied; `prefix` is an alias with its dot, or empty.
+    /// The select list that reads `columns` for transfer; `prefix` is an alias followed by a dot, or empty.
     pub fn select_list(&self, prefix: &str, columns: &[String]) -> String {
         let item = |column: &String| {
             let is_in = |list: &[String]| list.iter().any(|c| c.is_name(column));
             let c = format!("{prefix}{}", quote_name(column));
             if self.is_document(column) && self.of_view {
-                sql::json_document::selected_of_view(&c)
+                sql::json_document::view_select_item(&c)
             } else if self.is_document(column) {
-                sql::json_document::selected(&c)
-            } else if is_in(&self.texts) {
+                sql::json_document::select_item(&c)
+            } else if is_in(&self.strings) {
                 format!("CONVERT({c} USING binary)")
-            } else if is_in(&self.moments) {
-                // By seconds, since the hour is there twice when clocks are put back. Zero stays as it is.
+            } else if is_in(&self.timestamps) {
+                // Use epoch seconds: local time is ambiguous when DST ends. The zero value is unchanged.
                 let utc = format!(
                     "TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({c}) SECOND"
                 );

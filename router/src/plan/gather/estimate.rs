@@ -1,39 +1,39 @@
-//! Which table is read first where each could be looked up by the values of another.
+//! Join ordering for lookup joins: chooses the table to fetch first from the shards' row estimates.
 
-/// One of so many rows is taken to satisfy a condition that no index answers, as by MySQL's own planner.
+/// An unindexed condition is assumed to match one row in this many, as in MySQL's optimizer.
 const UNINDEXED_ONE_OF: u64 = 10;
 
-/// What servers expect of a read.
+/// The shards' cost estimate for a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReadEstimate {
-    /// Rows that they read.
+    /// The number of rows examined.
     pub read: u64,
-    /// No index answers a condition: they go through the table.
+    /// The read is a full scan: no index serves a condition.
     pub scans: bool,
-    /// They check a condition for each row.
+    /// A condition is evaluated for each row.
     pub filters: bool,
-    /// No index has the rows in the order that is asked for.
+    /// The read needs a sort: no index provides the requested order.
     pub sorts: bool,
 }
 
-/// What reads lock.
+/// The rows that a read locks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Locks {
-    /// Nothing.
+pub enum LockScope {
+    /// No rows.
     Nothing,
-    /// The rows that they give.
+    /// The rows returned.
     RowsFound,
-    /// All rows that they pass. The number is that of the values which one table may be looked up by.
+    /// All rows examined. The number is the maximum count of lookup keys for one table.
     RowsRead(u64),
 }
 
 impl ReadEstimate {
-    /// What asks a server for it. The answer has a row for each table, whatever `explain_format` says.
-    pub fn question(select: &[u8]) -> Vec<u8> {
+    /// The EXPLAIN statement for `select`. Its result has one row per table, regardless of `explain_format`.
+    pub fn explain_sql(select: &[u8]) -> Vec<u8> {
         [b"EXPLAIN FORMAT=TRADITIONAL ", select].concat()
     }
 
-    /// Rows that the read gives.
+    /// The estimated number of rows returned.
     pub fn rows(self) -> u64 {
         match self.scans && self.filters {
             true => self.read / UNINDEXED_ONE_OF,
@@ -42,22 +42,22 @@ impl ReadEstimate {
     }
 }
 
-/// Each read comes with [`super::fetch::TableFetch::yields_to`].
-pub(super) fn first_to_read(all: &[(ReadEstimate, Option<u64>)], locks: Locks) -> Option<usize> {
+/// The index of the read to run first. Each estimate is paired with [`super::fetch::TableFetch::yields_to`].
+pub(super) fn first_to_read(all: &[(ReadEstimate, Option<u64>)], locks: LockScope) -> Option<usize> {
     let fewest = |fits: &dyn Fn(usize, ReadEstimate) -> bool| {
         let fitting = (0..all.len()).filter(|n| fits(*n, all[*n].0));
         fitting.min_by_key(|n| all[*n].0.rows())
     };
     let mut leading = all.iter().enumerate().filter(|(_, (e, _))| !e.sorts);
     if let Some((own, e, few)) = leading.find_map(|(n, (e, few))| Some((n, e, (*few)?))) {
-        // For a scan in the order of an index, servers expect as many rows as LIMIT says.
+        // For a scan in index order, the server's estimate is just the LIMIT.
         let few = if e.scans { few } else { few.min(e.read) };
-        let is_cheap = |other: ReadEstimate| !other.scans || locks == Locks::Nothing;
+        let is_cheap = |other: ReadEstimate| !other.scans || locks == LockScope::Nothing;
         let other = fewest(&|n, other| n != own && is_cheap(other) && other.rows() <= few);
         return other.or(Some(own));
     }
     let best = fewest(&|_, _| true)?;
-    let (Locks::RowsRead(keys_max), true) = (locks, all[best].0.scans) else {
+    let (LockScope::RowsRead(keys_max), true) = (locks, all[best].0.scans) else {
         return Some(best);
     };
     let few = keys_max.min(all[best].0.read);
@@ -84,23 +84,23 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_that_locks_all_it_passes_waits_for_an_index() {
+    fn indexed_read_precedes_locking_scan() {
         let all = [(scan(1_000), None), (by_index(300), None)];
-        assert_eq!(first_to_read(&all, Locks::Nothing), Some(0));
-        assert_eq!(first_to_read(&all, Locks::RowsFound), Some(0));
-        assert_eq!(first_to_read(&all, Locks::RowsRead(500)), Some(1));
-        assert_eq!(first_to_read(&all, Locks::RowsRead(200)), Some(0));
+        assert_eq!(first_to_read(&all, LockScope::Nothing), Some(0));
+        assert_eq!(first_to_read(&all, LockScope::RowsFound), Some(0));
+        assert_eq!(first_to_read(&all, LockScope::RowsRead(500)), Some(1));
+        assert_eq!(first_to_read(&all, LockScope::RowsRead(200)), Some(0));
     }
 
     #[test]
     fn the_leading_table_yields_to_few_rows() {
         let first = |own, other, locks| first_to_read(&[(own, Some(16)), (other, None)], locks);
-        let locks = Locks::RowsFound;
+        let locks = LockScope::RowsFound;
         assert_eq!(first(scan(1), by_index(2), locks), Some(1));
         assert_eq!(first(scan(1), by_index(17), locks), Some(0));
         assert_eq!(first(by_index(1), by_index(2), locks), Some(0));
         assert_eq!(first(scan(1), scan(50), locks), Some(0));
-        assert_eq!(first(scan(1), scan(50), Locks::Nothing), Some(1));
+        assert_eq!(first(scan(1), scan(50), LockScope::Nothing), Some(1));
         let sorted = ReadEstimate {
             sorts: true,
             ..scan(9_000)

@@ -1,69 +1,72 @@
-//! Fetches: the reads that fill the copy of a table, each with the rows that some of its uses need.
+//! Plans fetches: the reads that fill a temporary table with the rows needed by one or more references to the
+//! table.
 
 use crate::analyze::Analysis;
-use crate::analyze::different_rows::DifferentRows;
-use crate::analyze::first_rows::FirstRows;
+use crate::analyze::different_rows::DistinctPushdown;
+use crate::analyze::first_rows::LimitPushdown;
 use crate::analyze::instance::TableInstanceId;
-use crate::analyze::link::Link;
-use crate::analyze::restriction::Restriction;
+use crate::analyze::link::SemiJoin;
+use crate::analyze::restriction::PushdownPredicate;
 use crate::args::Args;
 use crate::plan::filter::FilterText;
 use catalog::{SameName, Table, TableName};
 use sql::ident::{quote_name, quote_qualified};
 use std::collections::BTreeSet;
 
-/// Uses of one table whose conditions are put together.
+/// The maximum number of references to one table whose predicates are combined.
 const USES_MAX: usize = 16;
 
-/// What one instance of a table needs of its rows.
+/// The rows that one instance of a table needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct TableUse {
     instance: TableInstanceId,
-    /// Other instances, which need no rows but these.
+    /// Other instances that need only these rows.
     followers: Vec<TableInstanceId>,
-    restrictions: Vec<Restriction>,
-    links: Vec<Link>,
-    first: Option<FirstRows>,
-    /// Rows that repeat others are not needed; with the table's name, in quotes.
-    different: Option<(DifferentRows, String)>,
+    pushdown_predicates: Vec<PushdownPredicate>,
+    links: Vec<SemiJoin>,
+    first: Option<LimitPushdown>,
+    /// DISTINCT pushdown: duplicate rows are not needed. The string is the quoted table name.
+    distinct: Option<(DistinctPushdown, String)>,
 }
 
-/// All uses of a table in a statement: a row that one of them needs is needed.
+/// All references to a table in a statement. A row is fetched if any of them needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Uses(Vec<TableUse>);
+pub(super) struct TableUses(Vec<TableUse>);
 
-/// One read of a table for one execution.
+/// One read of a table, with the values of one execution.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TableFetch {
-    /// The instances that have all their rows once it is done.
+    /// The instances whose rows are complete after this fetch.
     pub serves: Vec<TableInstanceId>,
-    /// Which rows; `None` for all.
+    /// The pushed-down predicate; `None` for all rows.
     pub filter: Option<FilterText>,
-    /// Other tables whose values may make them fewer.
-    pub links: Vec<Link>,
-    /// ORDER BY and LIMIT, if the first rows of each shard do.
+    /// Semi-joins with other tables, whose values may reduce the rows.
+    pub links: Vec<SemiJoin>,
+    /// The pushed-down ORDER BY and LIMIT, if the first rows of each shard suffice.
     pub first: Option<String>,
-    /// No rows tie in that order: the first ones of the copy are those that the statement uses.
+    /// The order has no ties, so the statement uses exactly the first rows of the temporary table.
     pub is_total: bool,
-    /// That order is by a text.
-    pub sorts_texts: bool,
-    /// The filter needs the session's settings and clock, and a shard may warn of it or fail.
+    /// The order includes a string column.
+    pub sorts_strings: bool,
+    /// The filter depends on the session's settings and clock, and may raise a warning or an error on a
+    /// shard.
     pub needs_session: bool,
-    /// The filter has all restrictions of its instances.
+    /// The filter includes all predicates of its instances.
     pub is_exact: bool,
-    /// The TIMESTAMP columns that the filter has conditions on.
+    /// The TIMESTAMP columns that the filter tests.
     pub timestamps: BTreeSet<String>,
-    /// Of rows that repeat each other, the filter takes one.
-    pub leaves_repeats: bool,
-    /// For the leading table of a join: another table goes first if it has no more rows than this.
+    /// The filter keeps only one row of each set of duplicates.
+    pub removes_duplicates: bool,
+    /// For the leading table of a join: another table is fetched first if it has at most this many rows.
     pub yields_to: Option<u64>,
 }
 
-impl Uses {
-    /// `beyond_limit` if rows that LIMIT leaves out matter too. `None` if all rows are needed.
+impl TableUses {
+    /// Collects the references to `table`; `None` if all rows are needed. Set `beyond_limit` if rows that
+    /// LIMIT excludes matter too.
     pub(super) fn of(
         a: &Analysis<'_>,
-        links: &[Link],
+        links: &[SemiJoin],
         table: &Table,
         beyond_limit: bool,
     ) -> Option<Self> {
@@ -73,72 +76,73 @@ impl Uses {
             return None;
         }
         let is_alone = instances.len() == 1;
-        // Should a row change between two fetches and come twice, its key makes that an error.
+        // If a row changes between two fetches and arrives twice, the primary key turns that into an error.
         let has_key = table
             .definition
             .unique_keys
             .iter()
             .any(|k| k.name == "PRIMARY");
         let uses = instances.into_iter().map(|instance| {
-            let leads_here = |l: &&Link| l.to.0 == instance && (is_alone || has_key);
+            let leads_here = |l: &&SemiJoin| l.to.0 == instance && (is_alone || has_key);
             TableUse {
                 instance,
                 followers: Vec::new(),
-                restrictions: a.restrictions(instance),
+                pushdown_predicates: a.pushdown_predicates(instance),
                 links: links.iter().filter(leads_here).cloned().collect(),
-                // Rows of another use could tie with the first ones, and lack their partners.
-                first: a.first_rows(instance).filter(|_| is_alone && !beyond_limit),
-                different: None,
+                // Rows fetched for another reference could tie with the first rows, and lack their join
+                // matches.
+                first: a.limit_pushdown(instance).filter(|_| is_alone && !beyond_limit),
+                distinct: None,
             }
         });
         Some(Self(uses.collect()))
     }
 
-    /// For a read that locks nothing: rows that repeat others stay behind. Rows that are looked up by their
-    /// partners are found faster than the whole table is grouped.
-    pub(super) fn leave_repeats(&mut self, a: &Analysis<'_>, table: &TableName) {
+    /// Enables DISTINCT pushdown, for non-locking reads only. References with a semi-join are exempt: a
+    /// lookup is faster than grouping the whole table.
+    pub(super) fn push_distinct(&mut self, a: &Analysis<'_>, table: &TableName) {
         for own in self
             .0
             .iter_mut()
             .filter(|u| u.links.is_empty() && u.first.is_none())
         {
             let name = quote_qualified(&table.database, &table.table);
-            own.different = a.different_rows(own.instance).map(|rows| (rows, name));
+            own.distinct = a.distinct_pushdown(own.instance).map(|rows| (rows, name));
         }
     }
 
-    /// The same as before [`Self::leave_repeats`].
-    pub(super) fn with_repeats(&self) -> Self {
+    /// Undoes [`Self::push_distinct`].
+    pub(super) fn without_distinct(&self) -> Self {
         let mut all = self.clone();
-        all.0.iter_mut().for_each(|own| own.different = None);
+        all.0.iter_mut().for_each(|own| own.distinct = None);
         all
     }
 
-    /// Takes out instances that get no copies; gives those that are left.
+    /// Removes instances that need no fetched rows, and returns the remaining ones.
     pub(super) fn remove(
         &mut self,
         a: &Analysis<'_>,
-        gone: &[TableInstanceId],
+        removed: &[TableInstanceId],
     ) -> Vec<TableInstanceId> {
-        self.0.retain(|u| !gone.contains(&u.instance));
+        self.0.retain(|u| !removed.contains(&u.instance));
         for own in &mut self.0 {
-            own.links.retain(|l| !gone.contains(&l.from.0));
+            own.links.retain(|l| !removed.contains(&l.from.0));
         }
         if let [only] = &mut self.0[..] {
-            only.first = a.first_rows(only.instance);
+            only.first = a.limit_pushdown(only.instance);
         }
         self.0.iter().map(|u| u.instance).collect()
     }
 
-    /// Leaves the use of one instance alone if all others are joined to it by the whole primary key, and so
-    /// need no further rows. False if they are not.
+    /// Keeps only the reference `leader` if all others are joined to it on the full primary key and so need
+    /// no further rows. Returns false otherwise.
     pub(super) fn follow(&mut self, a: &Analysis<'_>, leader: TableInstanceId) -> bool {
         let table = a.instances[leader].table();
         let mut keys = table.into_iter().flat_map(|t| &t.definition.unique_keys);
         let Some(primary) = keys.find(|k| k.name == "PRIMARY") else {
             return false;
         };
-        // Two uses of a query of WITH could each give a part of the key.
+        // Two references to a CTE could each supply part of the key.
         if primary.columns.len() > 1 && a.queries.iter().any(|q| !q.ctes.is_empty()) {
             return false;
         }
@@ -160,8 +164,8 @@ impl Uses {
         true
     }
 
-    /// The fetches with the values of an execution: one for each use where links may help, else one for all.
-    /// Conditions that need the session are sent only `with_session`.
+    /// Builds the fetches for one execution: one per reference if semi-joins may help, otherwise one for all.
+    /// Session-dependent predicates are pushed down only if `with_session` is set.
     pub(super) fn fetches(&self, args: &Args<'_>, with_session: bool) -> Vec<TableFetch> {
         let each = Vec::from_iter(self.0.iter().map(|u| u.fetch(args, with_session)));
         let needs_all = |f: &TableFetch| f.filter.is_none() && f.links.is_empty();
@@ -171,14 +175,14 @@ impl Uses {
         }
         let needs_session = each.iter().any(|f| f.needs_session);
         let timestamps = each.iter().flat_map(|f| f.timestamps.clone()).collect();
-        let leaves_repeats = each.iter().any(|f| f.leaves_repeats);
+        let removes_duplicates = each.iter().any(|f| f.removes_duplicates);
         let filters: Option<Vec<_>> = each.into_iter().map(|f| f.filter).collect();
         vec![TableFetch {
             serves: self.0.iter().map(|u| u.instance).collect(),
             needs_session: needs_session && filters.is_some(),
             filter: filters.and_then(|all| FilterText::joined(all, " OR ")),
             timestamps,
-            leaves_repeats,
+            removes_duplicates,
             ..TableFetch::default()
         }]
     }
@@ -188,19 +192,19 @@ impl TableUse {
     fn fetch(&self, args: &Args<'_>, with_session: bool) -> TableFetch {
         let (mut sent, mut needs_session) = (Vec::new(), false);
         let mut timestamps = BTreeSet::new();
-        for r in &self.restrictions {
-            if let Some(quiet) = FilterText::of(r, args) {
-                sent.push(quiet);
+        for r in &self.pushdown_predicates {
+            if let Some(safe) = FilterText::of(r, args) {
+                sent.push(safe);
             } else if with_session && let Some(computed) = FilterText::in_session(r, args) {
                 sent.push(computed);
                 needs_session = true;
                 timestamps.extend(r.timestamps.iter().cloned());
             }
         }
-        let is_exact = sent.len() == self.restrictions.len();
+        let is_exact = sent.len() == self.pushdown_predicates.len();
         let first = self.first.as_ref().filter(|_| is_exact);
         let mut filter = FilterText::joined(sent, " AND ");
-        if let Some((rows, table)) = self.different.as_ref().filter(|_| is_exact) {
+        if let Some((rows, table)) = self.distinct.as_ref().filter(|_| is_exact) {
             filter = Some(first_of_each(rows, table, filter));
         }
         TableFetch {
@@ -209,18 +213,18 @@ impl TableUse {
             links: self.links.clone(),
             first: first.and_then(|f| Some(order_and_limit(&f.order, rows_of(f, args)?))),
             is_total: first.is_some_and(|first| first.is_total),
-            sorts_texts: first.is_some_and(|first| first.sorts_texts),
+            sorts_strings: first.is_some_and(|first| first.sorts_strings),
             needs_session,
             is_exact,
             timestamps,
-            leaves_repeats: is_exact && self.different.is_some(),
+            removes_duplicates: is_exact && self.distinct.is_some(),
             yields_to: None,
         }
     }
 }
 
-/// The condition for the first of all rows that satisfy `filter` and are equal in some columns.
-fn first_of_each(rows: &DifferentRows, table: &str, filter: Option<FilterText>) -> FilterText {
+/// The condition that selects the first row of each set of duplicates among the rows that match `filter`.
+fn first_of_each(rows: &DistinctPushdown, table: &str, filter: Option<FilterText>) -> FilterText {
     let value = |(name, is_text): &(String, bool)| match is_text {
         true => format!("CAST({} AS BINARY)", quote_name(name)),
         false => quote_name(name),
@@ -231,7 +235,7 @@ fn first_of_each(rows: &DifferentRows, table: &str, filter: Option<FilterText>) 
         true => String::new(),
         false => format!("{words} BY {values}"),
     };
-    let (items, tail) = match rows.has_number_as_key {
+    let (items, tail) = match rows.has_integer_key {
         true => (
             format!("MIN({key}) AS {key}"),
             format!("{}) AS first_rows", by(" GROUP")),
@@ -257,14 +261,14 @@ fn first_of_each(rows: &DifferentRows, table: &str, filter: Option<FilterText>) 
     out
 }
 
-/// The rows of LIMIT and those before them.
-pub(super) fn rows_of(first: &FirstRows, args: &Args<'_>) -> Option<u64> {
-    // Servers differ in what LIMIT 0 means to EXISTS.
+/// LIMIT plus OFFSET.
+pub(super) fn rows_of(first: &LimitPushdown, args: &Args<'_>) -> Option<u64> {
+    // Servers differ in how EXISTS treats LIMIT 0.
     let limit = first.limit.map_or(Some(1), |n| args.count(n))?.max(1);
     limit.checked_add(first.offset.map_or(Some(0), |n| args.count(n))?)
 }
 
-/// `order` has columns, each with true for DESC.
+/// Formats ORDER BY and LIMIT. `order` lists columns, each with true for DESC.
 pub(super) fn order_and_limit(order: &[(String, bool)], rows: u64) -> String {
     let item = |(column, is_descending): &(String, bool)| {
         quote_name(column) + if *is_descending { " DESC" } else { "" }

@@ -1,25 +1,26 @@
-//! A copy of the first rows of a table, read with locks: a merged read locks the first of all shards, and
-//! these alone are copied.
+//! Locking fetches with LIMIT: a merged read locks the first rows across all shards, and only those rows are
+//! fetched.
 
 use super::schedule::TableRead;
 use crate::plan::key_literals::KeyLiterals;
 use catalog::{Catalog, ShardId};
 use sql::ident::quote_name;
 
-/// The read that locks them. Its first column has the literals of their primary keys.
+/// The read that locks the first rows. Its first column holds their primary keys as SQL literals.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstRowsRead {
-    /// In UTF-8.
+    /// The SQL text, in UTF-8.
     pub text: Vec<u8>,
-    /// Numbers of the statement's parameters in it.
+    /// The indexes of the statement's parameters that appear in `text`.
     pub params: Vec<u16>,
-    /// Rows may tie in its order.
+    /// Rows may tie in the sort order.
     pub may_tie: bool,
     literals: KeyLiterals,
 }
 
 impl TableRead<'_> {
-    /// `None` unless each of several shards would give its first rows, with this locking clause.
+    /// Builds the read with the locking clause `lock`. `None` unless the fetch pushes a LIMIT to several
+    /// shards.
     pub fn first_rows_read(&self, catalog: &Catalog, lock: &[u8]) -> Option<FirstRowsRead> {
         let (fetch, name) = (self.fetch, &self.copied.table.name);
         let is_own = fetch.links.is_empty() || fetch.yields_to.is_some();
@@ -30,7 +31,7 @@ impl TableRead<'_> {
         let definition = &catalog.tables.get(name)?.definition;
         let literals = KeyLiterals::of_primary_key(&name.table, definition)?;
         let is_sorted = first.starts_with("ORDER");
-        // For the key alone a server would read any index, and begin with other rows.
+        // If only the key were selected, the server could use any index and start with different rows.
         let others = match is_sorted {
             true => String::new(),
             false => format!(", {}.*", quote_name(&name.table)),
@@ -44,14 +45,14 @@ impl TableRead<'_> {
         Some(FirstRowsRead {
             text,
             params: self.params().to_vec(),
-            // Which rows are free differs from one moment to the next anyway.
+            // With SKIP LOCKED the set of unlocked rows is nondeterministic anyway.
             may_tie: is_sorted && !fetch.is_total && !self.copied.skips_locked(),
             literals,
         })
     }
 
-    /// No rows but these, which `read` has locked, are copied.
-    pub fn keep_to(&mut self, read: &FirstRowsRead, rows: &[(ShardId, String)]) {
+    /// Restricts the fetch to `rows`, which `read` has locked.
+    pub fn restrict_to(&mut self, read: &FirstRowsRead, rows: &[(ShardId, String)]) {
         let of_shard = |shard: &ShardId| {
             let own = rows.iter().filter(|(of, _)| of == shard);
             let keys = Vec::from_iter(own.map(|(_, key)| key.clone()));

@@ -1,5 +1,5 @@
-//! FOR UPDATE with SKIP LOCKED or LIMIT on a reference table: its rows are free if they are on every shard.
-//! They are named by their primary keys, since each shard would skip or take other ones.
+//! FOR UPDATE with SKIP LOCKED or LIMIT on a reference table. A row is available only if it is unlocked on
+//! every shard. Rows are identified by primary key, because each shard would skip or pick different ones.
 
 use super::schedule::TableRead;
 use crate::plan::filter::FilterText;
@@ -7,16 +7,17 @@ use crate::plan::key_literals::KeyLiterals;
 use catalog::Catalog;
 use sql::ident::quote_name;
 
-/// The statements for one read. Their first column has the literals of the rows that they have locked.
+/// Builds the statements for one such read. Their first column holds the keys of the locked rows as SQL
+/// literals.
 #[derive(Debug)]
-pub struct FreeRows<'r> {
+pub struct ReferenceRowLocker<'r> {
     read: TableRead<'r>,
     literals: KeyLiterals,
     lock: &'r [u8],
 }
 
-impl<'r> FreeRows<'r> {
-    /// `None` unless the read skips locked rows of a reference table, or locks its first ones.
+impl<'r> ReferenceRowLocker<'r> {
+    /// `None` unless the read is of a reference table and has SKIP LOCKED or locks only the first rows.
     pub fn of(read: &TableRead<'r>, catalog: &Catalog, lock: &'r [u8]) -> Option<Self> {
         let (copied, name) = (read.copied, &read.copied.table.name);
         let has_choice = copied.skips_locked() || read.fetch.first.is_some();
@@ -31,13 +32,13 @@ impl<'r> FreeRows<'r> {
         })
     }
 
-    /// True if other rows take the place of those that are skipped.
+    /// True if the read has a LIMIT, so that other rows replace the skipped ones.
     pub fn has_limit(&self) -> bool {
         self.read.fetch.first.is_some()
     }
 
-    /// For the shard that rows are copied from, with the read's parameters: its rows, but for some that are
-    /// locked elsewhere. `indexes` are those of [`TableRead::select`].
+    /// The locking read for the source shard, excluding the rows in `held`, which are locked on other shards.
+    /// It takes the read's parameters. `indexes` is as for [`TableRead::select`].
     pub fn on_first_shard(&self, held: &[String], indexes: &[(String, String)]) -> Vec<u8> {
         let mut read = self.read.clone();
         if !held.is_empty() {
@@ -48,7 +49,7 @@ impl<'r> FreeRows<'r> {
         [&select[..], b" ", self.lock].concat()
     }
 
-    /// For the other shards: these rows.
+    /// The statement that locks `rows` by primary key on the other shards.
     pub fn by_key(&self, rows: &[String]) -> Vec<u8> {
         let (list, table) = (self.list(), self.read.copied.on_shards());
         let (keys, count) = (self.literals.any_of(rows), rows.len());
@@ -57,14 +58,14 @@ impl<'r> FreeRows<'r> {
         [select.as_bytes(), self.lock].concat()
     }
 
-    /// For the key alone a server would go through the whole index of a small table, and lock it.
+    /// If only the key were selected, the server would scan and lock a whole index of a small table.
     fn list(&self) -> String {
         let table = quote_name(&self.read.copied.table.name.table);
         format!("{}, {table}.*", self.literals.expression)
     }
 
-    /// The read of these rows alone.
-    pub fn kept_to(mut self, rows: &[String]) -> TableRead<'r> {
+    /// The read, restricted to `rows`.
+    pub fn restricted_to(mut self, rows: &[String]) -> TableRead<'r> {
         let keys = self.literals.any_of(rows);
         let shards = self.read.shards.iter();
         self.read.locked = shards.map(|shard| (*shard, keys.clone())).collect();

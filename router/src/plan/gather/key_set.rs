@@ -1,41 +1,41 @@
-//! The values that the copy of one table has in a column, as a condition on another table.
+//! Lookup keys: the values of a column in one temporary table, rendered as a predicate on another table.
 
-use crate::analyze::link::LinkKind;
-use crate::plan::filter::{FilterText, is_moment};
-use catalog::{KeyType, KeyValue, SameName, ShardId, Sharding, Use};
+use crate::analyze::link::JoinKeyType;
+use crate::plan::filter::{FilterText, is_datetime};
+use catalog::{KeyType, KeyValue, SameName, ShardId, Sharding, KeyUsage};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
-/// Values of one IN. MariaDB makes a subquery of a longer list (in_predicate_conversion_threshold), for which
-/// it may read and lock the whole table.
+/// The maximum number of values in one IN list. MariaDB converts a longer list to a subquery
+/// (`in_predicate_conversion_threshold`), which may scan and lock the whole table.
 const LIST_VALUES_MAX: usize = 999;
 
-/// Different values, none of them NULL.
+/// A set of distinct, non-NULL lookup keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySet {
-    kind: LinkKind,
-    /// As a server sends them by the text protocol, in UTF-8.
+    kind: JoinKeyType,
+    /// The values in text protocol format, in UTF-8.
     values: Vec<Vec<u8>>,
 }
 
 impl KeySet {
-    /// `None` if a value cannot be written as a literal that means the same.
-    pub fn new(kind: LinkKind, values: Vec<Vec<u8>>) -> Option<Self> {
+    /// `None` if a value cannot be written as an equivalent literal.
+    pub fn new(kind: JoinKeyType, values: Vec<Vec<u8>>) -> Option<Self> {
         let made_of = |v: &[u8], marks: &[u8], is_digit: fn(&u8) -> bool| {
             !v.is_empty() && v.iter().all(|b| is_digit(b) || marks.contains(b))
         };
         let fits = |v: &Vec<u8>| match kind {
-            LinkKind::Integer | LinkKind::Decimal => made_of(v, b"-.", u8::is_ascii_digit),
-            LinkKind::Uuid => made_of(v, b"-", u8::is_ascii_hexdigit),
-            LinkKind::Moment => made_of(v, b"-:. ", u8::is_ascii_digit) && is_moment(v),
-            LinkKind::Text => std::str::from_utf8(v).is_ok(),
-            LinkKind::Ascii => v.is_ascii() && !v.contains(&b'?'),
-            LinkKind::Bytes => true,
+            JoinKeyType::Integer | JoinKeyType::Decimal => made_of(v, b"-.", u8::is_ascii_digit),
+            JoinKeyType::Uuid => made_of(v, b"-", u8::is_ascii_hexdigit),
+            JoinKeyType::DateTime => made_of(v, b"-:. ", u8::is_ascii_digit) && is_datetime(v),
+            JoinKeyType::Text => std::str::from_utf8(v).is_ok(),
+            JoinKeyType::Ascii => v.is_ascii() && !v.contains(&b'?'),
+            JoinKeyType::Bytes => true,
         };
         values.iter().all(fits).then_some(Self { kind, values })
     }
 
-    /// `column IN (...)`; `None` without values.
+    /// `column IN (...)`; `None` if the set is empty.
     pub(super) fn condition(&self, column: &str) -> Option<FilterText> {
         let column = quote_name(column);
         let lists = self.values.chunks(LIST_VALUES_MAX).map(|values| {
@@ -45,19 +45,19 @@ impl KeySet {
         FilterText::joined(lists.collect(), " OR ")
     }
 
-    /// Texts are written in hexadecimal digits, which mean the same under every sql_mode.
+    /// Strings are written in hexadecimal, which means the same under every `sql_mode`.
     fn literal(&self, value: &[u8]) -> String {
         let nibbles = value.iter().flat_map(|b| [b >> 4, b & 15]);
         let hex = nibbles.filter_map(|n| char::from_digit(n.into(), 16));
         match self.kind {
-            LinkKind::Integer | LinkKind::Decimal => String::from_utf8_lossy(value).into_owned(),
-            LinkKind::Moment | LinkKind::Uuid => format!("'{}'", String::from_utf8_lossy(value)),
-            LinkKind::Text | LinkKind::Ascii => format!("_utf8mb4 x'{}'", hex.collect::<String>()),
-            LinkKind::Bytes => format!("x'{}'", hex.collect::<String>()),
+            JoinKeyType::Integer | JoinKeyType::Decimal => String::from_utf8_lossy(value).into_owned(),
+            JoinKeyType::DateTime | JoinKeyType::Uuid => format!("'{}'", String::from_utf8_lossy(value)),
+            JoinKeyType::Text | JoinKeyType::Ascii => format!("_utf8mb4 x'{}'", hex.collect::<String>()),
+            JoinKeyType::Bytes => format!("x'{}'", hex.collect::<String>()),
         }
     }
 
-    /// The shards that have the rows with these values in a column; `None` if any may.
+    /// The shards that may hold rows with these values in `column`; `None` if any shard may.
     pub(super) fn shards(&self, sharding: &Sharding, column: &str) -> Option<BTreeSet<ShardId>> {
         let [key] = &sharding.key[..] else {
             return None;
@@ -67,7 +67,7 @@ impl KeySet {
         }
         let mut shards = BTreeSet::new();
         for value in &self.values {
-            // A value that no partition takes is stored nowhere.
+            // A value that no partition covers is stored nowhere.
             shards.extend(sharding.shard(&[self.key(&key.kind, value)?]).ok());
         }
         Some(shards)
@@ -76,12 +76,12 @@ impl KeySet {
     fn key(&self, of: &KeyType, value: &[u8]) -> Option<KeyValue> {
         let text = || std::str::from_utf8(value).ok();
         let key = match self.kind {
-            LinkKind::Integer => of.from_int(text()?.parse().ok()?, Use::Compare),
-            LinkKind::Decimal => of.from_decimal(text()?, Use::Compare),
-            LinkKind::Bytes => of.from_hex(value.to_vec(), Use::Compare),
-            // Where it belongs, a server would have to say.
+            JoinKeyType::Integer => of.from_int(text()?.parse().ok()?, KeyUsage::Compare),
+            JoinKeyType::Decimal => of.from_decimal(text()?, KeyUsage::Compare),
+            JoinKeyType::Bytes => of.from_hex(value.to_vec(), KeyUsage::Compare),
+            // Only a server could tell where a non-ASCII value belongs.
             _ if !value.is_ascii() => return None,
-            _ => of.from_text(value, true, Use::Compare),
+            _ => of.from_text(value, true, KeyUsage::Compare),
         };
         key.ok()
     }

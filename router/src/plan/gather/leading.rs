@@ -1,64 +1,65 @@
-//! A join with LIMIT is run on the first rows of its leading table and their partners. Two queries on the
-//! copies show whether these were enough: the rows of the answer must all come from them.
+//! Limit pushdown for joins: the join runs on the first rows of its leading table and their matches. Two
+//! queries on the temporary tables verify that these were enough: all result rows must come from them.
 
 use super::fetch::{order_and_limit, rows_of};
-use super::{Copied, GatherRoute};
+use super::{GatherTableRoute, GatherRoute};
 use crate::analyze::Analysis;
 use crate::analyze::leading::LeadingTable;
 use crate::args::Args;
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::plan::filter::FilterText;
 use crate::plan::key_literals::KeyLiterals;
 use crate::stored_function::StoredCalls;
 use catalog::TableName;
 use sql::ident::{quote_name, quote_qualified};
 
-/// Rows of LIMIT and offset beyond which all rows are copied at once.
+/// If LIMIT plus OFFSET exceeds this, all rows are fetched at once.
 const WANTED_MAX: u64 = 10_000;
 
-/// What the plan knows of a leading table.
+/// The planned leading table of a join with LIMIT.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::plan) struct Leading {
+pub(in crate::plan) struct LeadingPlan {
     of: LeadingTable,
     table: TableName,
     alias: String,
-    /// The order of the statement, with the primary key behind it.
+    /// The statement's sort order, followed by the primary key.
     total_order: Vec<(String, bool)>,
-    /// The primary key of a row as one value.
+    /// An expression for a row's primary key as a single value.
     key: String,
 }
 
-/// The same for one execution.
+/// The leading table of a join with LIMIT, with the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeadingRoute {
-    plan: Leading,
-    /// Rows of the join that LIMIT and offset take.
+    plan: LeadingPlan,
+    /// The number of join rows needed: LIMIT plus OFFSET.
     pub wanted: u64,
-    /// Gives the key of the leading row for each of these; in the client's character set.
-    pub answer: FilterText,
+    /// A query that returns the leading table's key for each of those rows; in the client's character set.
+    pub result_keys: FilterText,
 }
 
-/// How much of a leading table is read.
+/// How much of the leading table to fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeadingRows {
-    /// Its first rows.
+    /// The number of rows to fetch, in sort order.
     pub rows: u64,
-    /// A table of which no more rows than this are expected is read before it, and makes its rows fewer.
+    /// A table with at most this many estimated rows is fetched first, and reduces the leading table's rows.
     pub yields_to: u64,
 }
 
-impl Read<'_> {
-    /// `None` unless FROM and WHERE can be run once more, to the same effect and to no other.
-    pub(super) fn leading(self, a: &Analysis<'_>) -> Option<Leading> {
-        let t = self.traits;
-        let is_repeatable = !(t.of_session()
+impl Planner<'_> {
+    /// Finds the leading table. `None` unless FROM and WHERE can be re-evaluated with the same result and no
+    /// side effects.
+    pub(super) fn leading(self, a: &Analysis<'_>) -> Option<LeadingPlan> {
+        let t = self.flags;
+        let is_repeatable = !(t.uses_session_values()
             || t.calc_found_rows
             || t.reads_user_variables
             || t.last_insert_id
             || t.may_block)
             && t.stored_calls == StoredCalls::Unknown;
-        let pieces = a.blocks.iter().flat_map(|b| b.pieces());
-        let mut classes = pieces.map(|p| a.class(p));
+        let expressions = a.blocks.iter().flat_map(|b| b.expressions());
+        let mut classes = expressions.map(|p| a.properties(p));
         let is_same = classes.all(|c| {
             let e = c.effects;
             !(c.reads_variables || e.differs_between_shards() || e.lock || e.insert_id || e.waits)
@@ -69,7 +70,7 @@ impl Read<'_> {
         let mut keys = table.definition.unique_keys.iter();
         let primary = keys.find(|k| k.name == "PRIMARY")?;
         let mut total_order = of.first.order.clone();
-        // As an index has them that is read in this order.
+        // Match the order of an index that is scanned in this direction.
         let is_descending = total_order.last().is_some_and(|(_, d)| *d);
         for column in &primary.columns {
             if total_order.iter().all(|(c, _)| c != column) {
@@ -78,7 +79,7 @@ impl Read<'_> {
         }
         let is_ascii = total_order.iter().all(|(c, _)| c.is_ascii());
         let key = KeyLiterals::of_primary_key(&alias, &table.definition).filter(|_| is_ascii)?;
-        Some(Leading {
+        Some(LeadingPlan {
             of,
             table: table.name.clone(),
             alias,
@@ -88,26 +89,25 @@ impl Read<'_> {
     }
 }
 
-impl Leading {
-    /// `None` if the shards do not get all conditions of the table with these values.
-    pub(super) fn route(&self, tables: &[Copied], args: &Args<'_>) -> Option<LeadingRoute> {
+impl LeadingPlan {
+    /// Binds `args`. `None` unless all of the table's predicates can be pushed down with these values.
+    pub(super) fn route(&self, tables: &[GatherTableRoute], args: &Args<'_>) -> Option<LeadingRoute> {
         let copied = tables.iter().find(|t| t.table.name == self.table)?;
         let is_exact = matches!(&copied.fetches[..], [only] if only.is_exact);
         let wanted = rows_of(&self.of.first, args).filter(|n| is_exact && *n <= WANTED_MAX)?;
-        let mut answer = FilterText::plain(format!("SELECT {} FROM ", self.key));
+        let mut result_keys = FilterText::plain(format!("SELECT {} FROM ", self.key));
         for tokens in [Some(self.of.from), self.of.conditions]
             .into_iter()
             .flatten()
         {
             let part = FilterText::part(tokens, args);
-            answer.text.extend([&part.text[..], b"\n"].concat());
-            answer.params.extend(part.params);
+            result_keys.text.extend([&part.text[..], b"\n"].concat());
+            result_keys.params.extend(part.params);
         }
-        answer.text.extend(self.first(wanted).into_bytes());
+        result_keys.text.extend(self.first(wanted).into_bytes());
         Some(LeadingRoute {
             plan: self.clone(),
-            wanted,
-            answer,
+            wanted, result_keys,
         })
     }
 
@@ -131,14 +131,14 @@ impl LeadingRoute {
         &self.plan.table
     }
 
-    pub(super) fn sorts_texts(&self) -> bool {
-        self.plan.of.first.sorts_texts
+    pub(super) fn sorts_strings(&self) -> bool {
+        self.plan.of.first.sorts_strings
     }
 
-    /// Gives the keys of the first rows of its copy, in UTF-8. Each shard has sent as many, so they are the
-    /// first of all.
+    /// A query, in UTF-8, for the keys of the first `rows` rows of the temporary table. Each shard has sent
+    /// that many, so they are the first rows overall.
     pub fn first_keys(&self, rows: u64) -> String {
-        let Leading { key, table, .. } = &self.plan;
+        let LeadingPlan { key, table, .. } = &self.plan;
         let table = quote_qualified(&table.database, &table.table);
         let (alias, first) = (quote_name(&self.plan.alias), self.plan.first(rows));
         format!("SELECT {key} FROM {table} AS {alias} {first}")
@@ -146,8 +146,8 @@ impl LeadingRoute {
 }
 
 impl GatherRoute {
-    /// The same with some first rows of its leading table.
-    pub fn led_by(&self, part: LeadingRows) -> Self {
+    /// This route, restricted to the first rows of its leading table.
+    pub fn with_leading_rows(&self, part: LeadingRows) -> Self {
         let mut led = self.clone();
         let Some(LeadingRoute { plan, .. }) = &self.leading else {
             return led;

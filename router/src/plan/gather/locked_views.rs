@@ -1,19 +1,20 @@
-//! Views over several shards that an UPDATE, DELETE or DO reads. One server locks the rows behind them, and
-//! reads their newest versions. A locking clause does that only where the view is merged into the SELECT: of
-//! any other view a shard would send what the transaction's snapshot has. So these are computed from copies.
+//! Cross-shard views read by an UPDATE, DELETE or DO. A single server locks the underlying rows and reads
+//! their latest versions. A locking clause does that only for a view that is merged into the SELECT; for any
+//! other view a shard would return the transaction's snapshot. Those views are therefore materialized on the
+//! gather shard.
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::dml::deletes_from_join;
+use crate::analyze::dml::is_multi_table_delete;
 use crate::analyze::instance::TableInstance;
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::traits::is_word;
 use crate::views;
 use catalog::Table;
 use errors::ReadError;
 use std::sync::Arc;
 
-impl Read<'_> {
+impl Planner<'_> {
     fn has_verb(self, verb: &[u8]) -> bool {
         let own = self.tokens.get(sql::parse::verb_at(self.text, self.tokens));
         own.is_some_and(|t| is_word(self.text, *t, verb))
@@ -23,18 +24,19 @@ impl Read<'_> {
         let mut tables = self.names.tables.iter();
         self.has_verb(b"DO")
             || (self.has_verb(b"UPDATE") || self.has_verb(b"DELETE"))
-                && tables.any(|t| views::is_spread(self.ctx.catalog, t))
+                && tables.any(|t| views::is_cross_shard_view(self.ctx.catalog, t))
     }
 
-    /// True for a view whose rows are not copied from shards, but computed from copies of its tables.
+    /// True for a view that is materialized from its gathered base tables instead of being fetched from the
+    /// shards.
     pub(super) fn is_computed(self, table: &Table) -> bool {
-        views::is_of_several(self.ctx.catalog, table)
+        views::needs_gather(self.ctx.catalog, table)
             || table.definition.view.is_some()
                 && self.locks_through_views()
                 && !views::is_mergeable(self.ctx, table)
     }
 
-    /// Refuses a change whose views would mean something else on copies.
+    /// Refuses a write whose views would behave differently on temporary tables.
     pub(in crate::plan) fn check_views(
         self,
         analysis: Option<&Analysis<'_>>,
@@ -42,13 +44,13 @@ impl Read<'_> {
         why: &str,
     ) -> Result<(), Refusal> {
         let mut tables = self.names.tables.iter();
-        if !tables.any(|t| views::is_spread(self.ctx.catalog, t)) {
+        if !tables.any(|t| views::is_cross_shard_view(self.ctx.catalog, t)) {
             return Ok(());
         }
         let block = match analysis.filter(|_| self.locks_through_views()) {
-            None => "it reads a view, and its syntax is not understood",
-            Some(a) if self.may_be_prevented(a, targets) => {
-                "a subquery reads a table that changes by way of a view, for which servers have error 1443"
+            None => "it reads a view and uses syntax that the proxy cannot analyze",
+            Some(a) if self.may_raise_1443(a, targets) => {
+                "a subquery reads the target table through a view, which servers reject with error 1443"
             }
             Some(_) => return Ok(()),
         };
@@ -56,8 +58,9 @@ impl Read<'_> {
         Err(ReadError::CannotGather { why, block }.into())
     }
 
-    /// A copy of a view is a table of its own, of which no server would object that it changes meanwhile.
-    fn may_be_prevented(self, a: &Analysis<'_>, targets: &[Arc<Table>]) -> bool {
+    /// True if a server may raise error 1443. A gathered view is a separate table, which would hide that
+    /// error.
+    fn may_raise_1443(self, a: &Analysis<'_>, targets: &[Arc<Table>]) -> bool {
         let is_in_subquery = |i: &TableInstance| {
             let Some(view) = i.table().filter(|t| t.is_view()) else {
                 return false;
@@ -67,7 +70,7 @@ impl Read<'_> {
                 && !views::is_materialized(self.ctx, view)
                 && (i.block != 0 || !views::is_mergeable(self.ctx, view))
         };
-        let objects = !self.ctx.flavor.mariadb || deletes_from_join(a);
-        objects && a.instances.iter().any(is_in_subquery)
+        let rejects = !self.ctx.flavor.mariadb || is_multi_table_delete(a);
+        rejects && a.instances.iter().any(is_in_subquery)
     }
 }

@@ -1,27 +1,29 @@
-//! Locks of statements on copies: the rows are locked on their shards while they are read, by the statement's
-//! own clauses.
+//! Row locks for gathers: rows are locked on their shards as they are fetched, with the statement's own
+//! locking clauses.
 
-use super::{Gather, GatherTable, Rows};
+use super::{Gather, GatherTable, RowLocation};
 use crate::analyze::Analysis;
 use crate::plan::key_literals::KeyLiterals;
 use crate::plan::lock_clause::TableLock;
-use crate::plan::{Keyed, Read};
+use crate::plan::{KeyedTable, Planner};
 use crate::views;
 use catalog::{Placement, Table, TableName};
 
-const UNCERTAIN: &str = "it locks rows, and it is not certain of which tables";
-const DOUBTED: &str = "it locks rows, and syntax such as XOR or := hides which ones";
-// The one reads the newest rows, the other the transaction's snapshot.
-const MIXED: &str = "it reads one table with a lock, and without or with another one too";
-// One copy cannot both have a row that others hold and lack it.
-const SKIPPED_AND_NOT: &str = "it reads one table with SKIP LOCKED and without; that takes a subquery with \
-    FOR UPDATE whose rows are joined to the others by the primary key, and no IGNORE";
-pub(super) const BEYOND_LIMIT: &str = "copies would lock rows that SKIP LOCKED leaves to others, since its \
-    LIMIT does not take the first rows of one table, by conditions that shards can be sent";
+const UNCERTAIN: &str = "it locks rows, and the proxy cannot determine in which tables";
+const DOUBTED: &str = "it locks rows, and syntax such as XOR or := prevents determining which ones";
+// A locking read sees the latest rows, whereas a plain read sees the transaction's snapshot.
+const MIXED: &str = "it reads the same table with a lock and also without one or with a different one";
+// One temporary table cannot both contain and omit a row that another transaction has locked.
+const SKIPPED_AND_NOT: &str = "it reads the same table with SKIP LOCKED and without; that requires a FOR \
+    UPDATE subquery that is joined to the other references on the primary key, and no IGNORE";
+pub(super) const BEYOND_LIMIT: &str = "the gather would lock rows that SKIP LOCKED leaves to other \
+    sessions, because its LIMIT does not select the first rows of one table by conditions that can be \
+    pushed down";
 
-impl Read<'_> {
-    /// Gives the locking clauses to the tables that they are for; an error says why copies cannot do that.
-    pub(super) fn lock_copied(
+impl Planner<'_> {
+    /// Assigns each locking clause to the tables that it applies to. The error says why a gather cannot do
+    /// that.
+    pub(super) fn assign_locks(
         self,
         gather: &mut Gather,
         analysis: Option<&Analysis<'_>>,
@@ -32,7 +34,7 @@ impl Read<'_> {
         }
         let locks = self.locks_of_instances(a).ok_or(UNCERTAIN)?;
         let words = |lock: TableLock| lock.words(self.text, self.tokens).to_ascii_uppercase();
-        let behind_views = self.behind_computed_views();
+        let behind_views = self.view_base_tables();
         for copied in &mut gather.tables {
             let mut uses = locks_of(a, &locks, &copied.name);
             uses.extend(behind_views.contains(&copied.name).then_some(None));
@@ -49,8 +51,9 @@ impl Read<'_> {
         self.check_locked(gather)
     }
 
-    /// The same for a write, which reads all with shared locks at least, and its targets with exclusive ones.
-    pub(in crate::plan) fn lock_copied_for_write(
+    /// Assigns locking clauses for a write, which locks its targets exclusively and all other tables at least
+    /// in shared mode.
+    pub(in crate::plan) fn assign_write_locks(
         self,
         gather: &mut Gather,
         analysis: Option<&Analysis<'_>>,
@@ -76,7 +79,7 @@ impl Read<'_> {
         self.check_locked(gather)
     }
 
-    /// The clause that all rows of a table are read with; `None` for the write's own.
+    /// The locking clause for all fetched rows of a table; `None` for the write's default lock.
     fn lock_for_write(
         self,
         copied: &mut GatherTable,
@@ -89,7 +92,7 @@ impl Read<'_> {
         };
         let words = |lock: TableLock| lock.words(self.text, self.tokens).to_ascii_uppercase();
         let is_for_all = (lock.is_exclusive || !is_changed && lock.limits_waiting())
-            && !self.behind_computed_views().contains(&copied.name)
+            && !self.view_base_tables().contains(&copied.name)
             && (uses.iter().all(|u| u.map(words) == Some(words(lock)))
                 || uses.iter().flatten().count() == 1 && chooses_rows(copied, a, locks));
         if is_for_all {
@@ -102,12 +105,12 @@ impl Read<'_> {
         Ok(exclusive.map(|lock| lock.waiting()))
     }
 
-    /// The tables that views are computed from, without locks.
-    fn behind_computed_views(self) -> Vec<TableName> {
+    /// The base tables of materialized views, which are read without locks.
+    fn view_base_tables(self) -> Vec<TableName> {
         let (catalog, mut needed) = (self.ctx.catalog, Vec::new());
         for view in &self.names.tables {
             if self.is_computed(view) {
-                views::needed(catalog, view, &|t| self.is_computed(t), &mut needed);
+                views::dependencies(catalog, view, &|t| self.is_computed(t), &mut needed);
             }
         }
         needed.iter().map(|n| n.table.name.clone()).collect()
@@ -121,18 +124,19 @@ impl Read<'_> {
             let (Some(lock), Some(table)) = (copied.lock, catalog.tables.get(&copied.name)) else {
                 continue;
             };
-            if matches!(copied.rows, Rows::Computed(..)) {
-                return Err("it locks rows of a view that is computed from whole tables");
+            if matches!(copied.rows, RowLocation::Computed(..)) {
+                return Err("it locks rows of a view that is materialized from entire tables");
             }
             if !lock.is_exclusive || catalog.shards.len() < 2 {
                 continue;
             }
-            if table.placement != Placement::Reference && views::shows_reference(catalog, table) {
-                return Err("a view joins the rows of a reference table with others");
+            if table.placement != Placement::Reference && views::reads_reference_table(catalog, table) {
+                return Err("a view joins a reference table with other tables");
             }
             if table.placement == Placement::Reference && lock.skips && !has_key(table) {
                 return Err(
-                    "SKIP LOCKED needs a primary key of integers, decimals, dates or texts there",
+                    "SKIP LOCKED on a reference table requires a primary key of integers, decimals, dates \
+                     or strings",
                 );
             }
         }
@@ -140,7 +144,7 @@ impl Read<'_> {
     }
 }
 
-/// The locks of all uses of a table.
+/// The lock of each reference to `table`.
 fn locks_of(
     a: &Analysis<'_>,
     locks: &[Option<TableLock>],
@@ -161,14 +165,14 @@ fn skips_to_limit(a: &Analysis<'_>, locks: &[Option<TableLock>]) -> bool {
     skipping.any(is_limited)
 }
 
-/// True if the use of a table that has a locking clause chooses the rows of all others, as the subquery of a
-/// worker does that takes jobs. Its rows alone are copied then.
+/// True if the reference with a locking clause selects the rows of all other references to the table, as in
+/// the subquery of a job queue worker. If so, restricts the fetch to its rows.
 fn chooses_rows(copied: &mut GatherTable, a: &Analysis<'_>, locks: &[Option<TableLock>]) -> bool {
     let is_leader = |i: &usize| {
         a.instances[*i]
             .table()
             .is_some_and(|t| t.name == copied.name)
-            && locks[*i].is_some_and(|l| l.limits_waiting() || a.first_rows(*i).is_some())
+            && locks[*i].is_some_and(|l| l.limits_waiting() || a.limit_pushdown(*i).is_some())
     };
     let Some(leader) = (0..locks.len()).find(is_leader) else {
         return false;
@@ -176,8 +180,8 @@ fn chooses_rows(copied: &mut GatherTable, a: &Analysis<'_>, locks: &[Option<Tabl
     if !copied.uses.as_mut().is_some_and(|u| u.follow(a, leader)) {
         return false;
     }
-    if let Some(keyed) = Keyed::of(a, leader) {
-        copied.rows = Rows::Keyed(keyed);
+    if let Some(keyed) = KeyedTable::of(a, leader) {
+        copied.rows = RowLocation::Keyed(keyed);
     }
     true
 }

@@ -1,10 +1,10 @@
-//! A statement that opens each copy once. MySQL opens a temporary table only once in a statement ("Can't
-//! reopen table"): each further use of a table has a copy of its own.
+//! Works around MySQL's "Can't reopen table": a statement may open a temporary table only once, so each
+//! further reference to a table is rewritten to use a duplicate of it.
 
 mod with;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{BlockId, BlockKind, Place, QueryId};
+use crate::analyze::block::{BlockId, BlockKind, QueryPosition, QueryId};
 use crate::analyze::instance::TableInstance;
 use crate::plan::{PlanContext, rows};
 use catalog::TableName;
@@ -12,57 +12,57 @@ use sql::ident::{name_of, quote_name, quote_qualified, spelling_of};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 
-/// Copies that a statement may need besides the first of each table.
+/// The maximum number of duplicate temporary tables for one statement.
 const COPIES_MAX: usize = 32;
 
-/// Bytes that the name of a column may have everywhere.
+/// The column name length, in bytes, that every server accepts.
 const NAME_BYTES_MAX: usize = 250;
 
-/// A statement whose text had to change. Its parameters are the same.
+/// A statement rewritten to open each temporary table once. Its parameters are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OpenedOnce {
-    /// The text.
+pub struct ReopenRewrite {
+    /// The rewritten SQL text.
     pub text: Vec<u8>,
-    /// Tables, each as often as it has another copy: that at index n is called [`copy_name`] of n.
+    /// The source table of each duplicate. The duplicate at index `n` is named by [`copy_name`].
     pub copies: Vec<TableName>,
 }
 
-/// The name of a further copy, in the database of its table.
+/// The name of duplicate `n`, which is in the database of its source table.
 pub fn copy_name(n: usize) -> String {
     format!("__shardwright_copy_{n}")
 }
 
-/// Writes a statement so that it opens each of these tables once; `None` if it does already. `added` is the
-/// table that an INSERT adds rows to. An error says why that is not possible, or what MySQL would refuse too.
-pub fn opened_once(
+/// Rewrites a statement to open each of `tables` only once; `None` if it already does. `added` is the target
+/// of an INSERT. The error says why no rewrite is possible, or what MySQL would reject too.
+pub fn avoid_reopen(
     ctx: PlanContext<'_>,
     (text, tokens): (&[u8], &[Token]),
     tables: &[TableName],
     added: Option<&TableName>,
-) -> Result<Option<OpenedOnce>, &'static str> {
+) -> Result<Option<ReopenRewrite>, &'static str> {
     let body = rows::body(text, tokens);
     let parsed = sql::parse::parse(text, body, ctx.mode).ok();
     let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, body, p));
     let known = |a: &&Analysis<'_>| a.is_understood && a.doubt.is_none();
     match analysis.as_ref().filter(known) {
         Some(a) => {
-            let uses = Uses { a, text, tables };
-            let Some(text) = uses.with_one_use_apart()? else {
-                return uses.opened_once(added);
+            let uses = ReopenRewriter { a, text, tables };
+            let Some(text) = uses.split_shared_cte()? else {
+                return uses.rewrite(added);
             };
             let lexed = Lexed::new(&text, ctx.mode, ctx.flavor).map_err(|_| with::TWICE)?;
-            let once = opened_once(ctx, (&text, &lexed.tokens), tables, added)?;
-            Ok(once.or(Some(OpenedOnce {
+            let once = avoid_reopen(ctx, (&text, &lexed.tokens), tables, added)?;
+            Ok(once.or(Some(ReopenRewrite {
                 text,
                 copies: Vec::new(),
             })))
         }
         None if is_named_once(text, tokens, tables) => Ok(None),
-        None => Err("its syntax is not known well enough to tell which tables it reads twice"),
+        None => Err("the proxy cannot analyze its syntax well enough to tell which tables it reads twice"),
     }
 }
 
-/// True if no table can be read twice, whatever the statement means.
+/// True if the tokens alone show that no table is read twice.
 fn is_named_once(text: &[u8], tokens: &[Token], tables: &[TableName]) -> bool {
     let names = |i: usize| tokens.get(i).and_then(|t| name_of(text, *t));
     let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
@@ -80,19 +80,19 @@ fn is_named_once(text: &[u8], tokens: &[Token], tables: &[TableName]) -> bool {
     !again
 }
 
-struct Uses<'s, 'a> {
+struct ReopenRewriter<'s, 'a> {
     a: &'s Analysis<'a>,
     text: &'s [u8],
     tables: &'s [TableName],
 }
 
-impl Uses<'_, '_> {
-    fn opened_once(&self, added: Option<&TableName>) -> Result<Option<OpenedOnce>, &'static str> {
+impl ReopenRewriter<'_, '_> {
+    fn rewrite(&self, added: Option<&TableName>) -> Result<Option<ReopenRewrite>, &'static str> {
         let is_change = self.is_change();
         let mut is_open: Vec<bool> = self.tables.iter().map(|t| Some(t) == added).collect();
         let (mut splices, mut copies) = (Splices::default(), Vec::new());
         let mut renamed = Vec::new();
-        // What an UPDATE or DELETE changes is the table of that name, so it comes first.
+        // The target of an UPDATE or DELETE must keep its name, so the outermost block comes first.
         let all = self.a.instances.iter();
         let (outside, inside): (Vec<_>, Vec<_>) = all.partition(|i| i.block == 0);
         for instance in outside.into_iter().chain(inside) {
@@ -103,10 +103,10 @@ impl Uses<'_, '_> {
                 continue;
             }
             if is_change && instance.block == 0 {
-                return Err("it joins a table with itself, of which one may change");
+                return Err("it joins a table with itself, and may modify that table");
             }
             if copies.len() >= COPIES_MAX {
-                return Err("it reads tables too many times");
+                return Err("it has too many repeated table references");
             }
             let of = &self.tables[n];
             let copy = quote_qualified(&of.database, &copy_name(copies.len()));
@@ -114,7 +114,7 @@ impl Uses<'_, '_> {
             copies.push(of.clone());
         }
         self.keep_names(&renamed, &mut splices)?;
-        Ok((!copies.is_empty()).then(|| OpenedOnce {
+        Ok((!copies.is_empty()).then(|| ReopenRewrite {
             text: splices.apply(self.text),
             copies,
         }))
@@ -125,13 +125,13 @@ impl Uses<'_, '_> {
         matches!(first, Some(BlockKind::Update(_) | BlockKind::Delete(_)))
     }
 
-    /// Which of the tables it is.
+    /// The index of the instance's table in `tables`.
     fn number(&self, instance: &TableInstance) -> Option<usize> {
         let table = instance.table()?;
         self.tables.iter().position(|t| *t == table.name)
     }
 
-    /// Writes another table in the place of one, which goes on by its name.
+    /// Replaces a table reference with `copy`, aliased to the original name.
     fn rename(
         &self,
         instance: &TableInstance,
@@ -139,7 +139,7 @@ impl Uses<'_, '_> {
         copy: &str,
         splices: &mut Splices,
     ) -> Result<TokenRange, &'static str> {
-        const LOST: &str = "it is not certain where it names a table that it reads twice";
+        const LOST: &str = "the proxy cannot locate the references to a table that it reads twice";
         let place = instance.tokens.ok_or(LOST)?;
         let token = |at: u32| self.a.tokens.get(at as usize).filter(|_| at < place.end);
         let is_dot = |at: u32| token(at).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
@@ -162,7 +162,7 @@ impl Uses<'_, '_> {
         Ok(place)
     }
 
-    /// A column without a name is called what its text was.
+    /// Preserves column names: a select item without an alias is named after its original text.
     fn keep_names(
         &self,
         renamed: &[TokenRange],
@@ -180,13 +180,14 @@ impl Uses<'_, '_> {
             let name = std::str::from_utf8(name)
                 .ok()
                 .filter(|n| n.len() <= NAME_BYTES_MAX);
-            let name = name.ok_or("a column that has no name reads a table twice; give it one")?;
+            let name = name.ok_or("a column without an alias reads a table for the second time; add an \
+                alias")?;
             splices.replace(range.end..range.end, format!(" AS {}", quote_name(name)));
         }
         Ok(())
     }
 
-    /// The queries that a block stands in, innermost first.
+    /// The queries that enclose a block, innermost first.
     fn around(&self, block: BlockId) -> impl Iterator<Item = QueryId> {
         let mut next = self.a.blocks.get(block).and_then(|b| b.query);
         std::iter::from_fn(move || {
@@ -196,22 +197,22 @@ impl Uses<'_, '_> {
         })
     }
 
-    /// The query that another one stands in.
+    /// The query that directly encloses `query`.
     fn outside(&self, query: QueryId) -> Option<QueryId> {
         let of_block = |b: BlockId| self.a.blocks.get(b).and_then(|b| b.query);
-        match self.a.queries.get(query)?.place {
-            Place::Statement => None,
-            Place::With(q) | Place::Operand(q) => Some(q),
-            Place::From(i) => of_block(self.a.instances.get(i)?.block),
-            Place::Expression(b) => of_block(b?),
+        match self.a.queries.get(query)?.position {
+            QueryPosition::Statement => None,
+            QueryPosition::With(q) | QueryPosition::Operand(q) => Some(q),
+            QueryPosition::From(i) => of_block(self.a.instances.get(i)?.block),
+            QueryPosition::Expression(b) => of_block(b?),
         }
     }
 }
 
-/// True if MySQL refuses a change of one of these tables because a subquery reads it (error 1093): by way of
-/// a derived table or a query of WITH it may.
-pub(in crate::plan) fn reads_changed(a: &Analysis<'_>, changed: &[&TableName]) -> bool {
-    let uses = Uses {
+/// True if MySQL rejects a write to one of `changed` because a subquery reads it (error 1093). Reading it
+/// through a derived table or a CTE is allowed.
+pub(in crate::plan) fn subquery_reads_target(a: &Analysis<'_>, changed: &[&TableName]) -> bool {
+    let uses = ReopenRewriter {
         a,
         text: &[],
         tables: &[],
@@ -223,9 +224,9 @@ pub(in crate::plan) fn reads_changed(a: &Analysis<'_>, changed: &[&TableName]) -
         .filter(|i| i.block != 0)
         .filter(is_changed);
     inside.any(|i| {
-        let place = |q: QueryId| a.queries[q].place;
+        let place = |q: QueryId| a.queries[q].position;
         let mut around = uses.around(i.block).map(place);
-        !around.any(|p| matches!(p, Place::From(_) | Place::With(_)))
+        !around.any(|p| matches!(p, QueryPosition::From(_) | QueryPosition::With(_)))
     })
 }
 

@@ -1,38 +1,40 @@
-//! `PARTITION (...)` behind a copied table: the shards send the rows of these partitions, and the statement
-//! runs without the clause, since a copy has none.
+//! `PARTITION (...)` on a gathered table: the shards send the rows of those partitions, and the statement
+//! runs without the clause, because temporary tables are not partitioned.
 
 use super::Gather;
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstance;
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::traits::is_word;
 use catalog::{SameName, Table};
 use sql::splice::excerpt;
 use sql::{Op, Token, TokenKind, TokenRange};
 
-impl Read<'_> {
-    /// Gives each table its clauses; an error says why copies cannot stand for what they select.
+impl Planner<'_> {
+    /// Assigns the PARTITION clauses to their tables. The error says why a gather cannot reproduce the
+    /// selection.
     pub(super) fn select_partitions(
         self,
         gather: &mut Gather,
         analysis: Option<&Analysis<'_>>,
     ) -> Result<(), &'static str> {
         if let Some(a) = analysis {
-            self.give_clauses(gather, a)?;
+            self.assign_clauses(gather, a)?;
         }
         let given = gather.tables.iter().map(|t| t.partitions.len());
         if given.sum::<usize>() < self.partition_clauses() {
-            return Err("copies have no partitions, and its PARTITION clause cannot be sent ahead");
+            return Err("temporary tables have no partitions, and its PARTITION clause cannot be pushed down");
         }
-        // As servers write the definition of a view.
+        // Match the format in which servers store view definitions.
         let mut views = gather.tables.iter().filter_map(|t| t.computed());
         match views.any(|query| query.contains("` PARTITION (")) {
-            true => Err("copies have no partitions, and a view that it reads selects some"),
+            true => Err("temporary tables have no partitions, and a view that it reads has a PARTITION \
+                clause"),
             false => Ok(()),
         }
     }
 
-    /// How many times its tokens have `PARTITION (`.
+    /// Counts the occurrences of `PARTITION (` in the statement.
     pub(in crate::plan) fn partition_clauses(self) -> usize {
         let begins = |pair: &&[Token]| {
             is_word(self.text, pair[0], b"PARTITION") && pair[1].kind == TokenKind::Op(Op::LParen)
@@ -40,7 +42,7 @@ impl Read<'_> {
         self.tokens.windows(2).filter(begins).count()
     }
 
-    fn give_clauses(self, gather: &mut Gather, a: &Analysis<'_>) -> Result<(), &'static str> {
+    fn assign_clauses(self, gather: &mut Gather, a: &Analysis<'_>) -> Result<(), &'static str> {
         let words = |at: &TokenRange| excerpt(self.text, a.tokens, *at).to_ascii_uppercase();
         for copied in &mut gather.tables {
             let is_use = |i: &&TableInstance| i.table().is_some_and(|t| t.name == copied.name);
@@ -51,17 +53,18 @@ impl Read<'_> {
             };
             let mut named = self.names.tables.iter();
             if named.any(|t| self.is_computed(t)) {
-                return Err("it selects partitions beside a view that is computed from copies");
+                return Err("it has a PARTITION clause and reads a view that is materialized from temporary \
+                    tables");
             }
             if clauses.len() < uses.len() || clauses.iter().any(|c| words(c) != first) {
                 return Err("it uses one table twice, with different PARTITION clauses");
             }
             if !first.is_ascii() {
-                return Err("its PARTITION clause has letters beyond ASCII");
+                return Err("its PARTITION clause has non-ASCII characters");
             }
             let mut tables = uses.iter().flat_map(|i| i.table());
             if tables.any(|table| may_change_partition(a, table)) {
-                return Err("it selects partitions, and may move rows out of them");
+                return Err("it selects partitions and may move rows out of them");
             }
             copied.partitions = clauses;
         }
@@ -78,7 +81,8 @@ fn clause(a: &Analysis<'_>, instance: &TableInstance) -> Option<TokenRange> {
     Some(TokenRange::new(at, names.end + 1))
 }
 
-/// A server refuses that (1748). Columns that choose the partition are in the primary key.
+/// True if a row may leave the selected partitions, which servers reject (error 1748). Partitioning columns
+/// are always part of the primary key.
 fn may_change_partition(a: &Analysis<'_>, table: &Table) -> bool {
     let definition = &table.definition;
     let assignments = a.blocks.iter().flat_map(|b| &b.assignments);

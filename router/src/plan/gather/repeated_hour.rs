@@ -1,20 +1,21 @@
-//! In the hour that clocks repeat, a server compares a TIMESTAMP by its seconds through an index, and by the
-//! local time without. A row that a shard has counted for LIMIT may then fail the same condition on the copy,
-//! where the rows behind it are missing. Rows of other hours compare alike both ways.
+//! Detects ambiguous local times. In the hour that repeats when DST ends, a server compares a TIMESTAMP by
+//! epoch seconds when it uses an index, and by local time otherwise. A row that a shard counted toward LIMIT
+//! may then fail the same condition in the temporary table, which lacks the following rows. For all other
+//! hours both comparisons agree.
 
-use super::Copied;
+use super::GatherTableRoute;
 use sql::ident::{quote_name, quote_qualified};
 
-/// Clocks are put back by less than this, and not twice within it.
+/// Clocks are set back by less than this, and at most once within it.
 const DAY_SECONDS: u32 = 86_400;
 
-impl Copied {
-    /// A query that finds such a row in the copy, under the session's time zone; `None` if it would do no
-    /// harm.
-    pub fn repeated_hour_query(&self) -> Option<String> {
+impl GatherTableRoute {
+    /// A query that finds an ambiguous TIMESTAMP in the temporary table, in the session's time zone; `None`
+    /// if such a row would be harmless.
+    pub fn ambiguous_timestamp_query(&self) -> Option<String> {
         let fetches = self.fetches.iter().filter(|f| f.needs_session);
-        let cut = fetches.filter(|f| f.first.is_some() || f.leaves_repeats);
-        let any = Vec::from_iter(cut.flat_map(|f| &f.timestamps).map(|c| is_repeated(c)));
+        let cut = fetches.filter(|f| f.first.is_some() || f.removes_duplicates);
+        let any = Vec::from_iter(cut.flat_map(|f| &f.timestamps).map(|c| is_ambiguous(c)));
         if any.is_empty() {
             return None;
         }
@@ -27,8 +28,8 @@ impl Copied {
     }
 }
 
-/// The condition that another moment has the same local time as a column.
-fn is_repeated(column: &str) -> String {
+/// The condition that another instant has the same local time as `column`.
+fn is_ambiguous(column: &str) -> String {
     let at = format!("UNIX_TIMESTAMP({})", quote_name(column));
     let local = |shift: &str| format!("FROM_UNIXTIME({at} {shift})");
     let (before, after) = (

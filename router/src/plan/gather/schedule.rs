@@ -1,53 +1,54 @@
-//! The order in which the fetches of a gather run, and what each asks for: the one with the fewest rows goes
-//! first, and its values find the rows of the next. Questions go out, answers come in; the proxy asks.
+//! Schedules the fetches of a gather as lookup joins: the smallest fetch runs first, and its values select
+//! the rows of the next. This state machine does no I/O; the proxy runs each step and reports the result.
 
-use super::estimate::{Locks, ReadEstimate, first_to_read};
+use super::estimate::{LockScope, ReadEstimate, first_to_read};
 use super::fetch::TableFetch;
 use super::key_set::KeySet;
-use super::{Copied, GatherRoute, NO_LIMIT};
+use super::{GatherTableRoute, GatherRoute, NO_LIMIT};
 use crate::analyze::instance::TableInstanceId;
-use crate::analyze::link::Link;
+use crate::analyze::link::SemiJoin;
 use crate::plan::filter::FilterText;
 use crate::plan::forward::Shards;
 use catalog::ShardId;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
 
-/// Bytes of the key sets in all fetches of one table, well below max_allowed_packet's default of 16 MiB.
+/// The maximum size of the key sets in all fetches of one table; well below the 16 MiB default of
+/// `max_allowed_packet`.
 pub const KEY_SET_BYTES_MAX: usize = 2 << 20;
 
-/// What to do next.
+/// The next step for the executor.
 #[derive(Debug)]
 pub enum FetchStep<'r> {
-    /// Read the values that the copy of this table has in the link's column, for [`Schedule::note_keys`].
-    Keys(&'r Copied, &'r Link),
-    /// Ask how many rows a read would give, for [`Schedule::note_estimate`].
+    /// Read the link column's values from this temporary table, and pass them to [`FetchSchedule::record_keys`].
+    Keys(&'r GatherTableRoute, &'r SemiJoin),
+    /// Estimate the rows of a read, and pass the result to [`FetchSchedule::record_estimate`].
     Estimate(TableRead<'r>),
-    /// Copy the rows of a read.
+    /// Fetch the rows of a read into the temporary table.
     Copy(TableRead<'r>),
 }
 
-/// A fetch with all that is known by now.
+/// A fetch, narrowed by the lookup keys known so far.
 #[derive(Debug, Clone)]
 pub struct TableRead<'r> {
-    /// The table.
-    pub copied: &'r Copied,
-    /// Where its rows may be.
+    /// The table to read.
+    pub copied: &'r GatherTableRoute,
+    /// The shards that may hold matching rows.
     pub shards: Shards,
-    /// Which of them; `None` for all.
+    /// The predicate; `None` for all rows.
     pub filter: Option<FilterText>,
     pub(super) fetch: &'r TableFetch,
-    /// Once the first rows of all shards are locked: the condition on the primary key for those of each.
+    /// Once the first rows overall are locked: the primary key condition that selects them on each shard.
     pub(super) locked: Vec<(ShardId, String)>,
-    /// The filter has values of other tables.
+    /// The filter contains lookup keys from other tables.
     is_looked_up: bool,
-    /// ORDER BY and LIMIT of the fetch.
+    /// The pushed-down ORDER BY and LIMIT.
     first: Option<&'r str>,
 }
 
 impl<'r> TableRead<'r> {
-    /// Before anything is known of other tables.
-    pub fn of(copied: &'r Copied, fetch: &'r TableFetch) -> Self {
+    /// The read for a fetch, before any lookup keys are known.
+    pub fn of(copied: &'r GatherTableRoute, fetch: &'r TableFetch) -> Self {
         Self {
             copied,
             shards: copied.shards.clone(),
@@ -59,7 +60,7 @@ impl<'r> TableRead<'r> {
         }
     }
 
-    /// The read of all rows that the first ones are chosen from.
+    /// This read without its ORDER BY and LIMIT.
     pub fn without_limit(&self) -> Self {
         Self {
             first: None,
@@ -67,20 +68,20 @@ impl<'r> TableRead<'r> {
         }
     }
 
-    /// True if [`Self::select`] has a use for the table's indexes. A shard has fewer rows than one server,
-    /// and sooner goes through all of them, with locks, instead of looking up some.
-    pub fn wants_indexes(&self, locks: Locks) -> bool {
+    /// True if [`Self::select`] should be given the table's indexes. A shard has fewer rows than a single
+    /// server, so it is more likely to scan and lock them all instead of using an index.
+    pub fn wants_indexes(&self, locks: LockScope) -> bool {
         let is_joined = !self.fetch.links.is_empty() && self.filter.is_some();
         let gains = match locks {
-            Locks::Nothing => false,
-            Locks::RowsFound => self.is_looked_up,
-            Locks::RowsRead(_) => is_joined,
+            LockScope::Nothing => false,
+            LockScope::RowsFound => self.is_looked_up,
+            LockScope::RowsRead(_) => is_joined,
         };
-        gains && self.fetch.first.is_none() && !self.copied.is_held_back
+        gains && self.fetch.first.is_none() && !self.copied.pushdown_failed
     }
 
-    /// The SELECT of some columns, sorted by those at the places in `order`, without a locking clause.
-    /// `indexes` are the names and first columns of those that it may be made to use.
+    /// The SELECT of `columns`, sorted by the positions in `order`, without a locking clause. `indexes` lists
+    /// the name and first column of each index that may be forced.
     pub fn select(
         &self,
         columns: &[String],
@@ -103,7 +104,8 @@ impl<'r> TableRead<'r> {
         }
     }
 
-    /// The same for each shard whose rows are locked already: through another index it would lock more.
+    /// Like [`Self::select`], for each shard whose rows are already locked. Forces the primary key, because
+    /// another index would lock more rows.
     pub fn selects_of_locked(
         &self,
         columns: &[String],
@@ -122,8 +124,8 @@ impl<'r> TableRead<'r> {
     fn select_by(&self, columns: &[String], order: &[usize], index: &str) -> Vec<u8> {
         let own = &self.copied.table;
         let columns = match own.has_computed_columns || self.copied.needs_session() {
-            true => own.as_bytes.select_list("", columns),
-            false => own.as_bytes.in_utc().select_list("", columns),
+            true => own.encoding.select_list("", columns),
+            false => own.encoding.in_utc().select_list("", columns),
         };
         self.select_list(&columns, order, index)
     }
@@ -144,7 +146,7 @@ impl<'r> TableRead<'r> {
         out
     }
 
-    /// Numbers of the statement's parameters that the SELECT has, in its order.
+    /// The indexes of the statement's parameters that appear in the SELECT, in order.
     pub fn params(&self) -> &[u16] {
         self.filter.as_ref().map_or(&[], |f| &f.params)
     }
@@ -154,7 +156,7 @@ impl<'r> TableRead<'r> {
         self.filter = FilterText::joined(both.collect(), " AND ");
     }
 
-    fn is_of(&self, copied: &Copied) -> bool {
+    fn is_of(&self, copied: &GatherTableRoute) -> bool {
         self.copied.table.name == copied.table.name
     }
 
@@ -163,29 +165,29 @@ impl<'r> TableRead<'r> {
     }
 }
 
-/// A fetch that has not run.
+/// A fetch that has not run yet.
 #[derive(Debug)]
 struct Pending<'r> {
     read: TableRead<'r>,
-    /// Links whose values are not known yet.
-    open: Vec<&'r Link>,
-    /// Rows that it would give now.
+    /// Semi-joins whose keys are not known yet.
+    open: Vec<&'r SemiJoin>,
+    /// The estimate for the read with its current filter.
     estimate: Option<ReadEstimate>,
 }
 
-/// The fetches of one execution.
+/// Orders the fetches of one execution.
 #[derive(Debug)]
-pub struct Schedule<'r> {
+pub struct FetchSchedule<'r> {
     pending: Vec<Pending<'r>>,
     done: Vec<TableRead<'r>>,
-    /// The tables of instances that have all their rows.
-    complete: BTreeMap<TableInstanceId, &'r Copied>,
-    locks: Locks,
+    /// The instances whose rows are complete, with their tables.
+    complete: BTreeMap<TableInstanceId, &'r GatherTableRoute>,
+    locks: LockScope,
 }
 
-impl<'r> Schedule<'r> {
-    /// Of all tables that are not computed.
-    pub fn new(route: &'r GatherRoute, locks: Locks) -> Self {
+impl<'r> FetchSchedule<'r> {
+    /// Schedules all tables except materialized views.
+    pub fn new(route: &'r GatherRoute, locks: LockScope) -> Self {
         let pending = route.reads().map(|read| Pending {
             open: read.fetch.links.iter().collect(),
             read,
@@ -199,7 +201,7 @@ impl<'r> Schedule<'r> {
         }
     }
 
-    /// `None` once all is copied. A question is repeated until its answer is noted.
+    /// The next step; `None` when all rows are fetched. A request is repeated until its result is recorded.
     pub fn step(&mut self) -> Option<FetchStep<'r>> {
         loop {
             for link in self.pending.iter().flat_map(|p| &p.open) {
@@ -224,12 +226,12 @@ impl<'r> Schedule<'r> {
         }
     }
 
-    /// The answer to [`FetchStep::Keys`]; `None` if they are too many. No read grows by them beyond half of
-    /// the servers' max_allowed_packet.
-    pub fn note_keys(&mut self, asked: &Link, keys: Option<&KeySet>, packet_bytes_max: usize) {
+    /// Records the result of [`FetchStep::Keys`]; `keys` is `None` if there are too many. Keys never grow a
+    /// read beyond half of the servers' `max_allowed_packet`.
+    pub fn record_keys(&mut self, requested: &SemiJoin, keys: Option<&KeySet>, packet_bytes_max: usize) {
         for p in &mut self.pending {
             for link in p.open.extract_if(.., |link| {
-                link.from == asked.from && link.is_scalar == asked.is_scalar
+                link.from == requested.from && link.is_scalar == requested.is_scalar
             }) {
                 let Some(keys) = keys else { continue };
                 p.estimate = None;
@@ -252,22 +254,23 @@ impl<'r> Schedule<'r> {
         }
     }
 
-    /// The answer to [`FetchStep::Estimate`].
-    pub fn note_estimate(&mut self, estimate: ReadEstimate) {
-        if let Some(asked) = self.pending.iter_mut().find(|p| p.estimate.is_none()) {
-            asked.estimate = Some(estimate);
+    /// Records the result of [`FetchStep::Estimate`].
+    pub fn record_estimate(&mut self, estimate: ReadEstimate) {
+        if let Some(requested) = self.pending.iter_mut().find(|p| p.estimate.is_none()) {
+            requested.estimate = Some(estimate);
         }
     }
 
     fn gains_by_waiting(&self, p: &Pending<'_>) -> bool {
-        let will_come = |link: &&Link| {
+        let will_come = |link: &&SemiJoin| {
             let mut others = self.pending.iter();
             others.any(|other| other.read.fetch.serves.contains(&link.from.0))
         };
         !p.read.shards.is_empty() && p.open.iter().any(will_come)
     }
 
-    /// Takes a fetch as done. Returns the read of its rows that are not there yet, if there may be any.
+    /// Marks a fetch as done. Returns the read for its rows that have not been fetched yet, if there may be
+    /// any.
     fn take(&mut self, n: usize) -> Option<TableRead<'r>> {
         let wanted = self.pending.remove(n).read;
         let served = wanted.fetch.serves.iter().map(|i| (*i, wanted.copied));

@@ -1,37 +1,37 @@
-//! MATCH ... AGAINST IN BOOLEAN MODE beside copies, which have no full-text index: the shards send the rows
-//! that match, and on the copies the condition is TRUE.
+//! MATCH ... AGAINST IN BOOLEAN MODE in a gather. Temporary tables have no full-text index, so the shards
+//! send the matching rows and the predicate is replaced with TRUE.
 
 use crate::analyze::Analysis;
-use crate::analyze::restriction::Restriction;
-use crate::analyze::unknown_call::needs_table;
+use crate::analyze::restriction::PushdownPredicate;
+use crate::analyze::unknown_call::base_table_keywords;
 use crate::args::Args;
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::plan::filter::FilterText;
 use sql::splice::Splices;
 use sql::{Token, TokenKind, TokenRange};
 
-/// Why a statement with a search is refused.
-pub(super) const NOT_SENT: &str = "copies have no full-text index, so MATCH must be IN BOOLEAN MODE, with a \
-    text, in a condition on one table that the statement uses once";
+/// The reason for refusing a full-text search that cannot be pushed down.
+pub(super) const NOT_PUSHED_DOWN: &str = "temporary tables have no full-text index, so MATCH must be IN BOOLEAN \
+    MODE, with a search string, in a condition on one table that the statement references once";
 
-/// Conditions with a full-text search, each satisfied by all rows that are copied of its table.
+/// Full-text predicates, each satisfied by all fetched rows of its table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Searches(Vec<Restriction>);
+pub struct FullTextPredicates(Vec<PushdownPredicate>);
 
-impl Searches {
-    /// False if a condition would not reach the shards with these values.
-    pub(super) fn can_be_sent(&self, args: &Args<'_>) -> bool {
+impl FullTextPredicates {
+    /// False if a predicate cannot be pushed down with these values.
+    pub(super) fn can_push_down(&self, args: &Args<'_>) -> bool {
         self.0.iter().all(|r| FilterText::of(r, args).is_some())
     }
 
-    /// True if the statement has none.
+    /// True if the statement has no full-text predicate.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The statement without these conditions and PARTITION clauses, and with all its parameters; `None` if
-    /// there are none.
-    pub fn taken_out(
+    /// The statement without these predicates and the given PARTITION clauses, keeping all its parameters;
+    /// `None` if there is nothing to remove.
+    pub fn strip_pushed_down(
         &self,
         partitions: &[TokenRange],
         text: &[u8],
@@ -42,7 +42,7 @@ impl Searches {
         }
         let mut splices = Splices::default();
         for at in partitions.iter().flat_map(|c| c.start..c.end) {
-            // One by one: the marks of a comment for certain versions may stand between them.
+            // Token by token: the delimiters of a versioned comment may lie between them.
             splices.replace(tokens.get(at as usize)?.range(), " ");
         }
         for search in &self.0 {
@@ -51,23 +51,23 @@ impl Searches {
             let always = format!(" (TRUE{}) ", " OR ? IS NULL".repeat(params));
             splices.replace(search.tokens.bytes(tokens), always);
         }
-        // The name of a column may be the text of a subquery.
+        // A column may be named after the text of a subquery.
         splices.keep_column_names(text, tokens);
         Some(splices.apply(text))
     }
 }
 
-impl Read<'_> {
-    /// The statement's searches; an error says why they keep it from running on copies.
-    pub(super) fn searches(self, analysis: Option<&Analysis<'_>>) -> Result<Searches, String> {
-        let count = |tokens: &[Token]| needs_table(self.text, tokens, self.ctx.flavor).count();
+impl Planner<'_> {
+    /// Finds the statement's full-text predicates. The error says why they prevent a gather.
+    pub(super) fn searches(self, analysis: Option<&Analysis<'_>>) -> Result<FullTextPredicates, String> {
+        let count = |tokens: &[Token]| base_table_keywords(self.text, tokens, self.ctx.flavor).count();
         let all = count(self.tokens);
         if all == 0 {
-            return Ok(Searches::default());
+            return Ok(FullTextPredicates::default());
         }
-        // A view would read the same copies, and need other rows.
+        // A view would read the same temporary tables, but need different rows.
         let has_view = self.names.tables.iter().any(|t| self.is_computed(t));
-        let a = analysis.filter(|_| !has_view).ok_or(NOT_SENT)?;
+        let a = analysis.filter(|_| !has_view).ok_or(NOT_PUSHED_DOWN)?;
         let id = |i: usize| {
             a.instances[i]
                 .table()
@@ -78,18 +78,18 @@ impl Read<'_> {
         let is_alone = |i: &usize| {
             id(*i).is_some() && instances.clone().filter(|o| id(*o) == id(*i)).count() == 1
         };
-        let inside = |r: &Restriction| {
+        let inside = |r: &PushdownPredicate| {
             let places = r.tokens.start as usize..r.tokens.end as usize;
             count(a.tokens.get(places).unwrap_or_default())
         };
         let sent = instances
             .clone()
             .filter(is_alone)
-            .flat_map(|i| a.restrictions(i));
-        let sent: Vec<Restriction> = sent.filter(|r| inside(r) > 0).collect();
+            .flat_map(|i| a.pushdown_predicates(i));
+        let sent: Vec<PushdownPredicate> = sent.filter(|r| inside(r) > 0).collect();
         match sent.iter().map(inside).sum::<usize>() == all {
-            true => Ok(Searches(sent)),
-            false => Err(NOT_SENT.to_string()),
+            true => Ok(FullTextPredicates(sent)),
+            false => Err(NOT_PUSHED_DOWN.to_string()),
         }
     }
 }

@@ -1,30 +1,30 @@
-//! Which columns of the copied tables a statement may use, and which of their keys are worth having: to fill
-//! an index takes longer than to copy its rows.
+//! Column pruning: finds the columns of gathered tables that a statement may use, and the indexes worth
+//! creating. Building an index takes longer than copying the rows.
 
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::traits::is_word;
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
 use sql::{Op, Token, TokenKind};
 use std::collections::BTreeSet;
 
-/// Words besides those of a SELECT's head behind which a star means columns.
+/// Keywords, besides the SELECT modifiers, after which `*` expands to columns.
 const BEFORE_COLUMNS: [&str; 3] = ["SELECT", "RETURNING", "EXISTS"];
-/// Functions that read every row, and show none.
+/// Functions that read every row without exposing a column.
 const AGGREGATES: [&str; 6] = ["SUM", "COUNT", "AVG", "MIN", "MAX", "DISTINCT"];
 
-/// Names in a statement, in lower case; any of them may be a column.
+/// The identifiers in a statement, in lower case; any of them may be a column.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct UsedNames {
-    /// All of them.
+    /// All identifiers.
     pub named: BTreeSet<String>,
-    /// Those that stand elsewhere than in sums and orders: rows may be looked up by them, or the client sees
-    /// them, and whether they have a key.
+    /// Identifiers outside aggregates and sort orders: they may be used for lookups, or reach the client with
+    /// their key flags.
     pub shown: BTreeSet<String>,
 }
 
 impl UsedNames {
-    /// Nothing is known of how these are used.
+    /// For columns whose use is unknown.
     pub(super) fn of(names: Vec<String>) -> Self {
         let named: BTreeSet<String> = names.into_iter().collect();
         Self {
@@ -33,15 +33,15 @@ impl UsedNames {
         }
     }
 
-    /// Those of another use too.
+    /// Adds the identifiers of another use.
     pub(super) fn extend(&mut self, other: Self) {
         self.named.extend(other.named);
         self.shown.extend(other.shown);
     }
 }
 
-impl Read<'_> {
-    /// What the statement names; `None` if a star or NATURAL means more.
+impl Planner<'_> {
+    /// The identifiers in the statement; `None` if `*` or NATURAL implies further columns.
     pub(super) fn used_names(self) -> Option<UsedNames> {
         let mut out = UsedNames::default();
         for (i, t) in self.tokens.iter().enumerate() {
@@ -74,7 +74,8 @@ impl Read<'_> {
         words.iter().any(|w| is_word(self.text, t, w.as_bytes()))
     }
 
-    /// False for COUNT(*), a multiplication, and EXISTS (SELECT *), which needs no column.
+    /// True if the `*` at token `at` expands to columns. False for `COUNT(*)`, multiplication and `EXISTS
+    /// (SELECT *)`.
     fn means_columns(self, at: usize) -> bool {
         let Some(before) = self.token(at.checked_sub(1)) else {
             return true;
@@ -98,9 +99,9 @@ impl Read<'_> {
         }
     }
 
-    /// True inside of `SUM(t.x * 2)` and `ORDER BY x`.
+    /// True for an identifier inside `SUM(t.x * 2)` or `ORDER BY x`.
     fn is_counted_or_sorted(self, at: usize) -> bool {
-        // The whole name begins in front of its table and database.
+        // Move back to the start of the qualified name.
         let mut first = at;
         while let Some(dot) = self.token(first.checked_sub(1))
             && dot.kind == TokenKind::Op(Op::Dot)
@@ -133,9 +134,9 @@ impl Read<'_> {
 #[cfg(test)]
 mod tests {
     use super::UsedNames;
-    use crate::Traits;
-    use crate::names::Named;
-    use crate::plan::{PlanContext, Read};
+    use crate::StatementFlags;
+    use crate::names::ReferencedTables;
+    use crate::plan::{PlanContext, Planner};
     use catalog::Catalog;
     use sql::{Flavor, LexMode, Lexed};
 
@@ -143,20 +144,20 @@ mod tests {
         let (text, catalog) = (sql.as_bytes(), Catalog::default());
         let (mode, flavor) = (LexMode::default(), Flavor::default());
         let lexed = Lexed::new(text, mode, flavor).unwrap();
-        let read = Read {
+        let planner = Planner {
             ctx: PlanContext {
                 catalog: &catalog,
                 database: None,
-                in_own: false,
+                in_virtual_database: false,
                 mode,
                 flavor,
             },
             text,
             tokens: &lexed.tokens,
-            traits: Traits::of(text, &lexed.tokens),
-            names: &Named::default(),
+            flags: StatementFlags::of(text, &lexed.tokens),
+            names: &ReferencedTables::default(),
         };
-        let UsedNames { named, shown } = read.used_names()?;
+        let UsedNames { named, shown } = planner.used_names()?;
         let columns = |names: std::collections::BTreeSet<String>| {
             let of_one_letter = names.into_iter().filter(|n| "abc".contains(&n[..]));
             of_one_letter.collect::<String>()
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_and_orders_need_no_keys() {
+    fn aggregated_and_sorted_columns_need_no_index() {
         let some = |named: &str, shown: &str| Some((named.to_string(), shown.to_string()));
         assert_eq!(
             of("SELECT SUM(t.a * 2) FROM t WHERE b = 1"),

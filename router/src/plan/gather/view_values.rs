@@ -1,42 +1,44 @@
-//! Refuses statements that need more of a view's column than its copies have.
+//! Refuses statements that depend on precision or type information that a view's column loses in a temporary
+//! table.
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Body, ItemKind, Meaning, NamedColumn, Piece, Place, Query};
-use crate::names::named;
-use crate::plan::{PlanContext, Read};
+use crate::analyze::block::{Block, Body, ItemKind, Binding, ColumnRef, AnalyzedExpr, QueryPosition, Query};
+use crate::names::referenced_tables;
+use crate::plan::{PlanContext, Planner};
 use crate::traits::is_word;
-use crate::views::{self, Lost};
+use crate::views::{self, TypeLoss};
 use catalog::{SameName, Table};
 use errors::ReadError;
 use sql::{LexMode, Lexed, TokenKind};
 
-/// What becomes of the values that the outermost query selects.
+/// The destination of the values that the outermost query selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::plan) enum Selected {
-    /// They keep their types.
+pub(in crate::plan) enum ResultUse {
+    /// Returned with their own types.
     Shown,
-    /// They go into columns, which may have room for more digits.
+    /// Stored in columns, which may hold more digits.
     Stored,
 }
 
-/// The columns of a view whose copies lack something, by name.
-type Lacking<'a> = Vec<(&'a str, Lost)>;
+/// The columns of a view that lose information in a temporary table, by name.
+type LossyColumns<'a> = Vec<(&'a str, TypeLoss)>;
 
-impl Read<'_> {
-    /// Refuses a statement that needs what copies lack, itself or in a view that is computed for it.
+impl Planner<'_> {
+    /// Refuses a statement that depends on lost information, directly or through a view that is materialized
+    /// for it.
     pub(in crate::plan) fn check_view_values(
         self,
         analysis: Option<&Analysis<'_>>,
-        selected: Selected,
+        selected: ResultUse,
         why: &str,
     ) -> Result<(), Refusal> {
         let named = self.names.tables.iter();
         let behind = named.flat_map(|t| views::read_by(self.ctx.catalog, t));
         let all = behind.chain(self.names.tables.iter().cloned());
         let mut computed = all.filter(|t| self.is_computed(t));
-        let needed = self.needs(analysis, selected);
-        match needed.or_else(|| computed.find_map(|t| view_needs(self, &t))) {
+        let needed = self.relevant_loss(analysis, selected);
+        match needed.or_else(|| computed.find_map(|t| view_loss(self, &t))) {
             Some(lost) => {
                 let (why, block) = (why.to_string(), lost.reason().to_string());
                 Err(ReadError::CannotGather { why, block }.into())
@@ -45,9 +47,9 @@ impl Read<'_> {
         }
     }
 
-    fn needs(self, analysis: Option<&Analysis<'_>>, selected: Selected) -> Option<Lost> {
+    fn relevant_loss(self, analysis: Option<&Analysis<'_>>, selected: ResultUse) -> Option<TypeLoss> {
         let mut tables = self.names.tables.iter();
-        let any = tables.find_map(|t| Some(self.lacking(t).first()?.1))?;
+        let any = tables.find_map(|t| Some(self.lossy_columns(t).first()?.1))?;
         if let Some(a) = analysis {
             return self.computes_with(a, selected);
         }
@@ -61,7 +63,7 @@ impl Read<'_> {
         }
     }
 
-    fn lacking(self, table: &Table) -> Lacking<'_> {
+    fn lossy_columns(self, table: &Table) -> LossyColumns<'_> {
         if !table.is_view() {
             return Vec::new();
         }
@@ -70,85 +72,85 @@ impl Read<'_> {
             t.kind == TokenKind::Word && word.is_some_and(|w| w.eq_ignore_ascii_case(b"JSON"))
         });
         let columns = table.definition.columns.iter().enumerate();
-        let lacking = columns.filter_map(|(at, column)| {
-            let lost = Lost::by_type(column).filter(|l| *l != Lost::Truth || has_json)?;
+        let lossy_columns = columns.filter_map(|(at, column)| {
+            let lost = TypeLoss::by_type(column).filter(|l| *l != TypeLoss::Boolean || has_json)?;
             let is_lost = lost.is_lost(self.ctx, table, at);
             is_lost.then_some((column.name.as_str(), lost))
         });
-        lacking.collect()
+        lossy_columns.collect()
     }
 
-    /// What is needed of a column that is more than shown.
-    fn computes_with(self, a: &Analysis<'_>, selected: Selected) -> Option<Lost> {
+    /// The loss that matters for a column that is used in a computation rather than just returned.
+    fn computes_with(self, a: &Analysis<'_>, selected: ResultUse) -> Option<TypeLoss> {
         let tables = a.instances.iter().map(|i| i.table());
-        let lacking: Vec<Lacking<'_>> = tables
-            .map(|t| t.map_or(Vec::new(), |t| self.lacking(t)))
+        let lossy_columns: Vec<LossyColumns<'_>> = tables
+            .map(|t| t.map_or(Vec::new(), |t| self.lossy_columns(t)))
             .collect();
-        let uses = Uses {
-            read: self,
+        let uses = LossChecker {
+            planner: self,
             a,
             selected,
-            lacking,
+            lossy_columns,
         };
         let mut blocks = a.blocks.iter();
         let in_blocks = blocks.find_map(|b| uses.by_name(b).or_else(|| uses.by_star(b)));
         in_blocks.or_else(|| a.queries.iter().find_map(|q| uses.in_order(q)))
     }
 
-    fn is_behind_exists(self, a: &Analysis<'_>, block: &Block<'_>) -> bool {
+    fn is_under_exists(self, a: &Analysis<'_>, block: &Block<'_>) -> bool {
         let query = block.query.and_then(|q| a.queries[q].tokens);
         let before = query.and_then(|q| self.tokens.get((q.start as usize).checked_sub(2)?));
         before.is_some_and(|t| is_word(self.text, *t, b"EXISTS"))
     }
 }
 
-/// Where a statement uses columns whose copies lack something.
-struct Uses<'a, 'b> {
-    read: Read<'a>,
+/// Finds where a statement uses columns that lose information.
+struct LossChecker<'a, 'b> {
+    planner: Planner<'a>,
     a: &'a Analysis<'b>,
-    selected: Selected,
-    /// By instance.
-    lacking: Vec<Lacking<'a>>,
+    selected: ResultUse,
+    /// The lossy columns of each instance.
+    lossy_columns: Vec<LossyColumns<'a>>,
 }
 
-impl Uses<'_, '_> {
-    /// The instance of a column, or of the item that it names, and what its copies lack.
-    fn column(&self, b: &Block<'_>, c: &NamedColumn<'_>) -> Option<(usize, Lost)> {
-        let c = match c.meaning {
-            Meaning::Item(n) => b.value(n)?.plain_column()?,
+impl LossChecker<'_, '_> {
+    /// The instance and the loss of a column, or of the select item that it refers to.
+    fn column(&self, b: &Block<'_>, c: &ColumnRef<'_>) -> Option<(usize, TypeLoss)> {
+        let c = match c.binding {
+            Binding::Item(n) => b.value(n)?.plain_column()?,
             _ => c,
         };
-        let Meaning::Instance(i) = c.meaning else {
+        let Binding::Instance(i) = c.binding else {
             return None;
         };
         let name = &c.name.last()?.value;
-        let found = self.lacking[i].iter().find(|(n, _)| n.is_name(name))?;
+        let found = self.lossy_columns[i].iter().find(|(n, _)| n.is_name(name))?;
         Some((i, found.1))
     }
 
-    /// True if it does no harm that a block selects such a column as it is.
-    fn may_select(&self, b: &Block<'_>, instance: usize, lost: Lost) -> bool {
+    /// True if a block can safely select a lossy column unchanged.
+    fn may_select(&self, b: &Block<'_>, instance: usize, lost: TypeLoss) -> bool {
         let query = b.query.map(|q| &self.a.queries[q]);
-        let Some(query) = query.filter(|q| q.place == Place::Statement) else {
+        let Some(query) = query.filter(|q| q.position == QueryPosition::Statement) else {
             return false;
         };
-        // A UNION and INTO store it, too.
-        let is_into = |t: &sql::Token| is_word(self.read.text, *t, b"INTO");
-        let is_shown = self.selected == Selected::Shown
+        // UNION and INTO store the value too.
+        let is_into = |t: &sql::Token| is_word(self.planner.text, *t, b"INTO");
+        let is_shown = self.selected == ResultUse::Shown
             && matches!(query.body, Body::Block(_))
-            && !self.read.tokens.iter().any(is_into);
-        // Rows that a server computes first are rounded there too.
+            && !self.planner.tokens.iter().any(is_into);
+        // A view that the server materializes is rounded there too.
         let view = self.a.instances[instance].table();
-        is_shown && lost != Lost::Fraction
-            || view.is_some_and(|v| views::is_materialized(self.read.ctx, v))
+        is_shown && lost != TypeLoss::Fraction
+            || view.is_some_and(|v| views::is_materialized(self.planner.ctx, v))
     }
 
-    fn by_name(&self, b: &Block<'_>) -> Option<Lost> {
-        b.pieces().into_iter().find_map(|p| {
+    fn by_name(&self, b: &Block<'_>) -> Option<TypeLoss> {
+        b.expressions().into_iter().find_map(|p| {
             let mut items = (0..b.items.len()).filter_map(|n| b.value(n));
             let is_item = p.plain_column().is_some() && items.any(|i| std::ptr::eq(i, p));
-            // HAVING and GROUP BY see what is selected.
-            let own = |c: &&NamedColumn<'_>| !matches!(c.meaning, Meaning::Item(_));
+            // HAVING and GROUP BY see the selected value.
+            let own = |c: &&ColumnRef<'_>| !matches!(c.binding, Binding::Item(_));
             let mut used = p
                 .columns
                 .iter()
@@ -159,57 +161,58 @@ impl Uses<'_, '_> {
         })
     }
 
-    fn by_star(&self, b: &Block<'_>) -> Option<Lost> {
+    fn by_star(&self, b: &Block<'_>) -> Option<TypeLoss> {
         let mut items = b.items.iter();
         if items.all(|i| matches!(i.kind, ItemKind::Value(_)))
-            || self.read.is_behind_exists(self.a, b)
+            || self.planner.is_under_exists(self.a, b)
         {
             return None;
         }
         b.instances.iter().find_map(|i| {
-            let mut lacking = self.lacking[*i].iter().map(|(_, lost)| *lost);
-            lacking.find(|lost| !self.may_select(b, *i, *lost))
+            let mut lossy_columns = self.lossy_columns[*i].iter().map(|(_, lost)| *lost);
+            lossy_columns.find(|lost| !self.may_select(b, *i, *lost))
         })
     }
 
-    /// A server sorts by the digits of a DECIMAL that it shows, but computes with all in ORDER BY too.
-    fn in_order(&self, q: &Query<'_>) -> Option<Lost> {
+    /// Checks ORDER BY. A server sorts a DECIMAL by its displayed digits, but evaluates expressions with all
+    /// of them.
+    fn in_order(&self, q: &Query<'_>) -> Option<TypeLoss> {
         let Body::Block(b) = q.body else {
             return None;
         };
         let b = &self.a.blocks[b];
         q.order_by.iter().find_map(|o| {
-            let p: &Piece<'_> = &o.value;
+            let p: &AnalyzedExpr<'_> = &o.value;
             let used = p.columns.iter().filter_map(|c| self.column(b, c));
             let mut used = used.filter(|(i, _)| {
                 let view = self.a.instances[*i].table();
-                !view.is_some_and(|v| views::is_materialized(self.read.ctx, v))
+                !view.is_some_and(|v| views::is_materialized(self.planner.ctx, v))
             });
             let is_plain = p.plain_column().is_some();
-            let needed = used.find(|(_, lost)| !is_plain || *lost == Lost::Fraction);
+            let needed = used.find(|(_, lost)| !is_plain || *lost == TypeLoss::Fraction);
             needed.map(|(_, lost)| lost)
         })
     }
 }
 
-/// What a view only shows of another's columns is judged where it is read.
-fn view_needs(read: Read<'_>, view: &Table) -> Option<Lost> {
+/// Checks a view's own query. Columns that it merely passes through are checked where the view is read.
+fn view_loss(planner: Planner<'_>, view: &Table) -> Option<TypeLoss> {
     let text = view.definition.view.as_deref().unwrap_or_default();
     let text = text.as_bytes();
     let ctx = PlanContext {
         database: None,
         mode: LexMode::default(),
-        ..read.ctx
+        ..planner.ctx
     };
     let Ok(lexed) = Lexed::new(text, ctx.mode, ctx.flavor) else {
-        return Some(Lost::Quotient);
+        return Some(TypeLoss::Quotient);
     };
-    let query = Read {
+    let query = Planner {
         ctx,
         text,
         tokens: &lexed.tokens,
-        names: &named(ctx.catalog, None, text, &lexed.tokens),
-        ..read
+        names: &referenced_tables(ctx.catalog, None, text, &lexed.tokens),
+        ..planner
     };
-    query.needs(None, Selected::Shown)
+    query.relevant_loss(None, ResultUse::Shown)
 }

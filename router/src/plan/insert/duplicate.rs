@@ -1,10 +1,10 @@
-//! ON DUPLICATE KEY UPDATE of columns that say where a row is: object-relational mappers set every column,
-//! and the key to what it is.
+//! ON DUPLICATE KEY UPDATE of the sharding key or the id. ORMs assign every column, and set the key to its
+//! current value.
 
-use super::existing::given_id;
+use super::existing::explicit_id_refusal;
 use super::row_alias::column_given;
 use crate::Refusal;
-use crate::plan::Read;
+use crate::plan::Planner;
 use catalog::SameName;
 use catalog::Table;
 use errors::InsertError;
@@ -12,32 +12,33 @@ use sql::cursor::Cursor;
 use sql::insert::{Insert, InsertSource, Value, ValueKind};
 use sql::lexer::{Op, TokenKind};
 
-/// What such a column is set to.
+/// The value assigned to a sharding key or id column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Assigned {
-    /// What it is: `id = id`, `id = LAST_INSERT_ID(id)`.
+    /// Its current value: `id = id`, `id = LAST_INSERT_ID(id)`.
     Itself,
-    /// What the row would have had: `id = VALUES(id)`, `id = new.id`.
-    Given,
-    /// Something else.
+    /// The new row's value: `id = VALUES(id)`, `id = new.id`.
+    NewValue,
+    /// Any other value.
     Other,
 }
 
-/// The row must stay where it is, and its id what it is.
+/// Refuses an ON DUPLICATE KEY UPDATE that may move a row or change its id.
 pub(in crate::plan) fn check_on_duplicate(
-    read: Read<'_>,
+    planner: Planner<'_>,
     table: &Table,
     insert: &Insert,
 ) -> Result<(), Refusal> {
-    match assigns_given(read, table, insert)? {
-        true => Err(given_id(table)),
+    match assigns_given(planner, table, insert)? {
+        true => Err(explicit_id_refusal(table)),
         false => Ok(()),
     }
 }
 
-/// The same; true if that holds only where the ids that it gives are those of rows with its sharding keys.
+/// Like [`check_on_duplicate`], but returns true if the clause is safe only when each explicit id belongs to
+/// a row with the given sharding key.
 pub(super) fn assigns_given(
-    read: Read<'_>,
+    planner: Planner<'_>,
     table: &Table,
     insert: &Insert,
 ) -> Result<bool, Refusal> {
@@ -48,8 +49,8 @@ pub(super) fn assigns_given(
     let is_id = |c: &str| id.is_some_and(|id| c.is_name(id));
     let auto = table.auto_increment.as_ref();
     let is_auto = |c: &str| auto.is_some_and(|a| c.is_name(&a.column));
-    // Rows that are duplicates by a key with the sharding key in it have an equal one, and stay there. An
-    // id that the statement gives may be that of a row with another.
+    // Duplicates on a key that includes the sharding key have the same sharding key, and do not move. An
+    // explicit id may belong to a row with a different one.
     let is_equal = !id.is_some_and(|id| may_give(insert, table, id));
     let mut assigns_given = false;
     for column in insert.on_duplicate.iter().flatten() {
@@ -57,22 +58,22 @@ pub(super) fn assigns_given(
         if !is_key && !is_id(column) {
             continue;
         }
-        let how = assigned(read, (insert, table), column, !is_key || is_auto(column));
+        let how = assigned(planner, (insert, table), column, !is_key || is_auto(column));
         let (column, table) = (column.clone(), table.name.to_string());
         match how {
             Assigned::Itself => {}
-            // A new id is as good as the old one.
-            Assigned::Given => assigns_given |= !is_equal,
+            // A newly generated id is as good as the old one.
+            Assigned::NewValue => assigns_given |= !is_equal,
             Assigned::Other if is_key => {
                 return Err(InsertError::DuplicateKeyUpdated { column, table }.into());
             }
-            Assigned::Other => return Err(InsertError::GivenIdUpdated { column, table }.into()),
+            Assigned::Other => return Err(InsertError::DuplicateIdUpdated { column, table }.into()),
         }
     }
     Ok(assigns_given)
 }
 
-/// False if all rows leave a column out, or have NULL or DEFAULT for it.
+/// False if every row omits `column`, or specifies NULL or DEFAULT for it.
 fn may_give(insert: &Insert, table: &Table, column: &str) -> bool {
     let at = match insert.columns.as_deref() {
         None | Some([]) => table
@@ -92,19 +93,19 @@ fn may_give(insert: &Insert, table: &Table, column: &str) -> bool {
     }
 }
 
-/// What a column is set to, by all assignments to it.
+/// The value of `column` after all assignments to it.
 fn assigned(
-    read: Read<'_>,
+    planner: Planner<'_>,
     (insert, table): (&Insert, &Table),
     column: &str,
     is_id: bool,
 ) -> Assigned {
-    let mut c = Cursor::new(read.text, read.tokens, read.ctx.mode);
+    let mut c = Cursor::new(planner.text, planner.tokens, planner.ctx.mode);
     let start = insert.tail as usize;
     let (mut depth, mut starts, mut found) = (0, false, None);
-    for (i, token) in read.tokens.iter().enumerate().skip(start) {
+    for (i, token) in planner.tokens.iter().enumerate().skip(start) {
         c.index = i;
-        // Only where an assignment begins, not where a value compares.
+        // Match only at the start of an assignment, not in a comparison within a value.
         if starts
             && names_column(&mut c, insert, column)
             && (c.eat_op(Op::Eq) || c.eat_op(Op::Assign))
@@ -127,7 +128,7 @@ fn assigned(
     found.unwrap_or(Assigned::Other)
 }
 
-/// Reads a name; true if it is the column's, with or without that of its table.
+/// Consumes a name; true if it is `column`, with or without its table as qualifier.
 fn names_column(c: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
     let mut parts = Vec::new();
     while let Some(name) = c.name() {
@@ -139,13 +140,13 @@ fn names_column(c: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
     let Some((last, before)) = parts.split_last() else {
         return false;
     };
-    // Of what a query reads, another table may have such a column.
+    // Another table of the SELECT may have a column of that name.
     let of_table = before.last().is_none_or(|t| *t == insert.table.name);
     last.is_name(column) && of_table
 }
 
-/// Reads what stands behind `=`. LAST_INSERT_ID() makes a whole number of what it is given: of an id, the
-/// same.
+/// Classifies the value after `=`. `LAST_INSERT_ID()` converts its argument to an integer, which leaves an id
+/// unchanged.
 fn value(
     c: &mut Cursor<'_>,
     (insert, table): (&Insert, &Table),
@@ -157,14 +158,14 @@ fn value(
         c.at_end() || c.is_op(Op::Comma) || c.is_op(Op::Semicolon) || c.is_word("RETURNING")
     };
     if column_given(c, insert, table).is_some_and(|given| given.is_name(column)) && ends(c) {
-        return Assigned::Given;
+        return Assigned::NewValue;
     }
     let of_rows = !matches!(insert.source, InsertSource::Select(_));
     for (function, means) in [
         (None, Assigned::Itself),
         (Some("LAST_INSERT_ID"), Assigned::Itself),
-        (Some("VALUES"), Assigned::Given),
-        (Some("VALUE"), Assigned::Given),
+        (Some("VALUES"), Assigned::NewValue),
+        (Some("VALUE"), Assigned::NewValue),
     ] {
         if function == Some("LAST_INSERT_ID") && !is_id {
             continue;
@@ -177,7 +178,7 @@ fn value(
         let is_it = opened
             && names_column(c, insert, column)
             && (function.is_none() || c.eat_op(Op::RParen));
-        // Without VALUES(), the query's own column of that name may be meant.
+        // Without VALUES(), the name may refer to a column of the SELECT.
         if is_it && ends(c) && (of_rows || function.is_some_and(|f| f.starts_with("VALUE"))) {
             return means;
         }

@@ -1,5 +1,5 @@
-//! Upserts that give ids, as object-relational mappers save rows that they have read. No shard can tell that
-//! a new id is unique, but one that is there already makes no new row.
+//! Upserts with explicit ids, as ORMs issue to save rows that they have read. No shard can verify that a new
+//! id is unique, but an id that already exists creates no new row.
 
 use super::{InsertPlan, RowIds};
 use crate::Refusal;
@@ -11,35 +11,35 @@ use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Rows that must be on a shard, and locked, before it gets its part of an INSERT.
+/// Rows that must exist on a shard, and be locked, before it runs its part of an INSERT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExistingRows {
-    /// Their table.
+    /// The target table.
     pub table: Arc<Table>,
-    /// Where the statement's keys say that they are.
+    /// The shard that the statement's sharding keys route them to.
     pub shard: ShardId,
-    /// Locks them, and reads their sharding keys with their ids behind these.
+    /// A query that locks the rows and returns their sharding keys, followed by their ids.
     pub locking: String,
-    /// The sharding key that each must have, by its id.
+    /// The expected sharding key of each row, by id.
     pub keys: BTreeMap<i128, SmallVec<[KeyValue; 2]>>,
 }
 
-/// For an id that may be that of a row on another shard.
-pub fn given_id(table: &Table) -> Refusal {
+/// The refusal for an explicit id, which may belong to a row on another shard.
+pub fn explicit_id_refusal(table: &Table) -> Refusal {
     let column = table.sequence_key().unwrap_or_default().to_string();
     let table = table.name.to_string();
-    InsertError::GivenId { column, table }.into()
+    InsertError::ExplicitId { column, table }.into()
 }
 
 impl InsertPlan {
-    /// The rows with the ids that it gives, ascending by shard; none if it may give any. An error if it would
-    /// make new rows with them.
+    /// The rows that must exist for the explicit ids, ascending by shard; empty if any id is allowed. Fails
+    /// if the statement would create rows with those ids.
     pub(super) fn existing_rows(
         &self,
         cx: &RouteContext<'_>,
         ids: &RowIds,
     ) -> Result<Vec<ExistingRows>, Refusal> {
-        let gives = self.table.sequence_key().is_some() && ids.given_max.is_some();
+        let gives = self.table.sequence_key().is_some() && ids.explicit_max.is_some();
         let is_allowed = cx.session.explicit_ids && !self.assigns_given;
         let (Some(sharding), true) = (self.table.sharding(), gives && !is_allowed) else {
             return Ok(Vec::new());
@@ -47,20 +47,20 @@ impl InsertPlan {
         let insert = &self.insert;
         let meets_duplicates = insert.on_duplicate.is_some() || insert.ignore || insert.replace;
         let id =
-            unique_id(&self.table).filter(|_| meets_duplicates && !self.traits.sets_last_insert_id);
-        let id = id.ok_or_else(|| given_id(&self.table))?;
+            unique_id(&self.table).filter(|_| meets_duplicates && !self.flags.sets_last_insert_id);
+        let id = id.ok_or_else(|| explicit_id_refusal(&self.table))?;
         let mut shards: BTreeMap<ShardId, BTreeMap<_, _>> = BTreeMap::new();
         for (row, given) in ids.rows.iter().enumerate() {
             let Some(given) = given.given() else { continue };
             let key = self.row_key(row, None, &cx.args)?;
-            let shard = sharding.shard(&key).map_err(|_| given_id(&self.table))?;
+            let shard = sharding.shard(&key).map_err(|_| explicit_id_refusal(&self.table))?;
             let before = shards
                 .entry(shard)
                 .or_default()
                 .insert(i128::from(given), key.clone());
-            // A negative id counts as 0.
+            // A negative id is represented as 0.
             if given == 0 || before.is_some_and(|other| other != key) {
-                return Err(given_id(&self.table));
+                return Err(explicit_id_refusal(&self.table));
             }
         }
         let rows = |(shard, keys): (ShardId, BTreeMap<i128, _>)| {

@@ -1,17 +1,16 @@
-//! Ids that a statement gives itself. An OK packet has them too, but LAST_INSERT_ID() does not change by
-//! them.
+//! Explicit AUTO_INCREMENT values. The OK packet reports them too, but they do not change `LAST_INSERT_ID()`.
 
 use crate::args::{Args, ParamRef};
-use crate::names::Named;
+use crate::names::ReferencedTables;
 use catalog::SameName;
 use catalog::definition::Column;
 use catalog::{Placement, Table};
 use sql::insert::{Insert, InsertSource, Value, ValueKind};
 use sql::{Statement, TokenKind};
 
-/// True if an INSERT may give the AUTO_INCREMENT column of a single table a value. (Ids of other tables come
-/// from the metadata service.)
-pub(in crate::plan) fn gives_id(statement: &Statement, names: &Named) -> bool {
+/// True if an INSERT may specify a value for the AUTO_INCREMENT column of an unsharded table. (Other tables
+/// get their ids from the metadata service.)
+pub(in crate::plan) fn gives_id(statement: &Statement, names: &ReferencedTables) -> bool {
     let insert = match statement {
         Statement::Insert(insert) => insert.as_deref(),
         Statement::Load(_) => None,
@@ -19,20 +18,20 @@ pub(in crate::plan) fn gives_id(statement: &Statement, names: &Named) -> bool {
     };
     let mut tables = names.tables.iter();
     tables.any(|t| {
-        // What the columns of a view are to its tables is not looked up.
+        // A view's columns are not resolved to those of its base tables.
         let is_single = matches!(t.placement, Placement::Single(_));
         matches!(t.placement, Placement::View(_)) || is_single && may_give(insert, t)
     })
 }
 
-/// What the rows of an INSERT into a single table have for its AUTO_INCREMENT column, where nothing else
-/// decides whether the server makes an id.
+/// The AUTO_INCREMENT values in the rows of an INSERT into an unsharded table, if they alone decide whether
+/// the server generates an id.
 #[derive(Debug, Default)]
-pub struct GivenIds(Box<[ValueKind]>);
+pub struct ExplicitIds(Box<[ValueKind]>);
 
-impl GivenIds {
-    /// Of a statement that has no other business with LAST_INSERT_ID().
-    pub(in crate::plan) fn of(statement: &Statement, names: &Named) -> Self {
+impl ExplicitIds {
+    /// Collects the values of a statement that does not otherwise use `LAST_INSERT_ID()`.
+    pub(in crate::plan) fn of(statement: &Statement, names: &ReferencedTables) -> Self {
         let (Statement::Insert(Some(insert)), [table]) = (statement, &names.tables[..]) else {
             return Self::default();
         };
@@ -43,9 +42,9 @@ impl GivenIds {
         Self(kinds.unwrap_or_default().into())
     }
 
-    /// True if each row of this execution has a number above 0 there: LAST_INSERT_ID() stays, and no server
-    /// need be asked.
-    pub fn leave_last_insert_id(&self, args: &Args<'_>) -> bool {
+    /// True if every row of this execution has a positive id, so `LAST_INSERT_ID()` is unchanged and need not
+    /// be queried.
+    pub fn preserve_last_insert_id(&self, args: &Args<'_>) -> bool {
         let is_given = |kind: &ValueKind| match *kind {
             ValueKind::Param(n) => {
                 matches!(args.params.get(usize::from(n)), Some(ParamRef::Int(1..)))
@@ -62,7 +61,7 @@ impl GivenIds {
     }
 }
 
-/// The AUTO_INCREMENT column, and its place in rows without a list of columns unless it is invisible.
+/// The AUTO_INCREMENT column, and its position in rows without a column list (`None` if it is invisible).
 fn id_column(table: &Table) -> Option<(Option<usize>, &Column)> {
     let id = table.definition.columns.iter().find(|c| c.auto_increment)?;
     Some((
@@ -71,8 +70,8 @@ fn id_column(table: &Table) -> Option<(Option<usize>, &Column)> {
     ))
 }
 
-/// What each row has for that column; `None` if ids can come from elsewhere, or the answer does not say which
-/// there are (RETURNING).
+/// Each row's value for the id column; `None` if ids may come from elsewhere, or the response does not report
+/// them (RETURNING).
 fn values_of(insert: &Insert, (at, id): (Option<usize>, &Column)) -> Option<Vec<ValueKind>> {
     if insert.on_duplicate.is_some() || insert.returning {
         return None;

@@ -1,12 +1,12 @@
-//! Columns of the query in ON DUPLICATE KEY UPDATE. The clause runs on the shards, which know the new row
-//! alone: a column that goes into that row as it is becomes VALUES() of its place there.
+//! References to the SELECT's columns in ON DUPLICATE KEY UPDATE. The clause runs on the shards, which see
+//! only the new row, so a column that is inserted unchanged is rewritten to `VALUES()` of its target column.
 
 use super::row_alias::{by_columns, column_given};
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::Meaning;
-use crate::names::Named;
-use crate::plan::Read;
+use crate::analyze::block::Binding;
+use crate::names::ReferencedTables;
+use crate::plan::Planner;
 use crate::traits::is_word;
 use catalog::{SameName, Table};
 use errors::InsertError;
@@ -16,22 +16,22 @@ use sql::ident::{name_of, quote_name};
 use sql::insert::Insert;
 use sql::lexer::{Op, TokenKind};
 
-/// A column of the query, as the clause names it.
-struct OfQuery {
+/// A column of the SELECT, as the clause references it.
+struct SourceColumn {
     tokens: TokenRange,
     table: Option<String>,
     name: String,
-    /// It stands in DEFAULT(), which wants no value of a row.
+    /// The reference is the argument of `DEFAULT()`, which does not take a row's value.
     in_default: bool,
 }
 
-/// Where such columns stand, in order, each with what takes its place.
-pub(in crate::plan) fn columns_of_query(
-    read: Read<'_>,
+/// The token ranges of the references, in order, each with its replacement.
+pub(in crate::plan) fn source_column_rewrites(
+    planner: Planner<'_>,
     (insert, table): (&Insert, &Table),
-    (names, analysis): (&Named, Option<&Analysis<'_>>),
+    (names, analysis): (&ReferencedTables, Option<&Analysis<'_>>),
 ) -> Result<Vec<(TokenRange, String)>, Refusal> {
-    let replaced = |column: OfQuery| {
+    let replaced = |column: SourceColumn| {
         let inserted = analysis.and_then(|a| inserted_as(a, (insert, table), &column));
         let Some(inserted) = inserted.filter(|_| !column.in_default) else {
             let name = column.table.map(|t| t + ".").unwrap_or_default() + &column.name;
@@ -44,34 +44,34 @@ pub(in crate::plan) fn columns_of_query(
         };
         Ok((column.tokens, format!(" VALUES({}) ", quote_name(inserted))))
     };
-    let mut all = named(read, (insert, table), (names, analysis));
+    let mut all = named(planner, (insert, table), (names, analysis));
     if let Some(alias) = &insert.alias {
-        // The shards get the alias with the rows.
-        let c = Cursor::new(read.text, read.tokens, read.ctx.mode);
+        // The row alias is sent to the shards with the rows.
+        let c = Cursor::new(planner.text, planner.tokens, planner.ctx.mode);
         let is_given = |at: u32| column_given(&mut c.at(at as usize), insert, table).is_some();
         all.retain(|column| {
             column.table.as_ref() != Some(&alias.name) || !is_given(column.tokens.start)
         });
         if all.is_empty() {
-            return Ok(by_columns(read, insert, table));
+            return Ok(by_columns(planner, insert, table));
         }
     }
     all.into_iter().map(replaced).collect()
 }
 
 fn named(
-    read: Read<'_>,
+    planner: Planner<'_>,
     (insert, table): (&Insert, &Table),
-    (names, analysis): (&Named, Option<&Analysis<'_>>),
-) -> Vec<OfQuery> {
+    (names, analysis): (&ReferencedTables, Option<&Analysis<'_>>),
+) -> Vec<SourceColumn> {
     if insert.on_duplicate.is_none() {
         return Vec::new();
     }
-    let kind = |at: usize| read.tokens.get(at).map(|t| t.kind);
-    let name = |at: usize| name_of(read.text, *read.tokens.get(at)?);
+    let kind = |at: usize| planner.tokens.get(at).map(|t| t.kind);
+    let name = |at: usize| name_of(planner.text, *planner.tokens.get(at)?);
     let is_dot = |at: usize| kind(at) == Some(TokenKind::Op(Op::Dot));
     let is_of_query = |name: &str| {
-        // Derived tables name their columns themselves.
+        // Derived tables define their own column names.
         let inside = analysis
             .iter()
             .flat_map(|a| a.blocks.iter().filter(|b| b.query != Some(0)));
@@ -83,8 +83,8 @@ fn named(
             || aliases.any(|alias| alias.value.is_name(name))
             || names.tables.iter().any(|t| t.has_column(name))
     };
-    let tail = insert.tail as usize..read.tokens.len();
-    let tail = tail.skip_while(|at| !is_word(read.text, read.tokens[*at], b"UPDATE"));
+    let tail = insert.tail as usize..planner.tokens.len();
+    let tail = tail.skip_while(|at| !is_word(planner.text, planner.tokens[*at], b"UPDATE"));
     let column = |at: usize| {
         let is_part = matches!(kind(at + 1), Some(TokenKind::Op(Op::Dot | Op::LParen)));
         let own = name(at).filter(|_| !is_part)?;
@@ -92,7 +92,7 @@ fn named(
             true => {
                 let of = name(at - 2)?;
                 let database = name(at - 4).filter(|_| is_dot(at - 3));
-                // A table of the query may be called like the one that is written.
+                // A table of the SELECT may have the same name as the target.
                 let is_written = of.is_name(&table.name.table)
                     && database.is_none_or(|d| d == table.name.database)
                     && (table.has_column(&own) || !is_of_query(&own));
@@ -102,7 +102,7 @@ fn named(
                 (if is_dot(at - 3) { at - 4 } else { at - 2 }, Some(of))
             }
             false => {
-                // INTERVAL 1 DAY.
+                // A unit such as the one in `INTERVAL 1 DAY`.
                 let is_keyword = matches!(
                     kind(at - 1),
                     Some(TokenKind::Int | TokenKind::Param | TokenKind::Op(Op::RParen))
@@ -113,9 +113,9 @@ fn named(
         };
         let is_in = |function: &[u8]| {
             kind(start - 1) == Some(TokenKind::Op(Op::LParen))
-                && is_word(read.text, read.tokens[start - 2], function)
+                && is_word(planner.text, planner.tokens[start - 2], function)
         };
-        Some(OfQuery {
+        Some(SourceColumn {
             in_default: is_in(b"DEFAULT"),
             tokens: TokenRange::new(start as u32, at as u32 + 1),
             table: of,
@@ -125,22 +125,22 @@ fn named(
     tail.skip(1).filter_map(column).collect()
 }
 
-/// The column of the table that gets the values of one of the query, and holds each of them unchanged.
+/// The target column that receives the SELECT's column `wanted` and stores all its values unchanged.
 fn inserted_as<'t>(
     a: &Analysis<'_>,
     (insert, table): (&Insert, &'t Table),
-    wanted: &OfQuery,
+    wanted: &SourceColumn,
 ) -> Option<&'t str> {
     let block = a
         .block_of(0)
-        .filter(|_| a.is_read_exactly() && !table.definition.sees_new_rows())?;
+        .filter(|_| a.is_exactly_analyzed() && !table.definition.has_before_insert_trigger())?;
     let has_star = (0..block.items.len()).any(|n| block.value(n).is_none());
     if has_star || block.is_distinct() || !block.group_by.is_empty() || a.combines_rows(block) {
         return None;
     }
     (0..block.items.len()).find_map(|n| {
         let selected = block.value(n)?.plain_column()?;
-        let Meaning::Instance(i) = selected.meaning else {
+        let Binding::Instance(i) = selected.binding else {
             return None;
         };
         let instance = &a.instances[i];
@@ -152,9 +152,9 @@ fn inserted_as<'t>(
             None | Some([]) => table.definition.visible().nth(n)?,
             Some(names) => table.definition.column(names.get(n)?)?,
         };
-        let holds_null = to.nullable || !from.nullable && !a.may_be_missing(i);
+        let holds_null = to.nullable || !from.nullable && !a.is_on_nullable_side(i);
         let is_alike = from.data_type == to.data_type && from.collation == to.collation;
-        // The text may be in another character set than ours.
+        // The client's text may use a different character set.
         (is_alike && holds_null && !to.auto_increment && to.name.is_ascii()).then_some(&*to.name)
     })
 }

@@ -1,76 +1,76 @@
-//! Values of one execution of an INSERT: ids of its rows, and the shard of each.
+//! Routes one execution of an INSERT: determines the id and the shard of each row.
 
-use super::existing::given_id;
-use super::{ExistingRows, InsertPlan, Part, PartSql};
+use super::existing::explicit_id_refusal;
+use super::{ExistingRows, InsertPlan, InsertPart, PartSql};
 use crate::Refusal;
-use crate::args::{Args, ParamRef, Source, Strings};
+use crate::args::{Args, ParamRef, ValueSource, StringEncoding};
 use crate::plan::RouteContext;
 use crate::plan::forward::check_write;
 use catalog::SameName;
 use catalog::text::Repertoire;
-use catalog::{KeyColumn, KeyType, KeyValue, ShardId, Use};
+use catalog::{KeyColumn, KeyType, KeyValue, ShardId, KeyUsage};
 use errors::InsertError;
 use smallvec::SmallVec;
 use sql::insert::ValueKind;
 use sql::lexer::{Op, TokenKind};
 use sql::{Flavor, LexMode, Lexed};
 
-/// What happens to a row's AUTO_INCREMENT value.
+/// The source of a row's AUTO_INCREMENT value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowId {
-    /// The table has none, or it is not ours.
+    /// The table has no such column, or the proxy does not manage it.
     None,
-    /// The statement gives it.
-    Given(u64),
-    /// We give it.
+    /// The statement specifies the value.
+    Explicit(u64),
+    /// The proxy generates the value.
     Generated,
 }
 
 impl RowId {
-    /// The id that the statement gives.
+    /// The explicit id, if any.
     pub fn given(&self) -> Option<u64> {
         match self {
-            RowId::Given(id) => Some(*id),
+            RowId::Explicit(id) => Some(*id),
             _ => None,
         }
     }
 }
 
-/// Ids of all rows of one execution.
+/// The ids of all rows of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowIds {
-    /// One entry a row.
+    /// One entry per row.
     pub rows: Vec<RowId>,
-    /// How many are to be generated.
+    /// The number of ids to generate.
     pub generate: u64,
-    /// The largest id that the statement gives itself.
-    pub given_max: Option<u64>,
+    /// The largest explicit id.
+    pub explicit_max: Option<u64>,
 }
 
 /// One execution of an INSERT, split by shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InsertRoute {
-    /// What goes where, ascending by shard.
-    pub parts: Vec<Part>,
-    /// Every shard gets the same rows; they count once.
+    /// The statement for each shard, ascending by shard.
+    pub parts: Vec<InsertPart>,
+    /// Every shard gets the same rows, which are counted once.
     pub replicated: bool,
-    /// The insert id that the client is given, if the shards cannot say it.
+    /// The insert id for the client, if the shards cannot report it.
     pub insert_id: Option<u64>,
-    /// Behind the columns of RETURNING stands the id of each row.
+    /// Each row's id follows the columns of RETURNING.
     pub returns_ids: bool,
-    /// Of several rows with generated ids some may be there already: which ids are stored is looked up.
+    /// Some of several rows with generated ids may be duplicates, so the stored ids must be looked up.
     pub may_skip_ids: bool,
-    /// Rows whose ids it gives: they are locked first, and it is refused unless all are there.
+    /// The rows with explicit ids. They are locked first, and the statement is refused unless all exist.
     pub existing: Vec<ExistingRows>,
 }
 
 impl InsertPlan {
-    /// Decides every row's AUTO_INCREMENT value. `zero_is_value` is NO_AUTO_VALUE_ON_ZERO.
+    /// Classifies each row's AUTO_INCREMENT value. `zero_is_value` is NO_AUTO_VALUE_ON_ZERO.
     pub fn row_ids(&self, args: &Args<'_>, zero_is_value: bool) -> Result<RowIds, Refusal> {
         let mut out = RowIds {
             rows: Vec::new(),
             generate: 0,
-            given_max: None,
+            explicit_max: None,
         };
         for row in 0..self.row_count() {
             let n = self.values(row).len();
@@ -82,7 +82,7 @@ impl InsertPlan {
             let id = self.row_id(row, args, zero_is_value)?;
             match id {
                 RowId::Generated => out.generate += 1,
-                RowId::Given(n) => out.given_max = Some(out.given_max.unwrap_or(0).max(n)),
+                RowId::Explicit(n) => out.explicit_max = Some(out.explicit_max.unwrap_or(0).max(n)),
                 RowId::None => {}
             }
             out.rows.push(id);
@@ -98,9 +98,9 @@ impl InsertPlan {
             return Ok(RowId::Generated);
         };
         let given = match value.kind {
-            // A server takes DEFAULT for 0. Plans of tables whose ids are unique by their sequence do not.
+            // A server treats DEFAULT as 0; plans for tables whose ids are unique by their sequence do not.
             ValueKind::Default if zero_is_value => match self.table.sequence_key() {
-                Some(_) => return Err(given_id(&self.table)),
+                Some(_) => return Err(explicit_id_refusal(&self.table)),
                 None => Some(0),
             },
             ValueKind::Null | ValueKind::Default => return Ok(RowId::Generated),
@@ -126,21 +126,21 @@ impl InsertPlan {
         match given {
             None => Err(self.odd_id()),
             Some(0) if !zero_is_value => Ok(RowId::Generated),
-            Some(n) => Ok(RowId::Given(u64::try_from(n).unwrap_or(0))),
+            Some(n) => Ok(RowId::Explicit(u64::try_from(n).unwrap_or(0))),
         }
     }
 
     fn odd_id(&self) -> Refusal {
         let auto = self.table.auto_increment.as_ref();
-        InsertError::OddId {
+        InsertError::UnsupportedIdValue {
             column: auto.map_or_else(String::new, |a| a.column.clone()),
             table: self.table.name.to_string(),
         }
         .into()
     }
 
-    /// Finds each row's shard, and the statement that each shard gets. `generated` are the generated ids
-    /// in order of their rows.
+    /// Finds each row's shard and builds each shard's statement. `generated` holds the generated ids in row
+    /// order.
     pub fn route(
         &self,
         cx: &RouteContext<'_>,
@@ -150,7 +150,7 @@ impl InsertPlan {
         let existing = self.existing_rows(cx, ids)?;
         let placed = self.place(cx, ids, generated)?;
         if placed.len() > 1 {
-            check_write(self.traits, cx.session)?;
+            check_write(self.flags, cx.session)?;
         }
         let replicated = self.table.sharding().is_none();
         let is_alone = placed.len() == 1;
@@ -161,10 +161,10 @@ impl InsertPlan {
                 true => PartSql::AsSent,
                 false => self.split(cx, ids, generated, &rows),
             };
-            Part { shard, rows, sql }
+            InsertPart { shard, rows, sql }
         };
         let parts = placed.into_iter().map(part).collect();
-        // Of one row the shard says the id itself; of several, it would say the last.
+        // For one row the shard reports the id itself; for several it would report the last.
         let insert_id = generated
             .first()
             .copied()
@@ -175,23 +175,23 @@ impl InsertPlan {
             insert_id: insert_id.filter(|_| self.row_count() > 1 || !existing.is_empty()),
             existing,
             returns_ids: self.returns_ids(ids),
-            may_skip_ids: self.may_leave_ids(ids)
+            may_skip_ids: self.may_discard_ids(ids)
                 && self.row_count() > 1
-                && !self.traits.writes_user_variables
-                && !self.traits.stored_code,
+                && !self.flags.writes_user_variables
+                && !self.flags.stored_code,
         })
     }
 
-    /// True if only the ids of the rows that come back say which of them are new.
+    /// True if only the ids of the returned rows show which of them are new.
     pub(super) fn returns_ids(&self, ids: &RowIds) -> bool {
-        self.insert.returning && self.may_leave_ids(ids)
+        self.insert.returning && self.may_discard_ids(ids)
     }
 
-    fn may_leave_ids(&self, ids: &RowIds) -> bool {
+    fn may_discard_ids(&self, ids: &RowIds) -> bool {
         (self.insert.ignore || self.insert.on_duplicate.is_some()) && ids.generate > 0
     }
 
-    /// Looks at the keys of all rows, so that texts whose places are not known yet are noted.
+    /// Evaluates the sharding keys of all rows, to record the strings whose shards are not known yet.
     pub fn note_text_keys(&self, args: &Args<'_>) {
         let is_asked = |k: &KeyColumn| {
             matches!(&k.kind, KeyType::Text { rule, collation, .. }
@@ -205,7 +205,7 @@ impl InsertPlan {
         }
     }
 
-    /// Each shard with its rows, ascending by shard.
+    /// Groups the row indexes by shard, ascending by shard.
     pub(super) fn place(
         &self,
         cx: &RouteContext<'_>,
@@ -242,7 +242,7 @@ impl InsertPlan {
         Ok(shards)
     }
 
-    /// The sharding key of a row, whose id is `generated` if we give it one.
+    /// The sharding key of a row; `generated` is its generated id, if any.
     pub(in crate::plan) fn row_key(
         &self,
         row: usize,
@@ -278,9 +278,9 @@ impl InsertPlan {
         let value = at.and_then(|i| self.values(row).get(i));
         let names = || (column.name.clone(), self.table.name.to_string());
         let source = match value.map(|v| v.kind) {
-            Some(ValueKind::Literal { token, negated }) => Source::Literal { token, negated },
-            Some(ValueKind::Param(n)) => Source::Param(n),
-            Some(ValueKind::Null) => Source::Null,
+            Some(ValueKind::Literal { token, negated }) => ValueSource::Literal { token, negated },
+            Some(ValueKind::Param(n)) => ValueSource::Param(n),
+            Some(ValueKind::Null) => ValueSource::Null,
             Some(ValueKind::Default) | None => {
                 return self.default_value(column, args).ok_or_else(|| {
                     let (column, table) = names();
@@ -292,14 +292,14 @@ impl InsertPlan {
                 return Err(InsertError::KeyExpression { column, table }.into());
             }
         };
-        let value = args.key_value(source, &column.kind, Use::Store);
+        let value = args.key_value(source, &column.kind, KeyUsage::Store);
         let why = match value.and_then(|value| self.stored(value, column, args)) {
             Ok(value) => return Ok(value),
             Err(why) => why.0,
         };
         let (column, table) = names();
         let value = args.show(source);
-        Err(InsertError::KeyNotPlaced {
+        Err(InsertError::InvalidKeyValue {
             value,
             column,
             table,
@@ -308,7 +308,7 @@ impl InsertPlan {
         .into())
     }
 
-    /// What the server stores in a key column that has no value: its default, if that is a constant.
+    /// The value stored in an omitted sharding key column: its default, if that is a constant.
     fn default_value(&self, key: &KeyColumn, of: &Args<'_>) -> Option<KeyValue> {
         let column = self.table.definition.column(&key.name)?;
         let Some(text) = column.default.as_deref() else {
@@ -319,27 +319,27 @@ impl InsertPlan {
             text: text.as_bytes(),
             tokens: &lexed.tokens,
             mode: LexMode::default(),
-            strings: Strings::Stored,
+            strings: StringEncoding::Stored,
             params: &[],
             text_keys: of.text_keys,
         };
-        args.key_value(source, &key.kind, Use::Store).ok()
+        args.key_value(source, &key.kind, KeyUsage::Store).ok()
     }
 
     fn show(&self, row: usize, at: Option<usize>, args: &Args<'_>) -> String {
         match at.and_then(|i| self.values(row).get(i)).map(|v| v.kind) {
             Some(ValueKind::Literal { token, negated }) => {
-                args.show(Source::Literal { token, negated })
+                args.show(ValueSource::Literal { token, negated })
             }
-            Some(ValueKind::Param(n)) => args.show(Source::Param(n)),
+            Some(ValueKind::Param(n)) => args.show(ValueSource::Param(n)),
             _ => "NULL".to_string(),
         }
     }
 }
 
-/// The tokens of a default that is one literal, and its place among them.
-pub(super) fn constant(default: &str) -> Option<(Lexed, Source)> {
-    // Servers show `?` for bytes that are no letters, and for letters of four bytes.
+/// Tokenizes a default that is a single literal, and locates the literal.
+pub(super) fn constant(default: &str) -> Option<(Lexed, ValueSource)> {
+    // Servers display `?` for invalid bytes and for four-byte characters.
     if default.contains(['?', char::REPLACEMENT_CHARACTER]) {
         return None;
     }
@@ -349,7 +349,7 @@ pub(super) fn constant(default: &str) -> Option<(Lexed, Source)> {
         [sign, _] if sign.kind == TokenKind::Op(Op::Minus) => (1, true),
         _ => return None,
     };
-    Some((lexed, Source::Literal { token, negated }))
+    Some((lexed, ValueSource::Literal { token, negated }))
 }
 
 fn parse_int(raw: &[u8]) -> Option<i128> {

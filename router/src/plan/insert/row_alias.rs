@@ -1,6 +1,6 @@
-//! `INSERT ... AS new ON DUPLICATE KEY UPDATE n = new.n` (MySQL): which inserted value a name stands for.
+//! Resolves MySQL's row aliases, as in `INSERT ... AS new ON DUPLICATE KEY UPDATE n = new.n`.
 
-use crate::plan::Read;
+use crate::plan::Planner;
 use catalog::{SameName, Table};
 use sql::TokenRange;
 use sql::cursor::Cursor;
@@ -8,7 +8,8 @@ use sql::ident::quote_name;
 use sql::insert::Insert;
 use sql::lexer::Op;
 
-/// Reads a name. If it is that of a value of the new row: the column that this goes into.
+/// Consumes a name. If it refers to a value of the new row, returns the column that the value is inserted
+/// into.
 pub(super) fn column_given(c: &mut Cursor<'_>, insert: &Insert, table: &Table) -> Option<String> {
     let alias = insert.alias.as_ref()?;
     let mut name = c.name()?;
@@ -32,10 +33,10 @@ pub(super) fn column_given(c: &mut Cursor<'_>, insert: &Insert, table: &Table) -
     column.map(|c| c.to_string())
 }
 
-/// For rows that a server has computed, and that go on with all their columns: what takes the place of the
-/// alias's own names for the values, and of their list.
+/// For staged rows, which are inserted with all their columns: the replacements that remove the column alias
+/// list and rewrite references to it.
 pub(super) fn by_columns(
-    read: Read<'_>,
+    planner: Planner<'_>,
     insert: &Insert,
     table: &Table,
 ) -> Vec<(TokenRange, String)> {
@@ -46,8 +47,8 @@ pub(super) fn by_columns(
         return Vec::new();
     };
     let mut out = vec![(TokenRange::new(list.start, list.end), " ".to_string())];
-    let c = Cursor::new(read.text, read.tokens, read.ctx.mode);
-    for at in list.end as usize..read.tokens.len() {
+    let c = Cursor::new(planner.text, planner.tokens, planner.ctx.mode);
+    for at in list.end as usize..planner.tokens.len() {
         let mut name = c.at(at);
         if !c.at(at - 1).is_op(Op::Dot)
             && let Some(column) = column_given(&mut name, insert, table)

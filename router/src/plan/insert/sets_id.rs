@@ -1,11 +1,11 @@
-//! LAST_INSERT_ID(expression) in an INSERT whose rows go to several shards: each runs it for its own.
+//! `LAST_INSERT_ID(expr)` in a cross-shard INSERT, where each shard evaluates it for its own rows.
 
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use sql::cursor::Cursor;
 use sql::{LexMode, Op, Token};
 
-/// True if no row reads what another has set, and in ON DUPLICATE KEY UPDATE every row sets it: then the
-/// first generated id, or else the shard of the last row, has the value that one server would have.
+/// True if no row reads a value set by another, and in ON DUPLICATE KEY UPDATE every row sets it. The first
+/// generated id, or else the shard of the last row, then has the value that a single server would have.
 pub fn sets_id_row_by_row(text: &[u8], tokens: &[Token]) -> bool {
     let start = Cursor::new(text, tokens, LexMode::default());
     let tail = tokens.iter().position(|t| is_word(text, *t, b"DUPLICATE"));
@@ -14,9 +14,9 @@ pub fn sets_id_row_by_row(text: &[u8], tokens: &[Token]) -> bool {
         let c = start.at(at);
         depth =
             (depth + usize::from(c.is_op(Op::LParen))).saturating_sub(c.is_op(Op::RParen).into());
-        let alone = |tokens: Option<&[Token]>| Traits::of(text, tokens.unwrap_or_default());
+        let alone = |tokens: Option<&[Token]>| StatementFlags::of(text, tokens.unwrap_or_default());
         if alone(tokens.get(at..=at)).last_insert_id {
-            // A variable that has it.
+            // A system variable that holds the value.
             return false;
         }
         let call = alone(tokens.get(at..(at + 3).min(tokens.len())));

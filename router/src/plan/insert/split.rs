@@ -1,4 +1,4 @@
-//! The statement that one shard gets of a split INSERT: its rows, with generated ids in their places.
+//! Builds each shard's statement for a split INSERT: its rows, with the generated ids filled in.
 
 use super::{InsertPlan, RowId, RowIds};
 use crate::plan::RouteContext;
@@ -7,42 +7,42 @@ use sql::insert::{InsertSource, ValueKind, bytes_of};
 use sql::lexer::{Op, TokenKind};
 use sql::splice::Splices;
 
-/// What one shard gets of an INSERT.
+/// One shard's part of an INSERT.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Part {
-    /// The shard.
+pub struct InsertPart {
+    /// The target shard.
     pub shard: ShardId,
-    /// Its rows, by their places in the statement.
+    /// The indexes of the shard's rows in the statement.
     pub rows: Vec<usize>,
-    /// The statement.
+    /// The statement to run.
     pub sql: PartSql,
 }
 
-/// A statement for one shard.
+/// The INSERT statement for one shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PartSql {
-    /// As the client sent it.
+    /// The client's statement, unchanged.
     AsSent,
-    /// With only this shard's rows, and ids where they were missing.
+    /// Rewritten to contain only this shard's rows, with generated ids filled in.
     Changed {
-        /// The text.
+        /// The SQL text.
         text: Vec<u8>,
-        /// Its parameters, if it is a prepared statement.
+        /// The parameters, for a prepared statement.
         params: Vec<Param>,
     },
 }
 
-/// A parameter of a changed statement.
+/// A parameter of a rewritten INSERT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Param {
-    /// The client's, by number.
+    /// The client's parameter with this index.
     Client(u16),
     /// A generated id.
     Id(u64),
 }
 
-/// An INSERT for one shard, as it is put together.
-struct Build<'a, 'c> {
+/// Builds the INSERT for one shard.
+struct InsertBuilder<'a, 'c> {
     plan: &'a InsertPlan,
     cx: &'a RouteContext<'c>,
     ids: &'a RowIds,
@@ -58,7 +58,7 @@ impl InsertPlan {
         generated: &[u64],
         rows: &[usize],
     ) -> PartSql {
-        let build = Build {
+        let build = InsertBuilder {
             plan: self,
             cx,
             ids,
@@ -79,8 +79,8 @@ impl InsertPlan {
     }
 }
 
-impl Build<'_, '_> {
-    /// Generated ids of this shard's rows, in their order.
+impl InsertBuilder<'_, '_> {
+    /// The generated ids of this shard's rows, in order.
     fn generated_in_rows(&self) -> Vec<u64> {
         let mut all = self.generated.iter().copied();
         let by_row: Vec<Option<u64>> = self
@@ -105,7 +105,7 @@ impl Build<'_, '_> {
         self.ids.rows.get(row) == Some(&RowId::Generated)
     }
 
-    /// True if the id of this row takes the place of a parameter.
+    /// True if the row's generated id replaces a parameter.
     fn replaces_param(&self, row: usize) -> bool {
         matches!(
             self.plan.auto_value(row).map(|v| v.kind),
@@ -121,7 +121,7 @@ impl Build<'_, '_> {
         if let InsertSource::Set(_) = insert.source {
             self.set_splices(&mut splices, &mut id);
             self.alias_splice(&mut splices);
-            self.id_behind(&mut splices);
+            self.append_returning_id(&mut splices);
             return splices.apply(text);
         }
         let rows = self.plan.rows();
@@ -142,12 +142,12 @@ impl Build<'_, '_> {
         );
         self.column_splice(&mut splices);
         self.alias_splice(&mut splices);
-        self.id_behind(&mut splices);
+        self.append_returning_id(&mut splices);
         splices.apply(text)
     }
 
-    /// RETURNING gives the id of each row too, behind what the client asks for.
-    fn id_behind(&self, splices: &mut Splices) {
+    /// Appends the id column to RETURNING, after the client's columns.
+    fn append_returning_id(&self, splices: &mut Splices) {
         let id = self.plan.table.auto_increment.as_ref();
         let id = id.filter(|_| self.plan.returns_ids(self.ids));
         let mut tokens = self.cx.args.tokens.iter().rev();
@@ -161,7 +161,8 @@ impl Build<'_, '_> {
         }
     }
 
-    /// Token of the first row: its parenthesis, or the word ROW in front of it (MySQL 8), which goes.
+    /// The first token of the first row: its parenthesis, or the preceding ROW keyword (MySQL 8), which is
+    /// removed.
     fn rows_start(&self) -> u32 {
         let first = self.plan.rows().first().map_or(1, |r| r.tokens.start);
         let before = self.cx.args.tokens.get(first.saturating_sub(1) as usize);
@@ -169,25 +170,25 @@ impl Build<'_, '_> {
         first - u32::from(row)
     }
 
-    /// Byte where a token begins.
+    /// The byte offset of a token.
     fn start_of(&self, token: u32) -> usize {
         let token = self.cx.args.tokens.get(token as usize);
         token.map_or(0, |t| t.start as usize)
     }
 
-    /// Byte where the word VALUES begins.
+    /// The byte offset of the VALUES keyword.
     fn values_start(&self) -> usize {
         self.start_of(self.rows_start().saturating_sub(1))
     }
 
-    /// The id's column, if the rows get a value for it behind their own: it is not named, or is invisible.
+    /// The id column, if its value must be appended to the rows because it is not listed or is invisible.
     fn left_out(&self) -> Option<&str> {
         let auto = self.plan.table.auto_increment.as_ref()?;
         let lacks_it = |r: &usize| self.is_generated(*r) && self.plan.auto_value(*r).is_none();
         self.rows.iter().any(lacks_it).then_some(&auto.column)
     }
 
-    /// An alias that names each value of a row needs a name for that one too.
+    /// A row alias with a column list needs a name for the appended id too.
     fn alias_splice(&self, splices: &mut Splices) {
         let alias = self.plan.insert.alias.as_ref();
         if let (Some((_, list)), Some(_)) =
@@ -198,7 +199,7 @@ impl Build<'_, '_> {
         }
     }
 
-    /// A statement without a column list gets one; one that left the id's column out gets that.
+    /// Adds a column list if there is none, or adds the id column to a list that omits it.
     fn column_splice(&self, splices: &mut Splices) {
         if self.plan.lists_no_columns() {
             let at = self.values_start();
@@ -219,7 +220,7 @@ impl Build<'_, '_> {
                 splices.replace(at(close)..at(close), name);
             }
             (Some(close), _) => splices.replace(at(close)..at(close), format!(", {name}")),
-            // `INSERT INTO t VALUES ()`: VALUES is the token in front of the first row.
+            // `INSERT INTO t VALUES ()`: VALUES is the token before the first row.
             (None, _) => {
                 let values = self.values_start();
                 splices.replace(values..values, format!("({name}) "));
@@ -277,7 +278,7 @@ impl Build<'_, '_> {
         }
     }
 
-    /// Parameters of this shard's rows, with generated ids in their places.
+    /// The parameters of this shard's rows, with the generated ids filled in.
     fn params(&self) -> Vec<Param> {
         let mut list = Vec::new();
         let mut ids = self.generated_in_rows().into_iter();
@@ -291,7 +292,7 @@ impl Build<'_, '_> {
                 list.extend(params.map(Param::Client));
                 continue;
             }
-            // Parameters in front of the id's place; it may itself take the place of one.
+            // The parameters before the id's position; the id may itself replace one.
             let value = self.plan.auto_value(row);
             let before = value.map_or(params.end, |v| {
                 let upto = &tokens[..v.tokens.start as usize];
@@ -303,8 +304,8 @@ impl Build<'_, '_> {
             let skip = u16::from(self.replaces_param(row));
             list.extend((before + skip..params.end).map(Param::Client));
         }
-        let behind = self.plan.insert.params_in_rows..self.cx.args.params.len() as u16;
-        list.extend(behind.map(Param::Client));
+        let trailing = self.plan.insert.params_in_rows..self.cx.args.params.len() as u16;
+        list.extend(trailing.map(Param::Client));
         list
     }
 }

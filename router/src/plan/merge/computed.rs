@@ -1,8 +1,8 @@
-//! How values compare that a shard computes from several rows of a key: those of windows, of whole groups, of
-//! subqueries and of derived tables.
+//! Determines how to compare values that a shard computes from several rows with one sharding key: window
+//! functions, shard-local groups, subqueries and derived tables.
 
-use super::find::Finder;
-use crate::analyze::block::{Body, Meaning, NamedColumn, Piece};
+use super::find::MergePlanner;
+use crate::analyze::block::{Body, Binding, ColumnRef, AnalyzedExpr};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::instance::TableInstance;
@@ -10,8 +10,8 @@ use crate::analyze::origin::Origin;
 use sql::{Op, TokenKind};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
-/// Functions of several rows whose values are numbers.
-const NUMBERS: [&str; 19] = [
+/// Aggregate and window functions that return numbers.
+const NUMERIC_FUNCTIONS: [&str; 19] = [
     "COUNT",
     "SUM",
     "AVG",
@@ -33,97 +33,97 @@ const NUMBERS: [&str; 19] = [
     "CUME_DIST",
 ];
 
-/// Those whose value is that of one of the rows.
-const CHOOSING: [&str; 6] = ["MIN", "MAX", "LAG", "LEAD", "FIRST_VALUE", "LAST_VALUE"];
+/// Aggregate and window functions that return the value of one input row.
+const ROW_VALUE_FUNCTIONS: [&str; 6] = ["MIN", "MAX", "LAG", "LEAD", "FIRST_VALUE", "LAST_VALUE"];
 
-/// True for values that are compared as they come.
-fn is_as_it_comes(by: &Comparison) -> bool {
+/// True for values that can be compared as received.
+fn compares_directly(by: &Comparison) -> bool {
     matches!(by, Comparison::Value | Comparison::Bytes)
 }
 
-impl<'s, 'a> Finder<'s, 'a> {
-    /// How the values of such an expression compare; `None` if it is none, or that is not certain.
-    pub(super) fn computed(&self, piece: &Piece<'a>, e: &Expr) -> Option<Comparison> {
-        self.a.by_key?;
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// How the values of a multi-row expression compare; `None` for other expressions, or if uncertain.
+    pub(super) fn computed(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<Comparison> {
+        self.a.shard_local?;
         match e {
-            Expr::Nested(e) => self.computed(piece, e),
+            Expr::Nested(e) => self.computed(expression, e),
             Expr::Function(f) if f.over.is_some() || self.has_whole_groups => {
-                self.of_rows(piece, f)
+                self.of_rows(expression, f)
             }
             Expr::Subquery(q) => {
-                let all = piece.queries.iter().map(|id| &self.a.queries[*id]);
+                let all = expression.queries.iter().map(|id| &self.a.queries[*id]);
                 let query = all.into_iter().find(|own| std::ptr::eq(own.ast, &**q))?;
                 let Body::Block(b) = query.body else {
                     return None;
                 };
                 let block = &self.a.blocks[b];
                 let only = block.value(0).filter(|_| block.items.len() == 1)?;
-                self.of_inner(only).filter(is_as_it_comes)
+                self.of_inner(only).filter(compares_directly)
             }
             Expr::Identifier(_) | Expr::CompoundIdentifier(_) => {
-                self.of_inner(self.inner(piece, e)?)
+                self.of_inner(self.inner(expression, e)?)
             }
             _ => None,
         }
     }
 
-    /// The same for an expression of a query inside, whose rows are there as it has them.
-    fn of_inner(&self, piece: &Piece<'a>) -> Option<Comparison> {
-        let mut e = piece.expr;
+    /// How the values of an inner query's expression compare; the outer query sees them unchanged.
+    fn of_inner(&self, expression: &AnalyzedExpr<'a>) -> Option<Comparison> {
+        let mut e = expression.expr;
         while let Expr::Nested(inner) = e {
             e = inner;
         }
         match e {
-            Expr::Function(f) if piece.calls.iter().any(|c| self.a.calls[*c].combines_rows()) => {
-                self.of_rows(piece, f)
+            Expr::Function(f) if expression.calls.iter().any(|c| self.a.calls[*c].combines_rows()) => {
+                self.of_rows(expression, f)
             }
-            _ if !self.a.class(piece).is_of_one_row() || !piece.queries.is_empty() => None,
-            _ => self.compares(piece, e),
+            _ if !self.a.properties(expression).is_row_local() || !expression.queries.is_empty() => None,
+            _ => self.compares(expression, e),
         }
     }
 
-    /// True for an expression of a derived table that is a number or a time.
-    pub(super) fn is_number(&self, inner: &Piece<'a>) -> bool {
+    /// True for a derived table's expression that is numeric or temporal.
+    pub(super) fn is_number(&self, inner: &AnalyzedExpr<'a>) -> bool {
         self.of_inner(inner) == Some(Comparison::Value)
     }
 
-    fn of_rows(&self, piece: &Piece<'a>, f: &Function) -> Option<Comparison> {
+    fn of_rows(&self, expression: &AnalyzedExpr<'a>, f: &Function) -> Option<Comparison> {
         let name = f.name.to_string();
         let is = |list: &[&str]| list.iter().any(|n| name.eq_ignore_ascii_case(n));
-        if is(&NUMBERS) {
+        if is(&NUMERIC_FUNCTIONS) {
             return Some(Comparison::Value);
         }
         let FunctionArguments::List(list) = &f.args else {
             return None;
         };
         match list.args.as_slice() {
-            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] if is(&CHOOSING) => {
-                self.compares(piece, e).filter(is_as_it_comes)
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] if is(&ROW_VALUE_FUNCTIONS) => {
+                self.compares(expression, e).filter(compares_directly)
             }
             _ => None,
         }
     }
 
-    /// The expression of a derived table that a name in a piece means.
-    pub(super) fn inner(&self, piece: &Piece<'a>, name: &Expr) -> Option<&'s Piece<'a>> {
-        match self.origin(self.named(piece, name)?)? {
+    /// The derived table's expression that `name` in `expression` refers to.
+    pub(super) fn inner(&self, expression: &AnalyzedExpr<'a>, name: &Expr) -> Option<&'s AnalyzedExpr<'a>> {
+        match self.origin(self.named(expression, name)?)? {
             Origin::Value(inner) => Some(inner),
             Origin::Column(_) => None,
         }
     }
 
-    /// What a column of a piece is, through derived tables.
-    pub(super) fn origin(&self, column: &NamedColumn<'a>) -> Option<Origin<'s, 'a>> {
-        match column.meaning {
-            Meaning::Instance(i) => self.a.origin(i, &column.name.last()?.value),
+    /// Resolves a column through derived tables to its origin.
+    pub(super) fn origin(&self, column: &ColumnRef<'a>) -> Option<Origin<'s, 'a>> {
+        match column.binding {
+            Binding::Instance(i) => self.a.origin(i, &column.name.last()?.value),
             _ => None,
         }
     }
 
-    /// True if a derived table may have more digits in a column than it shows: something in the statement,
-    /// or in a view that it reads, divides.
-    pub(super) fn is_divided(&self, column: &NamedColumn<'a>) -> bool {
-        let Meaning::Instance(i) = column.meaning else {
+    /// True if a derived table's column may have more digits than it displays, because the statement or one
+    /// of its views divides.
+    pub(super) fn is_divided(&self, column: &ColumnRef<'a>) -> bool {
+        let Binding::Instance(i) = column.binding else {
             return false;
         };
         if self.a.instances[i].table().is_some() {
@@ -136,6 +136,6 @@ impl<'s, 'a> Finder<'s, 'a> {
         };
         self.a.tokens.iter().any(divides)
             || self.a.calls.iter().any(quotient)
-            || self.a.instances.iter().any(TableInstance::shows_quotients)
+            || self.a.instances.iter().any(TableInstance::is_view_with_division)
     }
 }

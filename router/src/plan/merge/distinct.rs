@@ -1,47 +1,48 @@
-//! COUNT, SUM and AVG of DISTINCT x: shards group by x too, so that each of its values comes once, in
-//! order, and the same value of another shard is next to it.
+//! COUNT, SUM and AVG of `DISTINCT x`. The shards also group by `x`, so each value arrives once per shard, in
+//! order, and equal values from different shards are adjacent.
 
-use super::find::Finder;
+use super::find::MergePlanner;
 use super::{Combine, Hidden, Key};
-use crate::analyze::block::{Meaning, Piece};
+use crate::analyze::block::{Binding, AnalyzedExpr};
 use crate::analyze::calls::Call;
 use sql::TokenRange;
 use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
 
-/// The expression whose different values count.
+/// The argument of a DISTINCT aggregate.
 pub(super) struct Distinct {
     pub key: Key,
     pub tokens: TokenRange,
-    /// The column that it is, if it is nothing else.
-    column: Option<(Meaning, String)>,
+    /// The column, if the argument is a plain column.
+    column: Option<(Binding, String)>,
 }
 
-impl<'s, 'a> Finder<'s, 'a> {
-    /// That of the select list; the outer `None` says that there are several, or that it cannot be compared.
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// Finds the DISTINCT argument in the select list. The outer `None` means that there are several, or that
+    /// its values cannot be compared.
     pub(super) fn distinct(&mut self) -> Option<Option<Distinct>> {
         let mut found: Option<Distinct> = None;
         for n in 0..self.block.items.len() {
-            let Some((piece, (call, e))) =
+            let Some((expression, (call, e))) =
                 self.item(n).and_then(|p| Some((p, self.distinct_call(p)?)))
             else {
                 continue;
             };
-            let by = self.compares(piece, e)?;
+            let by = self.compares(expression, e)?;
             let certain =
-                piece.queries.is_empty() && !piece.has_unresolved && !piece.reads_variables;
-            // Behind the word DISTINCT.
+                expression.queries.is_empty() && !expression.has_unresolved && !expression.reads_variables;
+            // Skip the keyword DISTINCT.
             let arguments = call.arguments?;
             let tokens = TokenRange::new(arguments.start + 1, arguments.end);
-            let copied = certain && self.is_quiet(piece, e) && !self.has_params(tokens);
+            let copied = certain && self.is_quiet(expression, e) && !self.has_params(tokens);
             if !copied
-                || self.is_hidden_by_alias(piece)
-                || self.is_long(piece)
-                || self.is_bit_column(piece, e)
+                || self.is_hidden_by_alias(expression)
+                || self.is_long(expression)
+                || self.is_bit_column(expression, e)
             {
                 return None;
             }
-            let column = self.named(piece, e).zip(self.column(piece, e));
-            let column = column.map(|(named, column)| (named.meaning, column.name.clone()));
+            let column = self.named(expression, e).zip(self.column(expression, e));
+            let column = column.map(|(named, column)| (named.binding, column.name.clone()));
             match &found {
                 Some(known) if column.is_some() && known.column == column => {}
                 Some(_) => return None,
@@ -57,12 +58,12 @@ impl<'s, 'a> Finder<'s, 'a> {
         Some(found)
     }
 
-    /// The call of such an aggregate, if the piece is nothing else, with its argument.
-    fn distinct_call<'p>(&self, piece: &'p Piece<'_>) -> Option<(&'s Call, &'p Expr)> {
-        let Expr::Function(f) = piece.expr else {
+    /// The call and its argument, if `expression` is exactly one DISTINCT aggregate.
+    fn distinct_call<'p>(&self, expression: &'p AnalyzedExpr<'_>) -> Option<(&'s Call, &'p Expr)> {
+        let Expr::Function(f) = expression.expr else {
             return None;
         };
-        let only = self.only_aggregate(piece)?;
+        let only = self.only_aggregate(expression)?;
         let is_it = only.is_distinct && only.name == f.name.to_string();
         if !is_it || only.name.eq_ignore_ascii_case("GROUP_CONCAT") {
             return None;
@@ -78,16 +79,16 @@ impl<'s, 'a> Finder<'s, 'a> {
         }
     }
 
-    /// What becomes of such an item in the rows of one group.
-    pub(super) fn combine_distinct(&mut self, piece: &Piece<'_>) -> Option<Combine> {
-        let (call, _) = self.distinct_call(piece)?;
+    /// How a DISTINCT aggregate is combined across the rows of a group.
+    pub(super) fn combine_distinct(&mut self, expression: &AnalyzedExpr<'_>) -> Option<Combine> {
+        let (call, _) = self.distinct_call(expression)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
-        // Servers divide a sum of different times to fewer digits than one of numbers.
-        let of_times = self.uses_column(piece, |c| c.base_type().contains("time"));
+        // Servers average distinct temporal values with fewer digits than numbers.
+        let of_times = self.uses_column(expression, |c| c.base_type().contains("time"));
         match name.as_str() {
             "AVG" if of_times => None,
-            "COUNT" | "SUM" => Some(Combine::SumOfDifferent),
-            "AVG" if !self.hides_digits(piece, call.arguments?) => self.average(call),
+            "COUNT" | "SUM" => Some(Combine::SumDistinct),
+            "AVG" if !self.hides_digits(expression, call.arguments?) => self.average(call),
             _ => None,
         }
     }

@@ -1,20 +1,20 @@
-//! Expressions that rows are sorted or grouped by, beyond columns and what is simply computed from them.
+//! Sort and grouping expressions other than columns and simple computations on them.
 
-use super::find::Finder;
+use super::find::MergePlanner;
 use super::{Hidden, Key};
-use crate::analyze::block::Piece;
+use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
-use crate::args::{Args, Source};
+use crate::args::{Args, ValueSource};
 use sql::TokenKind;
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 
-/// Specifiers of DATE_FORMAT that give the same number of digits for every date.
+/// DATE_FORMAT specifiers that produce the same number of digits for every date.
 const FIXED_DIGITS: &[u8] = b"YymdHhIisSfTjUuVv";
-/// Longer formats could give more than servers sort by.
+/// A longer format could produce more bytes than servers sort by.
 const FORMAT_BYTES_MAX: usize = 40;
 
-/// The arguments of a call, if it is one of these functions.
+/// The arguments of `f`, if it calls one of the functions in `names`.
 pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
     let name = f.name.to_string();
     let is_it = names.iter().any(|n| name.eq_ignore_ascii_case(n));
@@ -28,7 +28,7 @@ pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e E
     list.args.iter().map(plain).collect()
 }
 
-/// The expressions of which `e` chooses one.
+/// The alternatives of a conditional expression such as CASE, IF or COALESCE.
 pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
     match e {
         Expr::Nested(e) => Some(vec![e]),
@@ -48,7 +48,7 @@ pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
     }
 }
 
-/// True if texts of this format differ in digits alone, so that every collation orders them as bytes.
+/// True if strings in this format differ only in their digits, so that every collation sorts them as bytes.
 pub(super) fn has_fixed_digits(token: u32, args: &Args<'_>) -> bool {
     let raw = args
         .tokens
@@ -70,23 +70,23 @@ pub(super) fn has_fixed_digits(token: u32, args: &Args<'_>) -> bool {
     format.len() <= FORMAT_BYTES_MAX
 }
 
-impl<'a> Finder<'_, 'a> {
-    /// Adds a column for an item of ORDER BY that is a number or a time. If shards warn of it, which they
-    /// do twice then, the statement runs on copies.
-    pub(super) fn computed_key(&mut self, piece: &Piece<'a>) -> Option<Key> {
-        let class = self.a.class(piece);
-        let certain = piece.queries.is_empty() && !piece.has_unresolved;
-        let repeats = class.is_of_one_row() && !class.effects.waits;
-        if !certain || !repeats || piece.columns.is_empty() || !self.is_value(piece, piece.expr) {
+impl<'a> MergePlanner<'_, 'a> {
+    /// Adds a hidden column for a numeric or temporal ORDER BY item. If it raises a warning, which the shards
+    /// would report twice, the statement falls back to a gather.
+    pub(super) fn computed_key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<Key> {
+        let properties = self.a.properties(expression);
+        let certain = expression.queries.is_empty() && !expression.has_unresolved;
+        let repeats = properties.is_row_local() && !properties.effects.waits;
+        if !certain || !repeats || expression.columns.is_empty() || !self.is_value(expression, expression.expr) {
             return None;
         }
-        let tokens = piece.tokens.filter(|t| !t.is_empty())?;
+        let tokens = expression.tokens.filter(|t| !t.is_empty())?;
         let by = Comparison::Computed;
         Some(self.add(Hidden::Of(by.clone(), tokens), by))
     }
 
-    /// True for what should be a number or a time; the columns of the answers show whether it is.
-    fn is_value(&self, piece: &Piece<'a>, e: &Expr) -> bool {
+    /// True if `e` should be numeric or temporal; the result metadata confirms it at execution.
+    fn is_value(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> bool {
         match (e, choices(e)) {
             (Expr::Value(v), _) => {
                 matches!(
@@ -94,37 +94,38 @@ impl<'a> Finder<'_, 'a> {
                     Value::Number(..) | Value::Null | Value::Placeholder(_)
                 )
             }
-            (_, Some(all)) => all.into_iter().all(|e| self.is_value(piece, e)),
-            (_, None) => self.compares(piece, e) == Some(Comparison::Value),
+            (_, Some(all)) => all.into_iter().all(|e| self.is_value(expression, e)),
+            (_, None) => self.compares(expression, e) == Some(Comparison::Value),
         }
     }
 
-    /// The token of the format, if `e` is DATE_FORMAT of a column with dates.
-    pub(super) fn date_format(&self, piece: &Piece<'a>, e: &Expr) -> Option<u32> {
+    /// The token of the format, if `e` is DATE_FORMAT of a date column.
+    pub(super) fn date_format(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<u32> {
         let Expr::Function(f) = e else { return None };
         let [date, format] = arguments(f, &["DATE_FORMAT"])?[..] else {
             return None;
         };
-        let name = &self.named(piece, date)?.name.last()?.value;
-        let definition = self.definition(piece, date)?;
+        let name = &self.named(expression, date)?.name.last()?.value;
+        let definition = self.definition(expression, date)?;
         let is_date =
             ["date", "datetime", "timestamp"].contains(&definition.column(name)?.base_type());
-        let Source::Literal { token, .. } = source(self.a.tokens, format)? else {
+        let ValueSource::Literal { token, .. } = source(self.a.tokens, format)? else {
             return None;
         };
         let is_text = self.a.tokens.get(token as usize)?.kind == TokenKind::Str;
         (is_date && is_text).then_some(token)
     }
 
-    /// True if both are one expression of the same columns; their literals are compared in each execution.
-    pub(super) fn is_written_alike(&mut self, a: &Piece<'a>, b: &Piece<'a>) -> bool {
+    /// True if `a` and `b` are the same expression on the same columns; their literals are compared at each
+    /// execution.
+    pub(super) fn is_written_alike(&mut self, a: &AnalyzedExpr<'a>, b: &AnalyzedExpr<'a>) -> bool {
         let (Some(x), Some(y)) = (self.copied(a), self.copied(b)) else {
             return false;
         };
         let mut columns = a.columns.iter().zip(&b.columns);
         let is_alike = a.expr == b.expr
             && x.end - x.start == y.end - y.start
-            && columns.all(|(a, b)| a.meaning == b.meaning);
+            && columns.all(|(a, b)| a.binding == b.binding);
         if is_alike {
             self.equal.extend((x.start..x.end).zip(y.start..y.end));
         }

@@ -1,45 +1,45 @@
-//! Whether a query can be merged, and how.
+//! Decides whether a query can be merged, and derives its sort keys and hidden columns.
 
 use super::fold::RowOrder;
 use super::{Combine, Hidden, Key, Limit, Merge, Tail};
 use crate::analyze::Analysis;
 use crate::analyze::block::{
-    Block, BlockId, BlockKind, Body, ItemKind, Meaning, NamedColumn, OrderItem, Piece, Query,
+    Block, BlockId, BlockKind, Body, ItemKind, Binding, ColumnRef, OrderItem, AnalyzedExpr, Query,
 };
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
 use crate::analyze::origin::Origin;
-use crate::args::Source;
+use crate::args::ValueSource;
 use crate::functions::BuiltIn;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 use sql::{Op, TokenKind, TokenRange};
 use sqlparser::ast::Expr;
 
-/// Characters of a text that every server sorts by.
+/// The number of leading characters of a string that every server sorts by.
 pub(super) const CHARS_MAX: u32 = 255;
 
-/// Looks at one query.
-pub(super) struct Finder<'s, 'a> {
+/// Builds the merge plan for one SELECT.
+pub(super) struct MergePlanner<'s, 'a> {
     pub a: &'s Analysis<'a>,
     pub query: &'s Query<'a>,
     pub block: &'s Block<'a>,
     pub hidden: Vec<Hidden>,
-    /// What becomes of added columns in the rows of one group.
+    /// How hidden columns are combined across the rows of a group.
     pub added: Vec<(usize, Combine)>,
-    /// What each item may be sorted by.
+    /// The sort key of each select item.
     pub items: Vec<Option<Key>>,
-    /// Groups are taken as they come: no other shard has rows of them.
+    /// Each group lies on a single shard, so groups need no combining.
     pub has_whole_groups: bool,
-    /// Pairs of tokens that were taken to be equal.
+    /// Pairs of tokens that were assumed to be equal.
     pub equal: Vec<(u32, u32)>,
-    /// The orders in which aggregates need the rows of a group.
+    /// The row orders that order-dependent aggregates require within a group.
     pub row_orders: Vec<RowOrder>,
 }
 
-impl<'s, 'a> Finder<'s, 'a> {
-    /// For a query that has nothing that no merge can do.
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// `None` if the query has a feature that no merge supports.
     pub(super) fn new(a: &'s Analysis<'a>) -> Option<Self> {
         let query = a.queries.first()?;
         let Body::Block(id) = query.body else {
@@ -49,33 +49,33 @@ impl<'s, 'a> Finder<'s, 'a> {
             .calls
             .iter()
             .any(|c| c.combines_rows() && !c.is_aggregate());
-        let is_of_shards = a.by_key.is_some() || query.ctes.is_empty() && !has_windows;
-        Self::of_block(a, id).filter(|_| is_of_shards && Self::knows_all(a))
+        let is_of_shards = a.shard_local.is_some() || query.ctes.is_empty() && !has_windows;
+        Self::of_block(a, id).filter(|_| is_of_shards && Self::is_supported(a))
     }
 
-    /// True if all of a statement has a meaning here, and each of its functions gives the same wherever it
-    /// runs.
-    fn knows_all(a: &Analysis<'_>) -> bool {
+    /// True if the statement is fully analyzed, and each of its functions returns the same result on every
+    /// server.
+    fn is_supported(a: &Analysis<'_>) -> bool {
         let is_steady = |f: BuiltIn| !f.effects.counter && !f.effects.random;
         a.doubt.is_none()
             && a.is_understood
-            && !a.has_odd_syntax
-            && !a.blocks.iter().any(|b| b.aggregates_around)
+            && !a.has_unknown_syntax
+            && !a.blocks.iter().any(|b| b.has_outer_aggregate)
             && a.calls.iter().all(|c| c.function.is_some_and(is_steady))
     }
 
-    /// The same, and its SELECTs can be looked at one by one: a server may take an ORDER BY behind
-    /// parentheses for that of the SELECT in them.
-    pub(super) fn knows_all_blocks(a: &Analysis<'_>) -> bool {
-        let is_plain = |p: &Piece<'_>| p.calls.is_empty() && p.queries.is_empty();
+    /// Like `is_supported`, and each SELECT can be planned separately: a server may apply an ORDER BY that
+    /// follows parentheses to the SELECT inside them.
+    pub(super) fn are_blocks_supported(a: &Analysis<'_>) -> bool {
+        let is_plain = |p: &AnalyzedExpr<'_>| p.calls.is_empty() && p.queries.is_empty();
         let mut others = a
             .queries
             .iter()
             .filter(|q| !matches!(q.body, Body::Block(_)));
-        Self::knows_all(a) && others.all(|q| q.pieces().into_iter().all(is_plain))
+        Self::is_supported(a) && others.all(|q| q.expressions().into_iter().all(is_plain))
     }
 
-    /// For one SELECT of a statement.
+    /// Starts planning one SELECT of a statement.
     pub(super) fn of_block(a: &'s Analysis<'a>, id: BlockId) -> Option<Self> {
         let block = &a.blocks[id];
         let (BlockKind::Select(select), query) = (block.kind, &a.queries[block.query?]) else {
@@ -95,7 +95,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         })
     }
 
-    /// Adds what its items may be sorted by; gives the last token of the select list.
+    /// Records the sort key of each select item, and returns the last token of the select list.
     pub(super) fn read_items(&mut self) -> Option<u32> {
         let whole = self.block.clauses?.items?.content;
         let has_star = |k: &ItemKind<'_>| !matches!(k, ItemKind::Value(_));
@@ -109,19 +109,19 @@ impl<'s, 'a> Finder<'s, 'a> {
         whole.end.checked_sub(1)
     }
 
-    /// Calls of the query itself, not of those inside of it.
+    /// The function calls of the query itself, excluding its subqueries.
     pub(super) fn calls(&self) -> impl Iterator<Item = &'s Call> {
-        let pieces = self.block.pieces().into_iter().chain(self.query.pieces());
+        let expressions = self.block.expressions().into_iter().chain(self.query.expressions());
         let a = self.a;
-        pieces.flat_map(move |p| p.calls.iter().map(move |c| &a.calls[*c]))
+        expressions.flat_map(move |p| p.calls.iter().map(move |c| &a.calls[*c]))
     }
 
-    /// True if it looks at several rows of its result.
+    /// True if the query has window functions.
     pub(super) fn has_windows(&self) -> bool {
         self.calls().any(|c| c.combines_rows() && !c.is_aggregate())
     }
 
-    /// How to merge it.
+    /// Builds the merge plan.
     pub(super) fn merge(mut self) -> Option<Merge> {
         let last_item = self.read_items()?;
         let aggregates = self.calls().any(Call::is_aggregate);
@@ -133,23 +133,24 @@ impl<'s, 'a> Finder<'s, 'a> {
         }
         let mut keys = self.order_keys()?;
         if keys.is_empty() && self.query.limit.is_some() {
-            keys = self.usual_order()?;
+            keys = self.default_scan_order()?;
         }
         self.rows(last_item, keys, Vec::new())
     }
 
-    /// What ORDER BY sorts by.
+    /// The sort keys of ORDER BY.
     pub(super) fn order_keys(&mut self) -> Option<Vec<(Key, bool)>> {
         let items = self.query.order_by.iter();
         let keys = items.map(|item| {
             let key = self.order_key(item);
-            let key = key.or_else(|| self.computed_key(self.meant(&item.value)?))?;
+            let key = key.or_else(|| self.computed_key(self.resolve_alias(&item.value)?))?;
             Some((key, item.is_descending))
         });
         keys.collect()
     }
 
-    /// Merges rows as they come by these keys; shards sort by `sort` if the client does not say how.
+    /// Plans a merge without grouping, ordered by `keys`. The shards sort by `sort` if the client gave no
+    /// order.
     pub(super) fn rows(
         self,
         last_item: u32,
@@ -158,7 +159,7 @@ impl<'s, 'a> Finder<'s, 'a> {
     ) -> Option<Merge> {
         let (limit, query) = (self.limit(true)?, self.query);
         let tail = Tail {
-            behind: self.block.clauses?.end.checked_sub(1)?,
+            after_token: self.block.clauses?.end.checked_sub(1)?,
             order_by: None,
             sort,
             sort_also: None,
@@ -176,17 +177,16 @@ impl<'s, 'a> Finder<'s, 'a> {
             groups: None,
             fold: None,
             other_parts: Vec::new(),
-            looks_first: false,
+            probes_first: false,
             locked: None,
             equal: self.equal,
         })
     }
 
-    /// The order in which one server usually reads a table: that of its primary key, if that is easily
-    /// compared. Applications count on the first rows being the oldest. Shards are not asked to sort by it:
-    /// they would read, and lock, more than the first rows.
-    /// `None` if a server would begin with other rows.
-    fn usual_order(&mut self) -> Option<Vec<(Key, bool)>> {
+    /// The order in which a single server usually scans a table: by primary key, if that is easy to compare.
+    /// Applications rely on the oldest rows coming first. The shards get no ORDER BY for it, because they
+    /// would read and lock more than the first rows. `None` if a server would start with different rows.
+    fn default_scan_order(&mut self) -> Option<Vec<(Key, bool)>> {
         if self.has_windows() {
             return None;
         }
@@ -214,16 +214,16 @@ impl<'s, 'a> Finder<'s, 'a> {
         Some(names.into_iter().map(key).collect())
     }
 
-    /// LIMIT, if its values can be read; the outer `None` says that they cannot.
+    /// The LIMIT clause, if any. The outer `None` means that its operands cannot be read.
     pub(super) fn limit(&self, is_pushed: bool) -> Option<Option<Limit>> {
         let clause = self.query.clauses.limit.map(|c| c.whole);
         let Some(rows) = &self.query.limit else {
             return (self.query.offset.is_none() && clause.is_none()).then_some(None);
         };
-        // The parser takes more than servers do, and shards would not see it: LIMIT ALL, LIMIT (1).
+        // The parser accepts more than servers do (`LIMIT ALL`, `LIMIT (1)`), and shards would not see it.
         let tokens = if self.query.offset.is_some() { 4 } else { 2 };
         clause.filter(|c| c.end - c.start == tokens)?;
-        let number = |p: &Piece<'_>| source(self.a.tokens, p.expr);
+        let number = |p: &AnalyzedExpr<'_>| source(self.a.tokens, p.expr);
         let offset = match &self.query.offset {
             Some(offset) => Some(number(offset)?),
             None => None,
@@ -235,91 +235,91 @@ impl<'s, 'a> Finder<'s, 'a> {
         }))
     }
 
-    /// An item of the select list that is a value.
-    pub(super) fn item(&self, n: usize) -> Option<&'s Piece<'a>> {
+    /// Select item `n`, unless it is a `*`.
+    pub(super) fn item(&self, n: usize) -> Option<&'s AnalyzedExpr<'a>> {
         match &self.block.items.get(n)?.kind {
-            ItemKind::Value(piece) => Some(piece),
+            ItemKind::Value(expression) => Some(expression),
             _ => None,
         }
     }
 
-    /// What an item of the select list may be sorted by.
+    /// The sort key of select item `n`.
     fn item_key(&self, n: usize) -> Option<Key> {
         let by = self.comparison(self.item(n)?)?;
         by.selected("").is_none().then_some(Key::Item(n, by))
     }
 
-    /// What an item of ORDER BY sorts by.
+    /// The sort key of an ORDER BY item.
     pub(super) fn order_key(&mut self, item: &'s OrderItem<'a>) -> Option<Key> {
-        let piece = &item.value;
-        if let Some(Source::Literal {
+        let expression = &item.value;
+        if let Some(ValueSource::Literal {
             token,
             negated: false,
-        }) = source(self.a.tokens, piece.expr)
+        }) = source(self.a.tokens, expression.expr)
         {
             let is_number = self.a.tokens.get(token as usize)?.kind == TokenKind::Int;
-            // Columns can only be added for what is known by now.
+            // No hidden column can be added for a position, whose value is known only at execution.
             return (is_number && !self.items.is_empty()).then_some(Key::Position(token));
         }
-        self.key(self.meant(piece)?)
+        self.key(self.resolve_alias(expression)?)
     }
 
-    /// The expression that a name stands for: an item of the select list, or itself.
-    pub(super) fn meant(&self, piece: &'s Piece<'a>) -> Option<&'s Piece<'a>> {
-        if let Some(column) = piece.plain_column()
-            && let Meaning::Item(n) = column.meaning
+    /// Resolves an alias to its select item; any other expression resolves to itself.
+    pub(super) fn resolve_alias(&self, expression: &'s AnalyzedExpr<'a>) -> Option<&'s AnalyzedExpr<'a>> {
+        if let Some(column) = expression.plain_column()
+            && let Binding::Item(n) = column.binding
         {
             return self.item(n);
         }
-        // A server makes a position of `-(-1)`.
-        let is_signed = matches!(piece.expr, Expr::UnaryOp { .. } | Expr::Nested(_));
-        if is_signed && piece.columns.is_empty() && piece.calls.is_empty() {
+        // A server treats `-(-1)` as a position.
+        let is_signed = matches!(expression.expr, Expr::UnaryOp { .. } | Expr::Nested(_));
+        if is_signed && expression.columns.is_empty() && expression.calls.is_empty() {
             return None;
         }
-        let own = |c: &NamedColumn<'_>| matches!(c.meaning, Meaning::Instance(_));
-        piece.columns.iter().all(own).then_some(piece)
+        let own = |c: &ColumnRef<'_>| matches!(c.binding, Binding::Instance(_));
+        expression.columns.iter().all(own).then_some(expression)
     }
 
-    /// What an expression sorts by: an item that is the same column, or a column that is added.
-    pub(super) fn key(&mut self, piece: &Piece<'a>) -> Option<Key> {
-        let by = self.comparison(piece)?;
-        if let Some(n) = self.item_of(piece)
+    /// The sort key of an expression: a select item that is the same column, or a new hidden column.
+    pub(super) fn key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<Key> {
+        let by = self.comparison(expression)?;
+        if let Some(n) = self.item_of(expression)
             && let Some(Some(key)) = self.items.get(n)
         {
             return Some(key.clone());
         }
         let tokens = self
-            .copied(piece)
-            .filter(|_| self.is_quiet(piece, piece.expr))?;
+            .copied(expression)
+            .filter(|_| self.is_quiet(expression, expression.expr))?;
         Some(self.add(Hidden::Of(by.clone(), tokens), by))
     }
 
-    /// True if a part of a piece may be computed once more without being noticed.
-    pub(super) fn is_quiet(&self, piece: &Piece<'a>, e: &Expr) -> bool {
-        self.inner(piece, e).is_some()
-            || self.date_format(piece, e).is_some()
-            || is_quiet(e, &|name| self.definition(piece, name))
+    /// True if subexpression `e` can be evaluated again without observable effects.
+    pub(super) fn is_quiet(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> bool {
+        self.inner(expression, e).is_some()
+            || self.date_format(expression, e).is_some()
+            || is_quiet(e, &|name| self.definition(expression, name))
     }
 
-    /// Where an expression stands that may be written once more: without parameters.
-    pub(super) fn copied(&self, piece: &Piece<'_>) -> Option<TokenRange> {
-        let tokens = piece.tokens.filter(|t| !t.is_empty())?;
+    /// The tokens of an expression that can be repeated in the text, that is, one without parameters.
+    pub(super) fn copied(&self, expression: &AnalyzedExpr<'_>) -> Option<TokenRange> {
+        let tokens = expression.tokens.filter(|t| !t.is_empty())?;
         (!self.has_params(tokens)).then_some(tokens)
     }
 
-    /// True if a parameter stands there.
+    /// True if `range` contains a parameter.
     pub(super) fn has_params(&self, range: TokenRange) -> bool {
         let places = range.start as usize..range.end as usize;
         let mut inside = self.a.tokens.get(places).unwrap_or_default().iter();
         inside.any(|t| t.kind == TokenKind::Param)
     }
 
-    /// Adds a column.
+    /// Adds a hidden column and returns it as a sort key.
     pub(super) fn add(&mut self, hidden: Hidden, by: Comparison) -> Key {
         Key::Hidden(self.add_column(hidden), by)
     }
 
-    /// The same; gives its number.
+    /// Adds a hidden column unless it exists, and returns its index.
     pub(super) fn add_column(&mut self, hidden: Hidden) -> usize {
         let known = self.hidden.iter().position(|h| *h == hidden);
         known.unwrap_or_else(|| {
@@ -328,41 +328,41 @@ impl<'s, 'a> Finder<'s, 'a> {
         })
     }
 
-    /// The item of the select list that is the same expression.
-    pub(super) fn item_of(&self, piece: &Piece<'_>) -> Option<usize> {
+    /// The index of the select item that is the same expression.
+    pub(super) fn item_of(&self, expression: &AnalyzedExpr<'_>) -> Option<usize> {
         let items = self.block.items.iter();
         items.enumerate().find_map(|(n, item)| match &item.kind {
-            ItemKind::Value(own) => (std::ptr::eq(own, piece) || same(own, piece)).then_some(n),
+            ItemKind::Value(own) => (std::ptr::eq(own, expression) || is_same_column(own, expression)).then_some(n),
             _ => None,
         })
     }
 
-    /// How the values of an expression compare, if every shard computes them alike.
-    pub(super) fn comparison(&self, piece: &Piece<'a>) -> Option<Comparison> {
-        if let Some(by) = self.computed(piece, piece.expr) {
+    /// How the values of an expression compare, if every shard computes them identically.
+    pub(super) fn comparison(&self, expression: &AnalyzedExpr<'a>) -> Option<Comparison> {
+        if let Some(by) = self.computed(expression, expression.expr) {
             return Some(by);
         }
-        let class = self.a.class(piece);
-        let certain = piece.queries.is_empty() && !piece.has_unresolved;
-        if !certain || !class.is_of_one_row() || class.effects.clock {
+        let properties = self.a.properties(expression);
+        let certain = expression.queries.is_empty() && !expression.has_unresolved;
+        if !certain || !properties.is_row_local() || properties.effects.clock {
             return None;
         }
-        self.compares(piece, piece.expr)
+        self.compares(expression, expression.expr)
     }
 
-    /// How values of a part of a piece compare.
-    pub(super) fn compares(&self, piece: &Piece<'a>, e: &Expr) -> Option<Comparison> {
-        if self.inner(piece, e).is_some() {
-            return self.computed(piece, e);
+    /// How the values of subexpression `e` compare.
+    pub(super) fn compares(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<Comparison> {
+        if self.inner(expression, e).is_some() {
+            return self.computed(expression, e);
         }
-        let formatted = self.date_format(piece, e).map(Comparison::Formatted);
-        formatted.or_else(|| comparison(e, &|name| self.definition(piece, name)))
+        let formatted = self.date_format(expression, e).map(Comparison::Formatted);
+        formatted.or_else(|| comparison(e, &|name| self.definition(expression, name)))
     }
 
-    /// True if it uses texts that may be longer than what servers sort by (max_sort_length): equal ones
-    /// need not stand next to each other then.
-    pub(super) fn is_long(&self, piece: &Piece<'_>) -> bool {
-        let chars = piece.columns.iter().map(|c| {
+    /// True if `expression` uses strings that may exceed `max_sort_length`; equal values may then not be adjacent
+    /// after sorting.
+    pub(super) fn is_long(&self, expression: &AnalyzedExpr<'_>) -> bool {
+        let chars = expression.columns.iter().map(|c| {
             let column = match self.origin(c) {
                 Some(Origin::Column(i)) => self.a.instances[i].table().zip(c.name.last()),
                 Some(Origin::Value(inner)) if !self.is_number(inner) => return CHARS_MAX + 1,
@@ -374,94 +374,96 @@ impl<'s, 'a> Finder<'s, 'a> {
         chars.fold(0, u32::saturating_add) > CHARS_MAX
     }
 
-    /// True if what is added up has more digits than it shows: a quotient, also one that a view computes.
-    pub(super) fn hides_digits(&self, piece: &Piece<'_>, arguments: TokenRange) -> bool {
+    /// True if the summed value has more digits than it displays: a quotient, including one computed by a
+    /// view.
+    pub(super) fn hides_digits(&self, expression: &AnalyzedExpr<'_>, arguments: TokenRange) -> bool {
         let divides = (arguments.start..arguments.end).any(|at| {
             let token = self.a.tokens.get(at as usize);
             token.is_some_and(|t| t.kind == TokenKind::Op(Op::Slash))
         });
-        let by_view = piece.columns.iter().any(|c| {
+        let by_view = expression.columns.iter().any(|c| {
             if self.is_divided(c) {
                 return true;
             }
-            let Meaning::Instance(i) = c.meaning else {
+            let Binding::Instance(i) = c.binding else {
                 return false;
             };
-            self.a.instances[i].shows_quotients()
+            self.a.instances[i].is_view_with_division()
         });
         divides || by_view
     }
 
-    /// True if a piece uses a column of a table of which something `holds`.
-    pub(super) fn uses_column(&self, piece: &Piece<'_>, holds: impl Fn(&Column) -> bool) -> bool {
-        let column = |c: &NamedColumn<'_>| match self.origin(c)? {
+    /// True if `expression` uses a table column that satisfies `holds`.
+    pub(super) fn uses_column(&self, expression: &AnalyzedExpr<'_>, holds: impl Fn(&Column) -> bool) -> bool {
+        let column = |c: &ColumnRef<'_>| match self.origin(c)? {
             Origin::Column(i) => {
                 let table = self.a.instances[i].table()?;
                 table.definition.column(&c.name.last()?.value)
             }
             Origin::Value(_) => None,
         };
-        piece.columns.iter().filter_map(column).any(holds)
+        expression.columns.iter().filter_map(column).any(holds)
     }
 
-    /// True if a part of a piece may be computed from a floating-point column.
-    pub(super) fn computes_floats(&self, piece: &Piece<'_>, e: &Expr) -> bool {
+    /// True if subexpression `e` may be computed from a floating-point column.
+    pub(super) fn computes_floats(&self, expression: &AnalyzedExpr<'_>, e: &Expr) -> bool {
         !matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
-            && self.uses_column(piece, |c| ["float", "double"].contains(&c.base_type()))
+            && self.uses_column(expression, |c| ["float", "double"].contains(&c.base_type()))
     }
 
-    /// True for a column of type BIT.
-    pub(super) fn is_bit(&self, piece: &Piece<'_>) -> bool {
-        self.is_bit_column(piece, piece.expr)
+    /// True if `expression` is a BIT column.
+    pub(super) fn is_bit(&self, expression: &AnalyzedExpr<'_>) -> bool {
+        self.is_bit_column(expression, expression.expr)
     }
 
-    /// The same of a part of a piece.
-    pub(super) fn is_bit_column(&self, piece: &Piece<'_>, e: &Expr) -> bool {
-        let column = self.column(piece, e);
+    /// True if subexpression `e` is a BIT column.
+    pub(super) fn is_bit_column(&self, expression: &AnalyzedExpr<'_>, e: &Expr) -> bool {
+        let column = self.column(expression, e);
         column.is_some_and(|c| c.data_type.starts_with("bit"))
     }
 
-    /// The column of a table that a name in a piece is.
-    pub(super) fn column(&self, piece: &Piece<'a>, name: &Expr) -> Option<&'s Column> {
-        let last = self.named(piece, name)?.name.last()?;
-        self.definition(piece, name)?.column(&last.value)
+    /// The table column that `name` in `expression` refers to.
+    pub(super) fn column(&self, expression: &AnalyzedExpr<'a>, name: &Expr) -> Option<&'s Column> {
+        let last = self.named(expression, name)?.name.last()?;
+        self.definition(expression, name)?.column(&last.value)
     }
 
-    /// The definition of the table whose column a name in a piece is.
-    pub(super) fn definition(&self, piece: &Piece<'a>, name: &Expr) -> Option<&'s TableDefinition> {
-        let column = self.named(piece, name)?;
+    /// The definition of the table that has the column `name` in `expression`.
+    pub(super) fn definition(&self, expression: &AnalyzedExpr<'a>, name: &Expr) -> Option<&'s TableDefinition> {
+        let column = self.named(expression, name)?;
         match self.origin(column)? {
             Origin::Column(i) => Some(&*self.a.instances[i].table()?.definition),
             Origin::Value(_) => None,
         }
     }
 
-    /// The column of a piece that a name in it is.
+    /// The column reference in `expression` that corresponds to `name`.
     pub(super) fn named<'p>(
         &self,
-        piece: &'p Piece<'a>,
+        expression: &'p AnalyzedExpr<'a>,
         name: &Expr,
-    ) -> Option<&'p NamedColumn<'a>> {
+    ) -> Option<&'p ColumnRef<'a>> {
         let first = match name {
             Expr::Identifier(name) => name,
             Expr::CompoundIdentifier(parts) => parts.first()?,
             _ => return None,
         };
-        let mut columns = piece.columns.iter();
+        let mut columns = expression.columns.iter();
         columns.find(|c| c.name.first().is_some_and(|n| n.span == first.span))
     }
 }
 
-/// True for two names of one column.
-pub(super) fn same(a: &Piece<'_>, b: &Piece<'_>) -> bool {
+/// True if `a` and `b` refer to the same column.
+pub(super) fn is_same_column(a: &AnalyzedExpr<'_>, b: &AnalyzedExpr<'_>) -> bool {
     let (Some(a), Some(b)) = (a.plain_column(), b.plain_column()) else {
         return false;
     };
-    let last = |c: &NamedColumn<'_>| c.name.last().map(|n| n.value.to_lowercase());
-    matches!(a.meaning, Meaning::Instance(_)) && a.meaning == b.meaning && last(a) == last(b)
+    let last = |c: &ColumnRef<'_>| c.name.last().map(|n| n.value.to_lowercase());
+    matches!(a.binding, Binding::Instance(_)) && a.binding == b.binding && last(a) == last(b)
 }
 
-/// How long a text of a column can be, or more than `CHARS_MAX`; 0 for other types.
+/// The maximum length of a string column, or more than `CHARS_MAX` if it is long or unknown; 0 for other
+/// types.
 pub(super) fn chars_of(column: &Column) -> u32 {
     let long = [
         "text",

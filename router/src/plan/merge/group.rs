@@ -1,35 +1,35 @@
-//! Queries with groups, aggregates or DISTINCT: each shard groups its own rows and sends the groups sorted,
-//! so that equal ones meet.
+//! Merges queries with GROUP BY, aggregates or DISTINCT: each shard groups its own rows and sends the groups
+//! sorted, so that equal groups are adjacent in the merged stream.
 
-use super::find::{Finder, same};
+use super::find::{MergePlanner, is_same_column};
 use super::{ColumnAt, Combine, GroupMerge, Hidden, Key, Merge, Tail};
-use crate::analyze::block::{ItemKind, Meaning, NamedColumn, OrderItem, Piece};
+use crate::analyze::block::{ItemKind, Binding, ColumnRef, OrderItem, AnalyzedExpr};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
 use catalog::SameName;
 use sql::TokenRange;
 use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
 
-/// True if all columns of a piece are expressions of GROUP BY.
-fn is_by_groups(piece: &Piece<'_>, groups: &[Group<'_, '_>]) -> bool {
-    let last = |c: &NamedColumn<'_>| c.name.last().map(|n| n.value.to_lowercase());
-    piece.columns.iter().all(|c| {
-        let plain = groups.iter().filter_map(|g| g.piece.plain_column());
+/// True if all columns in `expression` are GROUP BY expressions.
+fn is_by_groups(expression: &AnalyzedExpr<'_>, groups: &[Group<'_, '_>]) -> bool {
+    let last = |c: &ColumnRef<'_>| c.name.last().map(|n| n.value.to_lowercase());
+    expression.columns.iter().all(|c| {
+        let plain = groups.iter().filter_map(|g| g.expression.plain_column());
         plain
             .into_iter()
-            .any(|p| p.meaning == c.meaning && last(p) == last(c))
+            .any(|p| p.binding == c.binding && last(p) == last(c))
     })
 }
 
-/// An expression that makes groups.
+/// A grouping expression.
 pub(super) struct Group<'p, 'a> {
-    pub piece: &'p Piece<'a>,
+    pub expression: &'p AnalyzedExpr<'a>,
     pub key: Key,
     pub tokens: TokenRange,
 }
 
-impl<'s, 'a> Finder<'s, 'a> {
-    /// How to merge groups.
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// Plans the merge of a grouped query.
     pub(super) fn grouped(mut self, last_item: u32) -> Option<Merge> {
         if self.has_windows() {
             return None;
@@ -39,15 +39,15 @@ impl<'s, 'a> Finder<'s, 'a> {
         let mut columns = Vec::new();
         for n in 0..self.block.items.len() {
             let combine = self.combine(n, self.item(n)?, &groups)?;
-            // There are none where a star stands among them.
+            // `items` is empty if the select list has a `*`.
             if let Some(item) = self.items.get_mut(n).filter(|_| combine.is_number()) {
                 *item = Some(Key::Item(n, Comparison::Value));
             }
             columns.push(combine);
         }
-        let (order, leave) = self.orders(&groups)?;
+        let (order, output_order) = self.orders(&groups)?;
         let having = self.having(&columns)?;
-        let is_sorted_again = !leave.is_empty();
+        let needs_resort = !output_order.is_empty();
         let (mut keys, mut sort) = (Vec::new(), Vec::new());
         for &(g, descending) in &order {
             keys.push((groups[g].key.clone(), descending));
@@ -63,7 +63,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             group_also = Some((self.end_of_groups()?, distinct.tokens));
         }
         let fold = match self.row_orders.pop() {
-            // Rows come in one order alone.
+            // Rows can arrive in only one order.
             Some(rows) if distinct.is_some() || self.row_orders.iter().any(|o| *o != rows) => {
                 return None;
             }
@@ -72,8 +72,8 @@ impl<'s, 'a> Finder<'s, 'a> {
             None => None,
         };
         let whole = groups.is_empty() || !having.is_empty() || keys.len() > groups.len();
-        let limit = self.limit(!is_sorted_again && !whole)?;
-        let tail = self.tail(sort, is_sorted_again && fold.is_none(), group_also)?;
+        let limit = self.limit(!needs_resort && !whole)?;
+        let tail = self.tail(sort, needs_resort && fold.is_none(), group_also)?;
         Some(Merge {
             last_item,
             hidden: self.hidden,
@@ -82,28 +82,28 @@ impl<'s, 'a> Finder<'s, 'a> {
             tail,
             limit,
             other_parts: Vec::new(),
-            looks_first: false,
+            probes_first: false,
             locked: None,
             groups: Some(GroupMerge {
                 keys: groups.len(),
                 columns,
                 added: self.added,
                 having,
-                is_sorted_again,
-                leave,
+                needs_resort,
+                output_order,
             }),
             fold,
             equal: self.equal,
         })
     }
 
-    /// True if groups may differ in more digits than their values show, which matters where rows are sorted.
+    /// True if groups may differ in digits that are not displayed, which matters when rows are sorted.
     fn has_float_groups(&self, groups: &[Group<'s, 'a>]) -> bool {
-        let mut pieces = groups.iter().map(|g| g.piece);
-        pieces.any(|p| self.computes_floats(p, p.expr))
+        let mut expressions = groups.iter().map(|g| g.expression);
+        expressions.any(|p| self.computes_floats(p, p.expr))
     }
 
-    /// What shards get behind their groups; with `sorts_also`, the client's ORDER BY stays behind `sort`.
+    /// The shards' clauses after GROUP BY. With `sorts_also`, the client's ORDER BY is appended to `sort`.
     fn tail(
         &self,
         sort: Vec<(TokenRange, bool)>,
@@ -112,7 +112,7 @@ impl<'s, 'a> Finder<'s, 'a> {
     ) -> Option<Tail> {
         let order_by = self.query.clauses.order_by;
         let tail = Tail {
-            behind: self.block.clauses?.end.checked_sub(1)?,
+            after_token: self.block.clauses?.end.checked_sub(1)?,
             order_by: order_by.map(|c| c.whole),
             sort,
             sort_also: order_by.filter(|_| sorts_also).map(|c| c.content),
@@ -127,7 +127,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         (!is_lost && !has_params).then_some(tail)
     }
 
-    /// The token behind which shards can group by more.
+    /// The token after which extra GROUP BY expressions can be inserted.
     pub(super) fn end_of_groups(&self) -> Option<u32> {
         let clauses = self.block.clauses?;
         match clauses.group_by {
@@ -137,46 +137,46 @@ impl<'s, 'a> Finder<'s, 'a> {
         }
     }
 
-    /// The expressions that make groups: those of GROUP BY, or all that are selected for DISTINCT.
+    /// The grouping expressions: those of GROUP BY, or all select items for DISTINCT.
     pub(super) fn groups(&mut self) -> Option<Vec<Group<'s, 'a>>> {
         let aggregates = self.calls().any(Call::is_aggregate);
         let block = self.block;
-        let mut pieces = Vec::new();
+        let mut expressions = Vec::new();
         match block.is_distinct() {
             true if aggregates || !block.group_by.is_empty() => return None,
             true => {
                 for n in 0..block.items.len() {
-                    pieces.push(self.item(n)?);
+                    expressions.push(self.item(n)?);
                 }
             }
             false => {
-                for piece in &block.group_by {
-                    // GROUP BY 2 depends on its number.
-                    let is_value = matches!(piece.expr, Expr::Value(_));
-                    pieces.push(self.meant(piece).filter(|_| !is_value)?);
+                for expression in &block.group_by {
+                    // The meaning of `GROUP BY 2` depends on the value of the literal.
+                    let is_value = matches!(expression.expr, Expr::Value(_));
+                    expressions.push(self.resolve_alias(expression).filter(|_| !is_value)?);
                 }
             }
         }
         let mut out = Vec::new();
-        for piece in pieces {
-            // Sorted groups show a BIT column as a number.
-            if piece.columns.is_empty()
-                || self.is_hidden_by_alias(piece)
-                || self.is_bit(piece)
-                || self.is_long(piece)
+        for expression in expressions {
+            // Sort-based grouping returns a BIT column as a number.
+            if expression.columns.is_empty()
+                || self.is_hidden_by_alias(expression)
+                || self.is_bit(expression)
+                || self.is_long(expression)
             {
                 return None;
             }
-            let tokens = self.copied(piece)?;
-            let key = self.key(piece)?;
-            out.push(Group { piece, key, tokens });
+            let tokens = self.copied(expression)?;
+            let key = self.key(expression)?;
+            out.push(Group { expression, key, tokens });
         }
         Some(out)
     }
 
-    /// True if a name in it means something else in ORDER BY: the item that is called so.
-    pub(super) fn is_hidden_by_alias(&self, piece: &Piece<'_>) -> bool {
-        let mut names = piece
+    /// True if a column name in `expression` would resolve to a select alias in ORDER BY.
+    pub(super) fn is_hidden_by_alias(&self, expression: &AnalyzedExpr<'_>) -> bool {
+        let mut names = expression
             .columns
             .iter()
             .filter_map(|c| match c.name.as_slice() {
@@ -186,25 +186,25 @@ impl<'s, 'a> Finder<'s, 'a> {
         names.any(|name| {
             self.block.items.iter().any(|item| {
                 let called = item.alias.is_some_and(|a| a.value.is_name(name));
-                let is_it = matches!(&item.kind, ItemKind::Value(own) if same(own, piece));
+                let is_it = matches!(&item.kind, ItemKind::Value(own) if is_same_column(own, expression));
                 called && !is_it
             })
         })
     }
 
-    /// The order in which groups come, by their numbers, and the keys of another one in which they leave.
+    /// The input order, as indexes into `groups`, and the sort keys of the output order if that differs.
     #[allow(clippy::type_complexity)]
     fn orders(
         &mut self,
         groups: &[Group<'s, 'a>],
     ) -> Option<(Vec<(usize, bool)>, Vec<(Key, bool)>)> {
         let mut order: Vec<(usize, bool)> = Vec::new();
-        let mut leave = Vec::new();
+        let mut output_order = Vec::new();
         let mut is_by_groups = true;
-        // A single row has no order, but its names must be there.
+        // A single row needs no sorting, but the columns must exist.
         let is_there = |o: &OrderItem<'_>| {
             let column = o.value.plain_column();
-            column.is_some_and(|c| c.meaning != Meaning::Unknown)
+            column.is_some_and(|c| c.binding != Binding::Unknown)
         };
         if groups.is_empty() && !self.query.order_by.iter().all(is_there) {
             return None;
@@ -214,12 +214,12 @@ impl<'s, 'a> Finder<'s, 'a> {
             false => &self.query.order_by,
         };
         for item in items {
-            let meant = self.meant(&item.value);
+            let resolved = self.resolve_alias(&item.value);
             let is = |g: &Group<'s, 'a>| {
-                meant.is_some_and(|m| {
-                    std::ptr::eq(m, g.piece)
-                        || same(m, g.piece)
-                        || self.is_written_alike(m, g.piece)
+                resolved.is_some_and(|m| {
+                    std::ptr::eq(m, g.expression)
+                        || is_same_column(m, g.expression)
+                        || self.is_written_alike(m, g.expression)
                 })
             };
             let key = match groups.iter().position(is) {
@@ -235,10 +235,10 @@ impl<'s, 'a> Finder<'s, 'a> {
                         .or_else(|| self.order_key(item))?
                 }
             };
-            leave.push((key, item.is_descending));
+            output_order.push((key, item.is_descending));
         }
         if is_by_groups {
-            leave.clear();
+            output_order.clear();
         } else {
             order.clear();
         }
@@ -247,22 +247,22 @@ impl<'s, 'a> Finder<'s, 'a> {
                 order.push((g, false));
             }
         }
-        Some((order, leave))
+        Some((order, output_order))
     }
 
-    /// What an aggregate in ORDER BY sorts by: an item that has it.
-    fn aggregate_key(&mut self, piece: &'s Piece<'a>) -> Option<Key> {
-        let n = match piece.plain_column().map(|c| c.meaning) {
-            Some(Meaning::Item(n)) => n,
+    /// The sort key of an aggregate in ORDER BY: a select item with the same aggregate, or a hidden column.
+    fn aggregate_key(&mut self, expression: &'s AnalyzedExpr<'a>) -> Option<Key> {
+        let n = match expression.plain_column().map(|c| c.binding) {
+            Some(Binding::Item(n)) => n,
             Some(_) => return None,
             None => {
                 let found = (0..self.items.len()).find(|n| {
                     let item = self.item(*n);
-                    item.is_some_and(|item| self.is_same_aggregate(item, piece))
+                    item.is_some_and(|item| self.is_same_aggregate(item, expression))
                 });
                 match found {
                     Some(n) => n,
-                    None => return self.added_number(piece, piece.expr),
+                    None => return self.added_number(expression, expression.expr),
                 }
             }
         };
@@ -272,28 +272,28 @@ impl<'s, 'a> Finder<'s, 'a> {
         }
     }
 
-    fn is_same_aggregate<'p>(&self, a: &'p Piece<'_>, b: &'p Piece<'_>) -> bool {
-        let aggregate = |p: &'p Piece<'_>| self.aggregate(p, p.expr);
+    fn is_same_aggregate<'p>(&self, a: &'p AnalyzedExpr<'_>, b: &'p AnalyzedExpr<'_>) -> bool {
+        let aggregate = |p: &'p AnalyzedExpr<'_>| self.aggregate(p, p.expr);
         let (Some((x, f)), Some((y, g))) = (aggregate(a), aggregate(b)) else {
             return false;
         };
-        let columns = |p: &Piece<'_>| -> Vec<_> {
+        let columns = |p: &AnalyzedExpr<'_>| -> Vec<_> {
             let one = p.columns.iter();
-            one.map(|c| (c.meaning, c.name.last().map(|n| n.value.to_lowercase())))
+            one.map(|c| (c.binding, c.name.last().map(|n| n.value.to_lowercase())))
                 .collect()
         };
-        // COUNT(*), SUM(x): nothing but a name in it.
-        let simple = |p: &Piece<'_>, e: Option<&Expr>| {
+        // Only `COUNT(*)` or a plain column argument, as in `SUM(x)`.
+        let simple = |p: &AnalyzedExpr<'_>, e: Option<&Expr>| {
             p.calls.len() == 1
                 && e.is_none_or(|e| matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)))
         };
         x.name.is_name(&y.name) && simple(a, f) && simple(b, g) && columns(a) == columns(b)
     }
 
-    /// The aggregate that a part of a piece is, which has no other, and its argument; none is `*`.
+    /// The call and its argument (`None` for `*`), if `e` is the only aggregate in `expression`.
     pub(super) fn aggregate<'p>(
         &self,
-        piece: &Piece<'_>,
+        expression: &AnalyzedExpr<'_>,
         mut e: &'p Expr,
     ) -> Option<(&'s Call, Option<&'p Expr>)> {
         while let Expr::Nested(inner) = e {
@@ -302,7 +302,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         let Expr::Function(f) = e else {
             return None;
         };
-        let only = self.only_aggregate(piece)?;
+        let only = self.only_aggregate(expression)?;
         let FunctionArguments::List(list) = &f.args else {
             return None;
         };
@@ -315,33 +315,33 @@ impl<'s, 'a> Finder<'s, 'a> {
         }
     }
 
-    /// What becomes of an item in the rows of one group.
+    /// How select item `n` is combined across the rows of a group.
     fn combine(
         &mut self,
         n: usize,
-        piece: &'s Piece<'a>,
+        expression: &'s AnalyzedExpr<'a>,
         groups: &[Group<'s, 'a>],
     ) -> Option<Combine> {
-        let class = self.a.class(piece);
-        if !piece.queries.is_empty() || piece.has_unresolved || class.reads_variables {
+        let properties = self.a.properties(expression);
+        if !expression.queries.is_empty() || expression.has_unresolved || properties.reads_variables {
             return None;
         }
-        if !class.has_aggregate {
+        if !properties.has_aggregate {
             let is_group = groups
                 .iter()
-                .any(|g| std::ptr::eq(g.piece, piece) || self.is_written_alike(g.piece, piece));
-            let by_groups = is_by_groups(piece, groups);
-            let follows = class.is_of_one_row() && !class.effects.clock && by_groups;
+                .any(|g| std::ptr::eq(g.expression, expression) || self.is_written_alike(g.expression, expression));
+            let by_groups = is_by_groups(expression, groups);
+            let follows = properties.is_row_local() && !properties.effects.clock && by_groups;
             return (is_group || follows).then_some(Combine::First);
         }
-        let folded = self.folded(piece, piece.expr, Some(n));
-        if let Some(combine) = folded.or_else(|| self.combine_distinct(piece)) {
+        let folded = self.folded(expression, expression.expr, Some(n));
+        if let Some(combine) = folded.or_else(|| self.combine_distinct(expression)) {
             return Some(combine);
         }
-        let (call, argument) = self.aggregate(piece, piece.expr)?;
+        let (call, argument) = self.aggregate(expression, expression.expr)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
         let arguments = call.arguments;
-        if matches!(name.as_str(), "SUM" | "AVG") && self.hides_digits(piece, arguments?) {
+        if matches!(name.as_str(), "SUM" | "AVG") && self.hides_digits(expression, arguments?) {
             return None;
         }
         Some(match (name.as_str(), argument) {
@@ -350,14 +350,14 @@ impl<'s, 'a> Finder<'s, 'a> {
             ("BIT_OR", Some(_)) => Combine::BitOr,
             ("BIT_XOR", Some(_)) => Combine::BitXor,
             ("MIN" | "MAX", Some(e)) => {
-                let by = self.compares(piece, e)?;
+                let by = self.compares(expression, e)?;
                 let at = match &by {
-                    // ENUM and SET compare as text here.
+                    // ENUM and SET compare as strings here.
                     Comparison::Number | Comparison::Formatted(_) => return None,
                     Comparison::Value | Comparison::Bytes => ColumnAt::Visible(n),
                     by => {
-                        let quiet = self.is_quiet(piece, e);
-                        let tokens = self.copied(piece).filter(|_| quiet)?;
+                        let quiet = self.is_quiet(expression, e);
+                        let tokens = self.copied(expression).filter(|_| quiet)?;
                         let hidden = Hidden::Of(by.clone(), tokens);
                         match self.add(hidden, by.clone()) {
                             Key::Hidden(n, _) => ColumnAt::Hidden(n),
@@ -371,14 +371,14 @@ impl<'s, 'a> Finder<'s, 'a> {
                 }
             }
             ("AVG", Some(e)) => {
-                self.copied(piece).filter(|_| self.is_quiet(piece, e))?;
+                self.copied(expression).filter(|_| self.is_quiet(expression, e))?;
                 self.average(call)?
             }
             _ => return None,
         })
     }
 
-    /// Adds the columns that an average is made of.
+    /// Adds the hidden SUM and COUNT columns for an average.
     pub(super) fn average(&mut self, call: &Call) -> Option<Combine> {
         Some(Combine::Average {
             sum: self.add_column(Hidden::Call("SUM", call.arguments?)),
@@ -389,11 +389,11 @@ impl<'s, 'a> Finder<'s, 'a> {
 }
 
 impl Combine {
-    /// True if its values are numbers, whatever they are made of.
+    /// True if the result is numeric, whatever the input type.
     pub(super) fn is_number(&self) -> bool {
         match self {
             Combine::First | Combine::Min(..) | Combine::Max(..) | Combine::Concat(_) => false,
-            Combine::Sum | Combine::SumOfDifferent | Combine::Average { .. } => true,
+            Combine::Sum | Combine::SumDistinct | Combine::Average { .. } => true,
             Combine::BitAnd | Combine::BitOr | Combine::BitXor | Combine::Double(_) => true,
         }
     }

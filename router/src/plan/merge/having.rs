@@ -1,29 +1,29 @@
-//! HAVING, as far as it compares counts and sums of whole groups with numbers.
+//! HAVING conditions that compare the counts and sums of merged groups with numbers.
 
-use super::find::Finder;
+use super::find::MergePlanner;
 use super::{ColumnAt, Combine, Comparator, Having, Hidden, Key};
-use crate::analyze::block::{Meaning, Piece};
+use crate::analyze::block::{Binding, AnalyzedExpr};
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
 use sqlparser::ast::{BinaryOperator, Expr};
 
-impl<'s, 'a> Finder<'s, 'a> {
-    /// The conditions of HAVING; `None` if one is of another sort.
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// The HAVING conditions; `None` if one has an unsupported form.
     pub(super) fn having(&mut self, columns: &[Combine]) -> Option<Vec<Having>> {
         let block = self.block;
-        let all = block.having.iter().map(|piece| {
-            let Expr::BinaryOp { left, op, right } = piece.expr else {
+        let all = block.having.iter().map(|expression| {
+            let Expr::BinaryOp { left, op, right } = expression.expr else {
                 return None;
             };
             let operator = comparator(op)?;
             match (source(self.a.tokens, left), source(self.a.tokens, right)) {
                 (None, Some(value)) => Some(Having {
-                    at: self.number(piece, left, columns)?,
+                    at: self.number(expression, left, columns)?,
                     operator,
                     value,
                 }),
                 (Some(value), None) => Some(Having {
-                    at: self.number(piece, right, columns)?,
+                    at: self.number(expression, right, columns)?,
                     operator: operator.flipped(),
                     value,
                 }),
@@ -33,15 +33,15 @@ impl<'s, 'a> Finder<'s, 'a> {
         all.collect()
     }
 
-    /// The column that holds a number of a whole group.
-    fn number(&mut self, piece: &'s Piece<'a>, e: &Expr, columns: &[Combine]) -> Option<ColumnAt> {
-        if let (Expr::Identifier(_), [only]) = (e, piece.columns.as_slice())
-            && let Meaning::Item(n) = only.meaning
+    /// The column that holds the numeric aggregate `e` of a merged group.
+    fn number(&mut self, expression: &'s AnalyzedExpr<'a>, e: &Expr, columns: &[Combine]) -> Option<ColumnAt> {
+        if let (Expr::Identifier(_), [only]) = (e, expression.columns.as_slice())
+            && let Binding::Item(n) = only.binding
         {
             let exact = matches!(
                 columns.get(n)?,
                 Combine::Sum
-                    | Combine::SumOfDifferent
+                    | Combine::SumDistinct
                     | Combine::BitAnd
                     | Combine::BitOr
                     | Combine::BitXor
@@ -49,24 +49,24 @@ impl<'s, 'a> Finder<'s, 'a> {
             );
             return exact.then_some(ColumnAt::Visible(n));
         }
-        match self.added_number(piece, e)? {
+        match self.added_number(expression, e)? {
             Key::Hidden(n, _) => Some(ColumnAt::Hidden(n)),
             _ => None,
         }
     }
 
-    /// Adds a column for a count, a sum or a variance that is not selected.
-    pub(super) fn added_number(&mut self, piece: &'s Piece<'a>, e: &Expr) -> Option<Key> {
-        let (call, argument) = self.aggregate(piece, e)?;
+    /// Adds a hidden column for a count, sum or variance that is not in the select list.
+    pub(super) fn added_number(&mut self, expression: &'s AnalyzedExpr<'a>, e: &Expr) -> Option<Key> {
+        let (call, argument) = self.aggregate(expression, e)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
-        let quiet = argument.is_none_or(|e| self.is_quiet(piece, e));
-        let certain = piece.queries.is_empty() && !piece.has_unresolved && !piece.reads_variables;
+        let quiet = argument.is_none_or(|e| self.is_quiet(expression, e));
+        let certain = expression.queries.is_empty() && !expression.has_unresolved && !expression.reads_variables;
         let place = call.tokens.filter(|_| quiet && certain)?;
         let sums = matches!(name.as_str(), "COUNT" | "SUM");
         if self.has_params(place) {
             return None;
         }
-        let folded = self.folded(piece, e, None);
+        let folded = self.folded(expression, e, None);
         let combine = folded.or(sums.then_some(Combine::Sum))?;
         let key = self.add(Hidden::Of(Comparison::Value, place), Comparison::Value);
         if let Key::Hidden(n, _) = &key
@@ -81,7 +81,7 @@ impl<'s, 'a> Finder<'s, 'a> {
 fn comparator(op: &BinaryOperator) -> Option<Comparator> {
     Some(match op {
         BinaryOperator::Eq => Comparator::Equal,
-        BinaryOperator::NotEq => Comparator::Different,
+        BinaryOperator::NotEq => Comparator::NotEqual,
         BinaryOperator::Lt => Comparator::Less,
         BinaryOperator::LtEq => Comparator::LessOrEqual,
         BinaryOperator::Gt => Comparator::Greater,
@@ -91,7 +91,7 @@ fn comparator(op: &BinaryOperator) -> Option<Comparator> {
 }
 
 impl Comparator {
-    /// With its sides exchanged.
+    /// The operator with its operands swapped.
     fn flipped(self) -> Self {
         match self {
             Comparator::Less => Comparator::Greater,

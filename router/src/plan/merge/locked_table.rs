@@ -1,10 +1,11 @@
-//! A locking read with LIMIT of one table: statements that lock chosen rows of it, or the gaps up to one.
+//! Single-table locking reads with LIMIT: builds the statements that lock selected rows, or the gaps up to a
+//! row.
 
 use super::Merge;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Meaning, NamedColumn};
+use crate::analyze::block::{Block, Binding, ColumnRef};
 use crate::args::Args;
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::plan::key_literals::KeyLiterals;
 use crate::plan::rows::locking_clause;
 use catalog::definition::TableDefinition;
@@ -12,54 +13,54 @@ use sql::ident::{quote_name, quote_qualified};
 use sql::splice::excerpt;
 use sql::{TokenKind, TokenRange};
 
-/// Where the clauses of such a read stand.
+/// The token ranges of the clauses of a single-table locking read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LockedClauses {
     from: TokenRange,
     conditions: Option<TokenRange>,
     order: Option<TokenRange>,
     lock: TokenRange,
-    /// Of the primary key with SKIP LOCKED, else of the column that sorts.
+    /// Literals of the primary key with SKIP LOCKED, otherwise of the sort column.
     literals: KeyLiterals,
-    /// The table, read by its primary key.
+    /// The table reference, with the primary key forced.
     by_primary_key: String,
     sorted: Option<SortedColumn>,
 }
 
-/// The one column of ORDER BY, where no condition is about another: whatever index a server reads for the
-/// statement, it can read backwards.
+/// The only ORDER BY column, when no condition involves another column: whichever index the server uses for
+/// the statement can be scanned backwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SortedColumn {
     name: String,
     is_descending: bool,
     is_nullable: bool,
-    /// It is the primary key.
+    /// The column is the primary key.
     pub is_unique: bool,
-    /// Conditions may cut off rows in front of the answer.
+    /// Conditions may exclude rows that sort before the result.
     pub is_bounded: bool,
 }
 
-/// The clauses of one execution.
+/// The clauses of a single-table locking read for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockingRead {
     clauses: LockedClauses,
-    /// SELECT and its list, with the columns that the merge adds.
+    /// SELECT and the select list, including hidden columns.
     head: Vec<u8>,
     from: Vec<u8>,
     conditions: Vec<u8>,
     order: Vec<u8>,
     lock: Vec<u8>,
-    /// Numbers of the parameters in the conditions.
+    /// The indexes of the parameters in the conditions.
     pub params: Vec<u16>,
 }
 
 impl LockingRead {
-    /// The column that sorts, if gaps can be locked backwards.
+    /// The sort column, if gaps can be locked with a backward scan.
     pub fn sorted(&self) -> Option<&SortedColumn> {
         self.clauses.sorted.as_ref()
     }
 
-    /// The first rows, without locks, and with their literals in one more column.
+    /// A non-locking read of the first `rows` rows, with their key literals in an extra column.
     pub fn with_literals(&self, rows: u64) -> Vec<u8> {
         let literals = &self.clauses.literals.expression;
         let head = format!(", {literals} AS `__shardwright_literals`");
@@ -82,14 +83,15 @@ impl LockingRead {
         .concat()
     }
 
-    /// Locks those of these rows that are free and still satisfy the conditions, and gives their literals.
-    pub fn claiming(&self, rows: &[String]) -> Vec<u8> {
+    /// The statement that locks those of `rows` that are unlocked and still match, and returns their key
+    /// literals.
+    pub fn lock_rows_sql(&self, rows: &[String]) -> Vec<u8> {
         let head = format!("SELECT {}", self.clauses.literals.expression);
         self.of_rows(head.as_bytes(), rows, b"")
     }
 
-    /// The statement itself, for these rows alone.
-    pub fn answering(&self, rows: &[String]) -> Vec<u8> {
+    /// The client's statement, restricted to `rows`.
+    pub fn result_sql(&self, rows: &[String]) -> Vec<u8> {
         self.of_rows(&self.head, rows, &self.order)
     }
 
@@ -101,7 +103,8 @@ impl LockingRead {
         [head, from.as_bytes(), &self.conditions, &tail].concat()
     }
 
-    /// Locks at most so many rows from the value `last` back to `after`, which is left out, or to the first.
+    /// The statement that locks at most `rows` rows, scanning backwards from `last` to `after` (exclusive) or
+    /// to the start.
     pub fn backwards(&self, (after, last): (Option<&str>, &str), rows: u64) -> Option<Vec<u8>> {
         let SortedColumn { name, .. } = self.sorted()?;
         let mut range = match self.sorted()? {
@@ -122,20 +125,20 @@ impl LockingRead {
     }
 }
 
-impl Read<'_> {
-    /// For a SELECT of rows of one table, without other queries in it.
+impl Planner<'_> {
+    /// Extracts the clauses of a plain single-table SELECT without subqueries.
     pub(super) fn locked_clauses(self, a: &Analysis<'_>) -> Option<LockedClauses> {
         let ([block], [instance], [query]) = (&a.blocks[..], &a.instances[..], &a.queries[..])
         else {
             return None;
         };
         let is_plain = block.group_by.is_empty() && block.having.is_empty() && !block.is_distinct();
-        // SET STATEMENT in front of it would be lost.
+        // A SET STATEMENT prefix would be lost.
         if !is_plain || a.combines_rows(block) || block.tokens()?.start > 0 {
             return None;
         }
         let (table, alias) = (instance.table().filter(|t| !t.is_view())?, &instance.label);
-        let (literals, sorted) = match self.traits.skips_locked {
+        let (literals, sorted) = match self.flags.skips_locked {
             true => (KeyLiterals::of_primary_key(alias, &table.definition)?, None),
             false => {
                 let (literals, sorted) = sorted_column(a, block, (alias, &table.definition))?;
@@ -167,16 +170,16 @@ fn sorted_column(
         return None;
     };
     let mut named = item.value.plain_column()?;
-    if let Meaning::Item(n) = named.meaning {
+    if let Binding::Item(n) = named.binding {
         named = block.value(n)?.plain_column()?;
     }
-    let column_of = |c: &NamedColumn<'_>| match c.meaning {
-        Meaning::Instance(_) => definition.column(&c.name.last()?.value),
+    let column_of = |c: &ColumnRef<'_>| match c.binding {
+        Binding::Instance(_) => definition.column(&c.name.last()?.value),
         _ => None,
     };
     let column = column_of(named)?;
     let mut compared = block.conditions.iter().flat_map(|p| &p.columns);
-    // Texts are sorted by their beginnings alone.
+    // Strings are sorted by a prefix only.
     let is_text = column.base_type().ends_with("char") || column.base_type().ends_with("binary");
     if is_text || !compared.all(|c| column_of(c) == Some(column)) {
         return None;
@@ -193,7 +196,7 @@ fn sorted_column(
 }
 
 impl Merge {
-    /// With the values of an execution.
+    /// Builds the single-table locking read with the values of one execution.
     pub(super) fn locked_table(&self, args: &Args<'_>) -> Option<LockingRead> {
         let clauses = self.locked.as_deref()?.clone();
         let text_of = |range| excerpt(args.text, args.tokens, range).into_owned();

@@ -1,69 +1,71 @@
-//! Aggregates that no merge can finish: those in expressions such as COALESCE(SUM(x), 0), and those of
-//! subqueries, derived tables and parts of a UNION. Each shard sends the aggregates of its rows, and the
-//! client's statement adds them up on one server, beside copies of whatever else it reads.
+//! Partial aggregation, for aggregates that a merge cannot finish: those inside expressions such as
+//! `COALESCE(SUM(x), 0)`, and those in subqueries, derived tables and UNION branches. Each shard aggregates
+//! its own rows, and the rewritten statement combines the results on one server, where any other tables are
+//! gathered.
 
 mod find;
 pub(super) mod part;
 
-use super::find::Finder;
+use super::find::MergePlanner;
 use crate::analyze::Analysis;
-use crate::analyze::link::Link;
-use crate::plan::Read;
-use crate::plan::forward::{Keyed, RouteContext, Shards};
+use crate::analyze::link::SemiJoin;
+use crate::plan::Planner;
+use crate::plan::forward::{KeyedTable, RouteContext, Shards};
 use crate::plan::gather::{Gather, GatherRoute};
 use catalog::ShardId;
-use part::{Part, PartRoute, params_where};
+use part::{PartialSelect, PartRoute, params_where};
 use sql::splice::Splices;
 
-/// SELECTs of one statement that are finished on aggregates; further ones read copies.
+/// The maximum number of partially aggregated SELECTs in a statement; further ones read gathered rows.
 const PARTS_MAX: usize = 32;
 
-/// How to finish a statement on aggregates of groups.
+/// A plan that finishes a statement on partial aggregates.
 #[derive(Debug, Clone)]
 pub struct Partial {
-    /// Each with where its rows are; `None` for the statement itself, which has no other part.
-    parts: Vec<(Part, Option<Keyed>)>,
-    /// What its other SELECTs read.
+    /// Each SELECT with the location of its rows; `None` for the statement itself, which is then the only
+    /// part.
+    parts: Vec<(PartialSelect, Option<KeyedTable>)>,
+    /// The gather for the statement's other SELECTs.
     rest: Option<Gather>,
     is_linked: bool,
 }
 
-/// The same for one execution.
+/// A partial aggregation with the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartialRoute {
-    /// All shards that are asked.
+    /// All shards involved.
     pub shards: Shards,
-    /// Where the statement is finished.
-    pub scratch: ShardId,
-    /// What shards send of their groups.
+    /// The shard that runs the final statement.
+    pub gather_shard: ShardId,
+    /// The partial aggregations that the shards compute.
     pub parts: Vec<PartRoute>,
-    /// Rows that are copied besides.
-    pub copies: Option<GatherRoute>,
-    /// There is more to the statement than one part.
+    /// The gather for the remaining tables.
+    pub gather: Option<GatherRoute>,
+    /// The statement consists of more than one aggregated SELECT.
     pub is_nested: bool,
-    /// Copies of the rows that have partners may be fewer than the groups.
+    /// A part has a semi-join, so gathering the matching rows may transfer less than sending all groups.
     pub is_linked: bool,
-    /// The client's statement on these tables.
+    /// The client's statement, rewritten to read the temporary tables.
     pub finish: Vec<u8>,
-    /// Numbers of the client's parameters in it.
+    /// The indexes of the client's parameters that appear in `finish`.
     pub finish_params: Vec<u16>,
 }
 
-impl Read<'_> {
-    /// How to finish this query on aggregates, if that gives what one server would give. `gather` is what
-    /// would be copied otherwise; `is_apart` if every shard has all tables.
+impl Planner<'_> {
+    /// Plans partial aggregation, if its result would match that of a single server. `gather` is the plan
+    /// that would be used otherwise; `is_colocated` means that every shard has all tables.
     pub(in crate::plan) fn partial(
         self,
         a: &Analysis<'_>,
         gather: Option<&Gather>,
-        is_apart: bool,
+        is_colocated: bool,
     ) -> Option<Partial> {
         if self.needs_session() {
             return None;
         }
-        let finder = Finder::new(a).filter(|_| is_apart && !a.needs_rows_together);
+        let finder = MergePlanner::new(a).filter(|_| is_colocated && !a.needs_gather);
         match finder.and_then(|f| f.whole_statement()) {
-            Some(part) => self.adds_up(&part).then(|| Partial {
+            Some(part) => self.can_combine(&part).then(|| Partial {
                 parts: vec![(part, None)],
                 rest: None,
                 is_linked: false,
@@ -72,47 +74,47 @@ impl Read<'_> {
         }
     }
 
-    /// True if it does more than give rows, or needs what only the session knows.
+    /// True if the statement has side effects or depends on session state.
     pub(super) fn needs_session(self) -> bool {
-        let traits = self.traits;
-        traits.of_session()
-            || traits.calc_found_rows
-            || traits.writes_user_variables
-            || traits.reads_user_variables
-            || traits.sets_last_insert_id
-            || traits.last_insert_id
-            || traits.into_file
-            || traits.locking
+        let flags = self.flags;
+        flags.uses_session_values()
+            || flags.calc_found_rows
+            || flags.writes_user_variables
+            || flags.reads_user_variables
+            || flags.sets_last_insert_id
+            || flags.last_insert_id
+            || flags.into_file
+            || flags.locking
     }
 
-    pub(super) fn adds_up(self, part: &Part) -> bool {
+    pub(super) fn can_combine(self, part: &PartialSelect) -> bool {
         self.ctx.flavor.mariadb || !part.has_average()
     }
 
     fn inner_parts(self, a: &Analysis<'_>, gather: &Gather) -> Option<Partial> {
         let has_views = self.names.tables.iter().any(|t| t.is_view());
-        if has_views || self.traits.named_locks || !Finder::knows_all_blocks(a) {
+        if has_views || self.flags.named_locks || !MergePlanner::are_blocks_supported(a) {
             return None;
         }
-        let links = a.links();
-        let is_linked = |p: &Part| {
-            let has_it = |l: &Link| l.from.0 == p.instance || l.to.0 == p.instance;
+        let links = a.semi_joins();
+        let is_linked = |p: &PartialSelect| {
+            let has_it = |l: &SemiJoin| l.from.0 == p.instance || l.to.0 == p.instance;
             links.iter().any(has_it)
         };
-        // The partners of a few rows are fewer than all groups.
-        let compares = |i| a.restrictions(i).iter().any(|r| r.values.is_some());
-        let is_few = |i| compares(i) || a.first_rows(i).is_some();
+        // The join matches of a few rows are fewer than all groups.
+        let compares = |i| a.pushdown_predicates(i).iter().any(|r| r.values.is_some());
+        let is_few = |i| compares(i) || a.limit_pushdown(i).is_some();
         let has_few = (0..a.instances.len()).any(is_few);
-        let parts = (0..a.blocks.len()).filter_map(|b| Finder::of_block(a, b)?.inner_part());
-        let parts = parts.filter(|p| self.adds_up(p) && !(has_few && is_linked(p)));
-        let parts: Vec<Part> = parts.take(PARTS_MAX).collect();
+        let parts = (0..a.blocks.len()).filter_map(|b| MergePlanner::of_block(a, b)?.inner_part());
+        let parts = parts.filter(|p| self.can_combine(p) && !(has_few && is_linked(p)));
+        let parts: Vec<PartialSelect> = parts.take(PARTS_MAX).collect();
         if parts.is_empty() {
             return None;
         }
         let instances: Vec<_> = parts.iter().map(|p| p.instance).collect();
         let rest = gather.without(a, &instances)?;
-        let with_place = |p: Part| {
-            let keyed = Keyed::of(a, p.instance);
+        let with_place = |p: PartialSelect| {
+            let keyed = KeyedTable::of(a, p.instance);
             (p, keyed)
         };
         Some(Partial {
@@ -124,7 +126,7 @@ impl Read<'_> {
 }
 
 impl Partial {
-    /// For an execution.
+    /// Routes the plan with the values of one execution; `None` if they or the session rule it out.
     pub(in crate::plan) fn route(
         &self,
         cx: &RouteContext<'_>,
@@ -149,18 +151,18 @@ impl Partial {
         if is_nested {
             splices.keep_column_names(args.text, args.tokens);
         }
-        let copies = self.rest.as_ref().map(|g| g.route(cx)).transpose().ok()?;
+        let gather = self.rest.as_ref().map(|g| g.route(cx)).transpose().ok()?;
         let first = *parts.first()?.shards.first()?;
-        let mut all: Shards = copies.as_ref().map(GatherRoute::shards).unwrap_or_default();
+        let mut all: Shards = gather.as_ref().map(GatherRoute::shards).unwrap_or_default();
         all.extend(parts.iter().flat_map(|p| p.shards.iter().copied()));
         all.sort_unstable();
         all.dedup();
         let is_sent = |at| self.parts.iter().any(|(p, _)| p.source.holds(at));
         Some(PartialRoute {
             shards: all,
-            scratch: copies.as_ref().map_or(first, |c| c.scratch),
+            gather_shard: gather.as_ref().map_or(first, |c| c.gather_shard),
             parts,
-            copies,
+            gather,
             is_nested,
             is_linked: self.is_linked,
             finish: splices.apply(args.text),

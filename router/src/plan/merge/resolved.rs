@@ -1,77 +1,78 @@
-//! Subqueries that are resolved first: `v > (SELECT AVG(v) FROM t)`. Shards send their aggregates, constants
-//! of the same types take the place of the subquery, and what is left is planned like any statement.
+//! Scalar subqueries that are evaluated first, as in `v > (SELECT AVG(v) FROM t)`. The shards send their
+//! aggregates, constants of the same types replace the subquery, and the resulting statement is planned
+//! normally.
 
-use super::find::Finder;
-use super::partial::part::{Aggregate, Part, params_where};
+use super::find::MergePlanner;
+use super::partial::part::{Aggregate, PartialSelect, params_where};
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Body, Meaning, Piece, QueryId};
+use crate::analyze::block::{Block, Body, Binding, AnalyzedExpr, QueryId};
 use crate::args::{Args, ParamRef};
-use crate::plan::Read;
-use crate::plan::forward::{Keyed, RouteContext, Shards};
+use crate::plan::Planner;
+use crate::plan::forward::{KeyedTable, RouteContext, Shards};
 use crate::plan::gather::NO_LIMIT;
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use sql::splice::{Splices, excerpt};
 use sql::{Op, Token, TokenKind, TokenRange};
 use sqlparser::ast::{BinaryOperator, Expr};
 
-/// The subqueries of a statement that are resolved first.
+/// The scalar subqueries of a statement that are evaluated first.
 #[derive(Debug, Clone)]
-pub struct Subqueries(Vec<Subquery>);
+pub struct ScalarSubqueries(Vec<Subquery>);
 
 #[derive(Debug, Clone)]
 struct Subquery {
-    /// Where it stands, without its parentheses.
+    /// The subquery's tokens, without the parentheses.
     whole: TokenRange,
-    /// What it selects.
+    /// The subquery's select item.
     item: TokenRange,
-    part: Part,
-    keyed: Keyed,
+    part: PartialSelect,
+    keyed: KeyedTable,
     is_bare: bool,
-    of_moments: bool,
-    /// Its condition, and the items that this names.
+    is_temporal: bool,
+    /// The enclosing condition, and the select items that it refers to.
     around: Vec<TokenRange>,
 }
 
-/// The same for one execution.
+/// The scalar subqueries with the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolveRoute {
-    /// All shards that are asked for aggregates.
+    /// All shards that compute aggregates.
     pub shards: Shards,
-    /// What is asked, in the order of the text.
+    /// The subqueries, in text order.
     pub subqueries: Vec<SubqueryRoute>,
-    /// Numbers of the client's parameters that stay in the statement.
+    /// The indexes of the client's parameters that remain in the statement.
     pub params: Vec<u16>,
 }
 
-/// What shards are asked for one subquery.
+/// The query that the shards run for one scalar subquery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubqueryRoute {
-    /// Where its rows are.
+    /// The shards that hold the subquery's rows.
     pub shards: Shards,
-    /// Gives one row, with two columns for each function: its value, which shows the type, and that as a
-    /// text.
+    /// A query that returns one row with two columns per function: the value, for its type, and the value as
+    /// a string.
     pub select: Vec<u8>,
-    /// Numbers of the client's parameters in it.
+    /// The indexes of the client's parameters that appear in `select`.
     pub params: Vec<u16>,
-    /// SUM, COUNT, MIN or MAX.
+    /// The aggregate functions: SUM, COUNT, MIN or MAX.
     pub functions: Vec<&'static str>,
-    /// Its one value is compared as it is: no type has to be said.
+    /// The single value is compared directly, so the constant needs no cast.
     pub is_bare: bool,
-    /// A minus sign stands in front of something in its condition that is no number.
+    /// The condition has a minus sign before something other than a literal.
     pub may_be_negated: bool,
-    /// It is compared with dates, not with numbers.
-    pub of_moments: bool,
+    /// The value is compared with dates rather than numbers.
+    pub is_temporal: bool,
     whole: TokenRange,
     item: TokenRange,
     calls: Vec<Aggregate>,
 }
 
-impl Read<'_> {
-    /// The subqueries in conditions whose values can be written as constants that mean the same.
-    pub(in crate::plan) fn resolve(self, a: &Analysis<'_>) -> Option<Subqueries> {
-        let traits = self.traits;
-        let has_effects = traits.stored_code || traits.named_locks || traits.of_server;
-        if self.needs_session() || has_effects || !Finder::knows_all_blocks(a) {
+impl Planner<'_> {
+    /// Finds the subqueries in conditions whose values can be replaced with equivalent constants.
+    pub(in crate::plan) fn resolve(self, a: &Analysis<'_>) -> Option<ScalarSubqueries> {
+        let flags = self.flags;
+        let has_effects = flags.stored_code || flags.named_locks || flags.server_specific;
+        if self.needs_session() || has_effects || !MergePlanner::are_blocks_supported(a) {
             return None;
         }
         let mut all = Vec::new();
@@ -81,13 +82,14 @@ impl Read<'_> {
                 all.extend(found.filter_map(|q| subquery(a, (block, condition), *q)));
             }
         }
-        all.retain(|s| self.adds_up(&s.part));
+        all.retain(|s| self.can_combine(&s.part));
         all.sort_by_key(|s| s.whole.start);
-        (!all.is_empty() && self.has_one_time(&all)).then_some(Subqueries(all))
+        (!all.is_empty() && self.reads_clock_once(&all)).then_some(ScalarSubqueries(all))
     }
 
-    /// False if both the subqueries and what is left ask for the time: they would get two.
-    fn has_one_time(self, resolved: &[Subquery]) -> bool {
+    /// False if both the subqueries and the rest of the statement read the clock: they would see different
+    /// times.
+    fn reads_clock_once(self, resolved: &[Subquery]) -> bool {
         let has_clock = |is_asked: bool| {
             let is_in_source = |at: u32| {
                 let at = TokenRange::new(at, at + 1);
@@ -98,15 +100,15 @@ impl Read<'_> {
             let tokens = self.tokens.iter().zip(0u32..);
             let tokens = tokens.filter(|(_, at)| is_in_source(*at) == is_asked);
             let tokens: Vec<Token> = tokens.map(|(t, _)| *t).collect();
-            Traits::of(self.text, &tokens).clock
+            StatementFlags::of(self.text, &tokens).clock
         };
-        !self.traits.clock || !has_clock(true) || !has_clock(false)
+        !self.flags.clock || !has_clock(true) || !has_clock(false)
     }
 }
 
 fn subquery<'a>(
     a: &Analysis<'a>,
-    (around, condition): (&Block<'a>, &Piece<'a>),
+    (around, condition): (&Block<'a>, &AnalyzedExpr<'a>),
     id: QueryId,
 ) -> Option<Subquery> {
     let query = &a.queries[id];
@@ -119,14 +121,14 @@ fn subquery<'a>(
         && block.group_by.is_empty()
         && block.having.is_empty()
         && query.ctes.is_empty()
-        && query.pieces().is_empty()
-        && a.is_value(query);
-    // A column is named after its text, and typed by it.
+        && query.expressions().is_empty()
+        && a.is_scalar_subquery(query);
+    // A result column takes its name and type from its text.
     let mut items = a.blocks.iter().flat_map(|b| &b.items);
     if !is_one_value || items.any(|i| i.tokens.is_none_or(|t| t.holds(whole))) {
         return None;
     }
-    let part = Finder::of_block(a, b)?.inner_part()?;
+    let part = MergePlanner::of_block(a, b)?.inner_part()?;
     let is_of_bits = part.calls.iter().any(|c| c.function.starts_with("BIT"));
     let is_of_part = |t: TokenRange| part.calls.iter().any(|c| c.whole.holds(t));
     if is_of_bits
@@ -138,24 +140,24 @@ fn subquery<'a>(
         return None;
     }
     let item = item.tokens?;
-    let named = condition.columns.iter().filter_map(|c| match c.meaning {
-        Meaning::Item(n) => around.value(n),
+    let named = condition.columns.iter().filter_map(|c| match c.binding {
+        Binding::Item(n) => around.value(n),
         _ => None,
     });
-    let pieces = [condition].into_iter().chain(named);
+    let expressions = [condition].into_iter().chain(named);
     Some(Subquery {
-        around: pieces.map(|p| p.tokens).collect::<Option<_>>()?,
+        around: expressions.map(|p| p.tokens).collect::<Option<_>>()?,
         whole,
         item,
-        keyed: Keyed::of(a, part.instance)?,
+        keyed: KeyedTable::of(a, part.instance)?,
         is_bare: !part.has_average() && is_of_part(item) && compares_subquery(condition),
-        of_moments: compares_moments(a, around, condition)?,
+        is_temporal: compares_dates(a, around, condition)?,
         part,
     })
 }
 
-/// True for a comparison with a subquery on one side, and none inside of the other.
-fn compares_subquery(condition: &Piece<'_>) -> bool {
+/// True for a comparison with a subquery on one side and none within the other.
+fn compares_subquery(condition: &AnalyzedExpr<'_>) -> bool {
     use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq, Spaceship};
     let Expr::BinaryOp { left, op, right } = condition.expr else {
         return false;
@@ -166,27 +168,27 @@ fn compares_subquery(condition: &Piece<'_>) -> bool {
         && (is_subquery(left) || is_subquery(right))
 }
 
-/// Whether a condition is about dates or about numbers; `None` if about anything else, which may convert a
-/// constant otherwise than a subquery.
-fn compares_moments(a: &Analysis<'_>, block: &Block<'_>, condition: &Piece<'_>) -> Option<bool> {
-    let mut pieces = vec![condition];
+/// True if a condition compares dates, false if numbers. `None` for other types, which may convert a constant
+/// differently from a subquery.
+fn compares_dates(a: &Analysis<'_>, block: &Block<'_>, condition: &AnalyzedExpr<'_>) -> Option<bool> {
+    let mut expressions = vec![condition];
     for column in &condition.columns {
-        if let Meaning::Item(n) = column.meaning {
-            pieces.push(block.value(n)?);
+        if let Binding::Item(n) = column.binding {
+            expressions.push(block.value(n)?);
         }
     }
     let mut found = None;
-    for (n, piece) in pieces.into_iter().enumerate() {
-        if piece.has_unresolved || !piece.calls.iter().all(|c| a.calls[*c].is_aggregate()) {
+    for (n, expression) in expressions.into_iter().enumerate() {
+        if expression.has_unresolved || !expression.calls.iter().all(|c| a.calls[*c].is_aggregate()) {
             return None;
         }
-        for column in &piece.columns {
-            let table = match column.meaning {
-                Meaning::Instance(i) => a.instances[i].table()?,
-                Meaning::Item(_) if n == 0 => continue,
+        for column in &expression.columns {
+            let table = match column.binding {
+                Binding::Instance(i) => a.instances[i].table()?,
+                Binding::Item(_) if n == 0 => continue,
                 _ => return None,
             };
-            let is_moment = match table
+            let is_datetime = match table
                 .definition
                 .column(&column.name.last()?.value)?
                 .base_type()
@@ -197,7 +199,7 @@ fn compares_moments(a: &Analysis<'_>, block: &Block<'_>, condition: &Piece<'_>) 
                 "date" | "datetime" => true,
                 _ => return None,
             };
-            if *found.get_or_insert(is_moment) != is_moment {
+            if *found.get_or_insert(is_datetime) != is_datetime {
                 return None;
             }
         }
@@ -205,8 +207,8 @@ fn compares_moments(a: &Analysis<'_>, block: &Block<'_>, condition: &Piece<'_>) 
     Some(found.unwrap_or(false))
 }
 
-impl Subqueries {
-    /// For an execution.
+impl ScalarSubqueries {
+    /// Routes the subqueries with the values of one execution; `None` if they or the session rule it out.
     pub(in crate::plan) fn route(&self, cx: &RouteContext<'_>) -> Option<ResolveRoute> {
         let args = &cx.args;
         let is_inexact = self.0.iter().any(|s| s.may_be_double(args));
@@ -226,13 +228,13 @@ impl Subqueries {
 }
 
 impl Subquery {
-    /// True if a floating-point number may come of its condition. A server compares a BIGINT with such a
-    /// constant as whole numbers, and with such a subquery as DOUBLE.
+    /// True if the condition may involve a floating-point number. A server compares a BIGINT with such a
+    /// constant as an integer, but with such a subquery as DOUBLE.
     fn may_be_double(&self, args: &Args<'_>) -> bool {
         const TYPES: [&[u8]; 6] = [b"BINARY", b"CHAR", b"DOUBLE", b"FLOAT", b"REAL", b"VARCHAR"];
         let is_around = |at: TokenRange| {
             let mut calls = self.part.calls.iter();
-            self.around.iter().any(|piece| piece.holds(at))
+            self.around.iter().any(|expression| expression.holds(at))
                 && !self.part.source.holds(at)
                 && !calls.any(|c| c.whole.holds(at))
         };
@@ -248,7 +250,7 @@ impl Subquery {
                 Some(ParamRef::Int(_) | ParamRef::Decimal(_) | ParamRef::Null)
             )
         };
-        !self.of_moments
+        !self.is_temporal
             && (args.tokens.iter().zip(0u32..).any(is_odd)
                 || params_where(args, is_around).iter().any(is_odd_param))
     }
@@ -277,12 +279,12 @@ impl Subquery {
             params: params_where(args, |at| self.part.source.holds(at)),
             functions,
             is_bare: self.is_bare,
-            may_be_negated: self.around.iter().any(|piece| {
-                let tokens = args.tokens.get(piece.start as usize..piece.end as usize);
+            may_be_negated: self.around.iter().any(|expression| {
+                let tokens = args.tokens.get(expression.start as usize..expression.end as usize);
                 let mut pairs = tokens.unwrap_or_default().windows(2);
                 pairs.any(|p| p[0].kind == TokenKind::Op(Op::Minus) && !p[1].is_literal())
             }),
-            of_moments: self.of_moments,
+            is_temporal: self.is_temporal,
             whole: self.whole,
             item: self.item,
             calls: self.part.calls.clone(),
@@ -291,7 +293,8 @@ impl Subquery {
 }
 
 impl ResolveRoute {
-    /// The client's text with constants: one for each function of each subquery, in their order.
+    /// The client's text with the subqueries replaced. `constants` has one value per function of each
+    /// subquery, in order.
     pub fn text(&self, args: &Args<'_>, constants: &[String]) -> Option<Vec<u8>> {
         let (mut splices, mut constants) = (Splices::default(), constants.iter());
         for subquery in &self.subqueries {
@@ -299,7 +302,7 @@ impl ResolveRoute {
                 subquery.whole.bytes(args.tokens),
                 subquery.item.bytes(args.tokens),
             );
-            // Half of a comment for certain versions would be left.
+            // Half of a versioned comment would remain.
             if matches!(
                 excerpt(args.text, args.tokens, subquery.whole),
                 std::borrow::Cow::Owned(_)
@@ -310,7 +313,8 @@ impl ResolveRoute {
             splices.replace(item.end..whole.end, "");
             for call in &subquery.calls {
                 let value = match call.function {
-                    // The quotient has the digits of the average, also those that it does not show.
+                    // The quotient has the average's full precision, including the digits that are not
+                    // displayed.
                     "AVG" => format!("({} / NULLIF({}, 0))", constants.next()?, constants.next()?),
                     _ => format!("({})", constants.next()?),
                 };

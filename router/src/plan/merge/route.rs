@@ -1,84 +1,84 @@
-//! A merge with the values of one execution put in.
+//! Binds the values of one execution to a merge plan, and builds the statement for the shards.
 
 use super::expressions::has_fixed_digits;
-use super::{Combine, Comparator, FirstLocked, FoldRoute, GroupMerge, Hidden, Key, Merge};
+use super::{Combine, Comparator, LockProbe, FoldRoute, GroupMerge, Hidden, Key, Merge};
 use crate::analyze::comparison::Comparison;
-use crate::args::{Args, ParamRef, Source};
+use crate::args::{Args, ParamRef, ValueSource};
 use crate::plan::forward::{RouteContext, Shards};
 use catalog::ShardId;
 use sql::splice::{Splices, excerpt};
 use sql::{TokenKind, TokenRange};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// A column of the rows that shards send.
+/// The position of a column in the rows that the shards send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnAt {
-    /// The item of the select list with this number.
+    /// The select item with this index.
     Visible(usize),
-    /// The added column with this number.
+    /// The hidden column with this index.
     Hidden(usize),
 }
 
-/// What rows are compared by.
+/// A sort key of the merge.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SortKey {
-    /// The column.
+    /// The column to compare.
     pub at: ColumnAt,
-    /// How its values compare.
+    /// How the column's values compare.
     pub by: Comparison,
-    /// Largest first.
+    /// True for DESC.
     pub is_descending: bool,
 }
 
-/// A condition of HAVING with its value.
+/// A HAVING condition with its value bound.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HavingValue {
-    /// The column.
+pub struct HavingCondition {
+    /// The column with the aggregate.
     pub at: ColumnAt,
-    /// How it is compared.
+    /// The comparison operator.
     pub operator: Comparator,
-    /// With this number, in decimal digits.
+    /// The right operand, in decimal digits.
     pub number: Vec<u8>,
 }
 
-/// How to merge, for one execution.
+/// A merge with the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MergeRoute {
-    /// Where the rows are.
+    /// The shards that hold the rows.
     pub shards: Shards,
-    /// What each shard is sent.
+    /// The statement that each shard runs.
     pub text: Vec<u8>,
-    /// Numbers of the client's parameters in it.
+    /// The indexes of the client's parameters that appear in `text`.
     pub params: Vec<u16>,
-    /// How many columns stand behind those of the client.
+    /// The number of hidden columns after the client's columns.
     pub hidden: usize,
-    /// The order in which rows come.
+    /// The order in which the rows arrive.
     pub keys: Vec<SortKey>,
-    /// How rows of one group become one.
+    /// How the rows of one group are combined.
     pub groups: Option<GroupMerge>,
-    /// Shards send the rows of these groups one by one.
+    /// Set if the shards send the rows of each group individually.
     pub fold: Option<FoldRoute>,
-    /// Groups that do not satisfy these are left out.
-    pub having: Vec<HavingValue>,
-    /// The order in which groups leave, if it is another one.
-    pub leave: Vec<SortKey>,
-    /// Rows to leave out.
+    /// The conditions that a group must satisfy.
+    pub having: Vec<HavingCondition>,
+    /// The output order of the groups; empty if it is the input order.
+    pub output_order: Vec<SortKey>,
+    /// The number of rows to skip.
     pub offset: u64,
-    /// Rows to send; `None` for all.
+    /// The number of rows to return; `None` for all.
     pub limit: Option<u64>,
-    /// Nothing else can answer it: what shards warn of adds up.
-    pub is_only_way: bool,
-    /// How to lock fewer rows than LIMIT on each shard.
-    pub first_locked: Option<FirstLocked>,
-    /// A column with literals that name each row, which are kept for another statement.
+    /// No other strategy can run the statement, so the shards' warnings are accumulated.
+    pub has_no_fallback: bool,
+    /// A probe that lets each shard lock fewer rows than LIMIT.
+    pub first_locked: Option<LockProbe>,
+    /// A column with literals that identify each row, which are saved for a follow-up statement.
     pub literals: Option<ColumnAt>,
-    /// Shards group or sort by other expressions than the client does, so they may accept a statement that
-    /// is not valid. The number is the same for texts of this plan that are equally valid.
+    /// Set if the shards group or sort by different expressions than the client, so they may accept an
+    /// invalid statement. The hash is equal for texts of this plan that are equally valid.
     pub regrouped: Option<u64>,
 }
 
 impl MergeRoute {
-    /// True if the proxy joins the texts of a GROUP_CONCAT.
+    /// True if the proxy concatenates the strings of a GROUP_CONCAT.
     pub fn has_concat(&self) -> bool {
         let mut columns = self.groups.iter().flat_map(|g| &g.columns);
         columns.any(|c| matches!(c, Combine::Concat(_)))
@@ -86,7 +86,7 @@ impl MergeRoute {
 }
 
 impl Merge {
-    /// With the values of an execution; `None` if they do not allow it.
+    /// Routes the merge with the values of one execution; `None` if they rule it out.
     pub(in crate::plan) fn route(
         &self,
         cx: &RouteContext<'_>,
@@ -104,7 +104,7 @@ impl Merge {
         }
         let groups_finer = self.tail.group_also.is_some() || self.fold.is_some();
         if session.select_limit.is_some() && groups_finer {
-            // It would cut the rows that a group is made of.
+            // `sql_select_limit` would truncate the rows that make up a group.
             return None;
         }
         let (mut limit, mut offset) = (None, 0);
@@ -113,18 +113,18 @@ impl Merge {
             offset = l.offset.map_or(Some(0), |source| args.count(source))?;
         }
         if let (None, Some(rows)) = (&self.limit, session.select_limit) {
-            // Each shard gives so many at most, the first by these keys.
+            // Each shard returns at most this many rows, the first by these keys.
             let groups = self.groups.as_ref();
-            let in_order = groups.is_none_or(|g| !g.is_sorted_again && g.having.is_empty());
+            let in_order = groups.is_none_or(|g| !g.needs_resort && g.having.is_empty());
             limit = Some(rows).filter(|_| in_order);
             limit?;
         }
         let keys = self.sort_keys(&self.keys, args)?;
-        let (mut leave, mut having) = (Vec::new(), Vec::new());
+        let (mut output_order, mut having) = (Vec::new(), Vec::new());
         if let Some(groups) = &self.groups {
-            leave = self.sort_keys(&groups.leave, args)?;
+            output_order = self.sort_keys(&groups.output_order, args)?;
             for h in &groups.having {
-                having.push(HavingValue {
+                having.push(HavingCondition {
                     at: h.at,
                     operator: h.operator,
                     number: digits(h.value, args)?,
@@ -133,7 +133,7 @@ impl Merge {
         }
         let pushed = self.limit.filter(|l| l.is_pushed).and(limit);
         let pushed = pushed.map(|l| l.saturating_add(offset));
-        // The session's own limit is for statements without one.
+        // `sql_select_limit` applies only to statements without LIMIT.
         let all = session.select_limit.and(self.limit).map(|_| u64::MAX);
         let mut route = MergeRoute {
             shards: shards.into(),
@@ -144,10 +144,10 @@ impl Merge {
             groups: self.groups.clone(),
             fold: self.fold.as_ref().map(|f| f.route(cx)),
             having,
-            leave,
+            output_order,
             offset,
             limit,
-            is_only_way: false,
+            has_no_fallback: false,
             first_locked: None,
             literals: None,
             regrouped: self.regrouped(args),
@@ -156,7 +156,7 @@ impl Merge {
         Some(route)
     }
 
-    /// Rows of one shard after those of another, no more than `limit`.
+    /// A route that concatenates the shards' rows, up to `limit`.
     pub(in crate::plan) fn first_rows(
         cx: &RouteContext<'_>,
         shards: Shards,
@@ -171,10 +171,10 @@ impl Merge {
             groups: None,
             fold: None,
             having: Vec::new(),
-            leave: Vec::new(),
+            output_order: Vec::new(),
             offset: 0,
             limit: Some(limit),
-            is_only_way: true,
+            has_no_fallback: true,
             first_locked: None,
             literals: None,
             regrouped: None,
@@ -186,7 +186,7 @@ impl Merge {
         if tail.order_by.is_none() && tail.group_also.is_none() && self.fold.is_none() {
             return None;
         }
-        // Their literals decide whether an expression of ORDER BY is one that is selected.
+        // The literals decide whether an ORDER BY expression matches a select item.
         let items = TokenRange::new(0, self.last_item + 1);
         let mut hasher = DefaultHasher::new();
         for range in tail.order_by.into_iter().chain([items]) {
@@ -200,7 +200,7 @@ impl Merge {
         for (key, is_descending) in keys {
             let key = match key {
                 Key::Position(token) => {
-                    let source = Source::Literal {
+                    let source = ValueSource::Literal {
                         token: *token,
                         negated: false,
                     };
@@ -230,10 +230,10 @@ impl Merge {
         Some(out)
     }
 
-    /// What shards are sent: the client's text with columns added, and their own order and limit.
+    /// The statement for the shards: the client's text with hidden columns and rewritten ORDER BY and LIMIT.
     fn text(&self, args: &Args<'_>, limit: Option<u64>) -> Vec<u8> {
         let mut splices = Splices::default();
-        let behind = |token: u32| {
+        let after_token = |token: u32| {
             let end = args
                 .tokens
                 .get(token as usize)
@@ -243,7 +243,7 @@ impl Merge {
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range);
         let others = self.other_parts.iter().map(|(at, hidden)| (*at, hidden));
         for (last_item, hidden) in others.chain([(self.last_item, &self.hidden)]) {
-            splices.replace(behind(last_item), Self::added(hidden, args));
+            splices.replace(after_token(last_item), Self::added(hidden, args));
         }
         let is_more = self.groups.as_ref().is_some_and(|g| g.keys > 0);
         if let Some(fold) = &self.fold {
@@ -256,10 +256,10 @@ impl Merge {
                 b" GROUP BY ".to_vec()
             };
             group.extend_from_slice(&text_of(range));
-            splices.replace(behind(token), group);
+            splices.replace(after_token(token), group);
         }
         if let Some((whole, content)) = self.tail.having {
-            // It keeps every group, but columns are described as those of a statement with HAVING.
+            // Keeps every group, but makes the column metadata match that of a statement with HAVING.
             let mut having = b"HAVING COALESCE((".to_vec();
             having.extend_from_slice(&text_of(content));
             having.extend_from_slice(b"), 1) >= 0");
@@ -269,16 +269,16 @@ impl Merge {
         match self.tail.order_by {
             Some(range) => splices.replace(range.bytes(args.tokens), sort),
             None if sort.is_empty() => {}
-            None => splices.replace(behind(self.tail.behind), sort),
+            None => splices.replace(after_token(self.tail.after_token), sort),
         }
         if let Some(range) = self.tail.limit {
             let limit = limit.map_or_else(String::new, |l| format!("LIMIT {l}"));
             splices.replace(range.bytes(args.tokens), limit);
         }
-        splices.apply_beside_comments(args.text, args.tokens)
+        splices.apply_with_version_comments(args.text, args.tokens)
     }
 
-    /// The ORDER BY of shards, if it is not the client's.
+    /// The shards' ORDER BY clause; empty if the client's is kept.
     fn order_by(&self, args: &Args<'_>) -> Vec<u8> {
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range).into_owned();
         let mut items = Vec::new();
@@ -294,7 +294,7 @@ impl Merge {
         }
     }
 
-    /// The columns that are added, with a comma in front of each.
+    /// The select items for the hidden columns, each preceded by a comma.
     pub(super) fn added(columns: &[Hidden], args: &Args<'_>) -> Vec<u8> {
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range);
         let mut added = Vec::new();
@@ -314,22 +314,22 @@ impl Merge {
                     added.extend_from_slice(after.as_bytes());
                 }
                 Hidden::Of(by, range) => {
-                    // The text may be in another character set than ours.
+                    // The client's text may use a different character set.
                     let (before, after) = around(by);
                     added.extend_from_slice(before.as_bytes());
                     added.extend_from_slice(&text_of(*range));
                     added.extend_from_slice(after.as_bytes());
                 }
             }
-            // By a name of its own: ORDER BY could mean it else.
+            // Use a unique alias, so that ORDER BY cannot resolve to this column.
             added.extend_from_slice(format!(" AS `__shardwright_{n}`").as_bytes());
         }
         added
     }
 
-    /// The parameters of the text: those of LIMIT are values now, and added columns repeat theirs.
+    /// The parameters of the rewritten text: those of LIMIT are inlined, and hidden columns repeat theirs.
     fn params(&self, args: &Args<'_>) -> Vec<u16> {
-        let gone = |at: usize| {
+        let is_removed = |at: usize| {
             let clauses = [self.tail.limit, self.tail.order_by];
             let inside = |r: &TokenRange| (r.start as usize..r.end as usize).contains(&at);
             clauses.iter().flatten().any(inside)
@@ -348,12 +348,12 @@ impl Merge {
             };
             params.iter().filter(move |p| places.contains(&p.0))
         });
-        let rest = rest.iter().filter(|p| !gone(p.0));
+        let rest = rest.iter().filter(|p| !is_removed(p.0));
         items.iter().chain(added).chain(rest).map(|p| p.1).collect()
     }
 }
 
-/// What stands around an expression whose values compare so.
+/// The prefix and suffix that turn an expression into its sort value.
 fn around(by: &Comparison) -> (String, String) {
     const MARK: &str = "\u{0}";
     let text = by.selected(MARK).unwrap_or_else(|| format!("({MARK})"));
@@ -361,10 +361,10 @@ fn around(by: &Comparison) -> (String, String) {
     (before.to_string(), after.to_string())
 }
 
-/// A number of HAVING in decimal digits.
-fn digits(source: Source, args: &Args<'_>) -> Option<Vec<u8>> {
+/// A HAVING operand in decimal digits.
+fn digits(source: ValueSource, args: &Args<'_>) -> Option<Vec<u8>> {
     match source {
-        Source::Literal { token, negated } => {
+        ValueSource::Literal { token, negated } => {
             let token = args.tokens.get(token as usize)?;
             let exact = matches!(token.kind, TokenKind::Int | TokenKind::Decimal);
             let raw = args.text.get(token.range()).filter(|_| exact)?;
@@ -372,7 +372,7 @@ fn digits(source: Source, args: &Args<'_>) -> Option<Vec<u8>> {
             out.extend_from_slice(raw);
             Some(out)
         }
-        Source::Param(n) => match args.params.get(usize::from(n))? {
+        ValueSource::Param(n) => match args.params.get(usize::from(n))? {
             ParamRef::Int(n) => Some(n.to_string().into_bytes()),
             _ => None,
         },

@@ -1,33 +1,34 @@
-//! UNION ALL of parts that each shard can answer for itself: it sorts and limits the rows of all its parts.
+//! Merges a UNION ALL whose branches each shard can evaluate locally: a shard sorts and limits the rows of
+//! all branches.
 
-use super::find::Finder;
+use super::find::MergePlanner;
 use super::{Hidden, Key, Merge};
 use crate::analyze::Analysis;
 use crate::analyze::block::{BlockId, Body, OrderItem};
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
-use crate::args::Source;
+use crate::args::ValueSource;
 use catalog::SameName;
 use sql::TokenKind;
 
-/// How to merge such a statement.
+/// Plans the merge of a UNION ALL.
 pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
     let query = a.queries.first()?;
-    let is_union = matches!(query.body, Body::Set { .. }) && a.by_key.is_some();
-    if !is_union || query.ast.fetch.is_some() || !Finder::knows_all_blocks(a) {
+    let is_union = matches!(query.body, Body::Set { .. }) && a.shard_local.is_some();
+    if !is_union || query.ast.fetch.is_some() || !MergePlanner::are_blocks_supported(a) {
         return None;
     }
     let mut blocks = Vec::new();
     add_blocks(a, &query.body, &mut blocks)?;
-    let parts = blocks.into_iter().map(|b| Finder::of_block(a, b));
-    let mut parts: Vec<Finder<'_, '_>> = parts.collect::<Option<_>>()?;
-    let last_items = parts.iter_mut().map(Finder::read_items);
+    let parts = blocks.into_iter().map(|b| MergePlanner::of_block(a, b));
+    let mut parts: Vec<MergePlanner<'_, '_>> = parts.collect::<Option<_>>()?;
+    let last_items = parts.iter_mut().map(MergePlanner::read_items);
     let last_items: Vec<u32> = last_items.collect::<Option<_>>()?;
     let mut keys = Vec::new();
     for item in &query.order_by {
         keys.push((key(&mut parts, item)?, item.is_descending));
     }
-    // A position can be any item that compares alike in all parts.
+    // A position may refer to any item that compares the same way in all branches.
     let mut items = parts.first()?.items.clone();
     for (n, item) in items.iter_mut().enumerate() {
         if parts.iter().any(|p| p.items.get(n) != Some(item)) {
@@ -37,7 +38,7 @@ pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
     let mut parts = parts.into_iter().zip(last_items);
     let (first, last_item) = parts.next()?;
     let other_parts = parts.map(|(p, last_item)| (last_item, p.hidden)).collect();
-    let whole = Finder {
+    let whole = MergePlanner {
         query,
         items,
         ..first
@@ -61,10 +62,10 @@ fn add_blocks(a: &Analysis<'_>, body: &Body<'_>, out: &mut Vec<BlockId>) -> Opti
     Some(())
 }
 
-/// What an item of ORDER BY sorts by: a column that is the same kind of value in all parts.
-fn key(parts: &mut [Finder<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
+/// The sort key of an ORDER BY item: a column that compares the same way in all branches.
+fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
     let first = parts.first()?;
-    if let Some(Source::Literal {
+    if let Some(ValueSource::Literal {
         token,
         negated: false,
     }) = source(first.a.tokens, item.value.expr)
@@ -86,8 +87,8 @@ fn key(parts: &mut [Finder<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
         return None;
     };
     let by = first.comparison(first.item(n)?)?;
-    let is_alike = |p: &Finder<'_, '_>| {
-        let own = p.item(n).and_then(|piece| p.comparison(piece));
+    let is_alike = |p: &MergePlanner<'_, '_>| {
+        let own = p.item(n).and_then(|expression| p.comparison(expression));
         !p.items.is_empty() && own.as_ref() == Some(&by)
     };
     if !parts.iter().all(is_alike) {
@@ -96,16 +97,16 @@ fn key(parts: &mut [Finder<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
     match by {
         Comparison::Value | Comparison::Bytes => return Some(Key::Item(n, by)),
         Comparison::Text(_) | Comparison::Timestamp => {}
-        // A UNION gives the others new types.
+        // A UNION converts the other types.
         _ => return None,
     }
     let added = first.hidden.len();
     for part in parts {
-        // Rows that differ in an added column alone would both be there.
-        let piece = part.item(n).filter(|_| !part.block.is_distinct())?;
+        // Rows that differ only in a hidden column would both be returned.
+        let expression = part.item(n).filter(|_| !part.block.is_distinct())?;
         let tokens = part
-            .copied(piece)
-            .filter(|_| part.is_quiet(piece, piece.expr))?;
+            .copied(expression)
+            .filter(|_| part.is_quiet(expression, expression.expr))?;
         part.hidden.push(Hidden::Of(by.clone(), tokens));
     }
     Some(Key::Hidden(added, by))

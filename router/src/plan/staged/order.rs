@@ -1,8 +1,9 @@
-//! The order in which an UPDATE or DELETE on copies changes the shards. Copies have no foreign keys, and not
-//! all rows: what a row meets on its shard depends on which rows were changed before it.
+//! The order in which a staged UPDATE or DELETE is applied to the shards. Temporary tables have no foreign
+//! keys and only some of the rows, so the conflicts that a row meets on its shard depend on the rows changed
+//! before it.
 
 use crate::analyze::Analysis;
-use crate::plan::Read;
+use crate::plan::Planner;
 use crate::traits::is_word;
 use catalog::Table;
 use catalog::definition::Action;
@@ -11,33 +12,33 @@ use sql::lexer::{Op, TokenKind};
 use sql::parse::verb_at;
 use std::sync::Arc;
 
-/// How the rows of a change follow each other.
+/// The order in which changed rows are applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChangeOrder {
-    /// The columns of its ORDER BY, each with true for DESC; none if that has expressions.
+    /// The ORDER BY columns, each with true for DESC; empty if the clause has expressions.
     pub columns: Vec<(String, bool)>,
-    /// Rows that go refer to each other, and ORDER BY has expressions: no more than one may go.
-    pub is_missed: bool,
-    /// What it means that a row is gone when its turn comes.
-    pub cascaded: Cascaded,
+    /// The table references itself and ORDER BY has expressions, so at most one row may be deleted.
+    pub is_order_unknown: bool,
+    /// How to treat a row that a cascade has already deleted.
+    pub cascaded: CascadeHandling,
 }
 
-/// What follows where ON DELETE CASCADE has taken a row of a DELETE first.
+/// How a DELETE treats a row that ON DELETE CASCADE has already removed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Cascaded {
-    /// No foreign key can do that.
+pub enum CascadeHandling {
+    /// No foreign key can cause this.
     #[default]
     Never,
-    /// It does not count.
+    /// The row does not count as affected.
     NotCounted,
-    /// Nor does it count for LIMIT: the statement runs again, for as many further rows.
+    /// The row does not count toward LIMIT either: the statement runs again for as many further rows.
     Replaced,
-    /// The rows of RETURNING, or those behind LIMIT, are not known then.
+    /// The statement is refused, because the rows for RETURNING, or those beyond LIMIT, are unknown.
     Refused,
 }
 
-impl<'a> Read<'a> {
-    /// The order of rows; the tables of a DELETE are sorted too.
+impl<'a> Planner<'a> {
+    /// Determines the row order. For a DELETE, also sorts `targets` so that child tables come first.
     pub(super) fn change_order(
         self,
         analysis: Option<&Analysis<'_>>,
@@ -59,19 +60,19 @@ impl<'a> Read<'a> {
         if !deletes {
             return order;
         }
-        referring_first(targets);
-        order.is_missed = !is_known && targets.iter().any(|t| refers(t, t));
+        sort_children_first(targets);
+        order.is_order_unknown = !is_known && targets.iter().any(|t| refers(t, t));
         let mut keys = targets.iter().flat_map(|t| &t.definition.foreign_keys);
         if keys.any(|k| k.on_delete == Action::Cascade) {
-            let is_repeatable = !self.traits.non_deterministic
-                && !self.traits.writes_user_variables
+            let is_repeatable = !self.flags.non_deterministic
+                && !self.flags.writes_user_variables
                 && !self.has_word(b"SELECT");
             order.cascaded = match self.clause("LIMIT").is_some() {
-                _ if self.has_word(b"RETURNING") || !is_known => Cascaded::Refused,
-                _ if self.has_word(b"ROWNUM") => Cascaded::Refused,
-                false => Cascaded::NotCounted,
-                true if is_repeatable => Cascaded::Replaced,
-                true => Cascaded::Refused,
+                _ if self.has_word(b"RETURNING") || !is_known => CascadeHandling::Refused,
+                _ if self.has_word(b"ROWNUM") => CascadeHandling::Refused,
+                false => CascadeHandling::NotCounted,
+                true if is_repeatable => CascadeHandling::Replaced,
+                true => CascadeHandling::Refused,
             };
         }
         order
@@ -83,7 +84,8 @@ impl<'a> Read<'a> {
         verb.is_some_and(|t| is_word(self.text, *t, b"DELETE"))
     }
 
-    /// What stands behind a word of the statement itself. The parser does not read all that have RETURNING.
+    /// A cursor positioned after the top-level keyword `word`. The parser does not accept every statement
+    /// with RETURNING.
     fn clause(self, word: &str) -> Option<Cursor<'a>> {
         let (mut c, mut depth) = (Cursor::new(self.text, self.tokens, self.ctx.mode), 0);
         for (at, token) in self.tokens.iter().enumerate() {
@@ -99,18 +101,18 @@ impl<'a> Read<'a> {
     }
 }
 
-/// The items behind ORDER, if all are columns.
+/// The ORDER BY items, if all are columns.
 fn sorted_by(mut c: Cursor<'_>, table: &Table) -> Option<Vec<(String, bool)>> {
     let mut columns = Vec::new();
-    let mut goes_on = c.eat("BY");
-    while goes_on {
+    let mut has_more = c.eat("BY");
+    while has_more {
         let mut name = c.name()?;
         while c.eat_op(Op::Dot) {
             name = c.name()?;
         }
         let column = table.definition.column(&name)?;
         columns.push((column.name.clone(), !c.eat("ASC") && c.eat("DESC")));
-        goes_on = c.eat_op(Op::Comma);
+        has_more = c.eat_op(Op::Comma);
     }
     let ends = c.at_end() || c.is_op(Op::Semicolon) || c.is_word("LIMIT") || c.is_word("RETURNING");
     ends.then_some(columns)
@@ -121,8 +123,8 @@ pub(super) fn refers(from: &Table, to: &Table) -> bool {
     keys.any(|k| k.table == to.name)
 }
 
-/// Puts each table ahead of those that it refers to, so that no foreign key stands in the way.
-fn referring_first(tables: &mut [Arc<Table>]) {
+/// Sorts each table before the tables that it references, so that no foreign key blocks a delete.
+fn sort_children_first(tables: &mut [Arc<Table>]) {
     for done in 0..tables.len() {
         let rest = &mut tables[done..];
         let is_free = |t: &Arc<Table>| !rest.iter().any(|o| o.id != t.id && refers(o, t));

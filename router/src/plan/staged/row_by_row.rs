@@ -1,31 +1,31 @@
-//! An UPDATE on copies of a table that has triggers. The copies show which rows it takes, in which order, and
-//! what it assigns. Each of them then gets an UPDATE of its own on its shard, where the triggers run: also
-//! those that keep their values, as on one server.
+//! Staged UPDATE of a table with triggers. The staging table shows which rows match, in what order, and the
+//! assigned values. Each matched row then gets its own UPDATE on its shard, where the triggers fire, even if
+//! its values do not change, as on a single server.
 
-use super::changing::{Changing, ROW};
+use super::changing::{StagingTable, ROW_COLUMN};
 use super::row_statement::{RowStatement, equals_key};
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockKind;
 use crate::analyze::dml::{changed_columns, changed_instances};
 use crate::plan::gather::NO_LIMIT;
-use crate::plan::gather::as_bytes::AsBytes;
+use crate::plan::gather::as_bytes::TransferEncoding;
 use crate::traits::is_word;
 use catalog::SameName;
 use sql::ident::quote_name;
 use sql::{Op, Token, TokenKind};
 
-/// The column of the stand-in in which each row that the statement takes gets a number; later ones a larger.
-pub const TURN: &str = "__shardwright_turn";
+/// The staging table's column that gives each matched row an increasing sequence number.
+pub const UPDATE_ORDER_COLUMN: &str = "__shardwright_turn";
 
-/// What each row's own UPDATE assigns.
+/// The assignments of the per-row UPDATE.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowByRow {
-    /// Columns, as their table names them.
+    /// The assigned columns, spelled as in the table definition.
     pub assigned: Vec<String>,
 }
 
 impl RowByRow {
-    /// `None` unless it is an UPDATE of one table with triggers, whose rows stay on their shards.
+    /// `None` unless the statement updates one table with triggers, and its rows stay on their shards.
     pub(super) fn of(a: &Analysis<'_>) -> Option<Self> {
         let block = a.blocks.first()?;
         let (BlockKind::Update(update), [changed]) = (block.kind, &changed_instances(a)?[..])
@@ -55,8 +55,8 @@ impl RowByRow {
         Some(Self { assigned })
     }
 
-    /// The client's statement, which also gives each row its turn; `None` if it has no SET.
-    pub fn with_turns(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
+    /// The client's statement, extended to assign each row its sequence number; `None` if it has no SET.
+    pub fn with_update_order(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
         let is_dot = |at: usize| {
             tokens
                 .get(at)
@@ -66,42 +66,43 @@ impl RowByRow {
         let set = sql::parse::top_level(tokens).skip(1).find(is_set)?;
         let end = tokens[set].range().end;
         let mut out = [text.get(..end)?, b" "].concat();
-        // The table is named as in the first assignment.
+        // Qualify the column as in the first assignment.
         for at in (set + 1..).step_by(2).take_while(|at| is_dot(at + 1)) {
             out.extend([text.get(tokens[at].range())?, b"."].concat());
         }
-        out.extend(format!("{} = UUID_SHORT(), ", quote_name(TURN)).bytes());
+        out.extend(format!("{} = UUID_SHORT(), ", quote_name(UPDATE_ORDER_COLUMN)).bytes());
         out.extend(text.get(end..)?);
         Some(out)
     }
 
-    /// The columns that say where a row is: its primary key, then its sharding key.
-    pub fn locating(one: &Changing) -> Vec<String> {
-        let key = one.table.sharding().into_iter().flat_map(|s| &s.key);
+    /// The columns that locate a row: the primary key, then the sharding key.
+    pub fn locator_columns(table: &StagingTable) -> Vec<String> {
+        let key = table.table.sharding().into_iter().flat_map(|s| &s.key);
         let key = key.map(|k| k.name.clone());
-        one.target.primary.iter().cloned().chain(key).collect()
+        table.target.primary.iter().cloned().chain(key).collect()
     }
 
-    /// Reads the rows in turn: what was assigned, then [`Self::locating`] as it was before.
-    pub fn rows(&self, one: &Changing) -> String {
-        let (row, turn, as_bytes) = (quote_name(ROW), quote_name(TURN), AsBytes::of(&one.table));
+    /// A query for the matched rows in update order: the assigned values, then the old values of
+    /// [`Self::locator_columns`].
+    pub fn rows(&self, table: &StagingTable) -> String {
+        let (row, sequence, encoding) = (quote_name(ROW_COLUMN), quote_name(UPDATE_ORDER_COLUMN), TransferEncoding::of(&table.table));
         format!(
-            "SELECT {}, {} FROM {} a JOIN {} b ON b.{row} = a.{row} WHERE a.{turn} IS NOT NULL \
-             ORDER BY a.{turn} {NO_LIMIT}",
-            as_bytes.select_list("a.", &self.assigned),
-            as_bytes.select_list("b.", &Self::locating(one)),
-            one.table.name.quoted(),
-            one.before().quoted(),
+            "SELECT {}, {} FROM {} a JOIN {} b ON b.{row} = a.{row} WHERE a.{sequence} IS NOT NULL \
+             ORDER BY a.{sequence} {NO_LIMIT}",
+            encoding.select_list("a.", &self.assigned),
+            encoding.select_list("b.", &Self::locator_columns(table)),
+            table.table.name.quoted(),
+            table.before().quoted(),
         )
     }
 
-    /// Changes one row; it takes what was assigned, then the primary key.
-    pub fn statement(&self, one: &Changing) -> RowStatement {
+    /// The UPDATE for one row. Its parameters are the assigned values, then the primary key.
+    pub fn statement(&self, table: &StagingTable) -> RowStatement {
         RowStatement {
-            head: format!("UPDATE {} SET ", one.table.name.quoted()).into_bytes(),
+            head: format!("UPDATE {} SET ", table.table.name.quoted()).into_bytes(),
             tail: Vec::new(),
-            width: self.assigned.len() + one.target.primary.len(),
-            condition: Some(equals_key(one)),
+            width: self.assigned.len() + table.target.primary.len(),
+            condition: Some(equals_key(table)),
             assigned: self.assigned.iter().map(|c| quote_name(c)).collect(),
             for_one_row: None,
         }

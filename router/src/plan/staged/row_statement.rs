@@ -1,33 +1,33 @@
-//! The statements that bring what became of rows on the copies to their shards, many rows at a time.
+//! The statements that apply staged changes to the shards, in batches of rows.
 
-use super::changing::Changing;
+use super::changing::StagingTable;
 use super::order::ChangeOrder;
 use catalog::Table;
 use sql::ident::{quote_name, quote_names};
 use sql::insert::InsertVerb;
 
-/// A statement without its rows, whose values are parameters.
+/// A statement template whose row values are bound as parameters.
 #[derive(Debug, Clone)]
 pub struct RowStatement {
-    /// What stands in front of the rows.
+    /// The text before the rows.
     pub head: Vec<u8>,
-    /// What stands behind them.
+    /// The text after the rows.
     pub tail: Vec<u8>,
-    /// Values of a row.
+    /// The number of values per row.
     pub width: usize,
-    /// The condition that each row is, if they are no list of values.
+    /// The condition to repeat for each row, if the rows are not written as a value list.
     pub condition: Option<String>,
-    /// Quoted columns that get the first values, between `head` and the WHERE of the condition. If there are
-    /// any, each row has a statement of its own.
+    /// Quoted columns that are assigned the first values, between `head` and WHERE. If there are any, each
+    /// row gets its own statement.
     pub assigned: Vec<String>,
-    /// The whole statement for a single row, if that is another.
+    /// The complete statement for a single row, if it has a different form.
     pub for_one_row: Option<String>,
 }
 
 impl RowStatement {
-    /// Adds whole rows; `tail` may be an ON DUPLICATE KEY UPDATE, with a blank in front.
-    pub fn insert(one: &Changing, verb: InsertVerb, tail: Vec<u8>) -> Self {
-        let (table, columns) = (one.table.name.quoted(), &one.target.columns);
+    /// Inserts complete rows; `tail` may be an ON DUPLICATE KEY UPDATE clause with a leading space.
+    pub fn insert(staging: &StagingTable, verb: InsertVerb, tail: Vec<u8>) -> Self {
+        let (table, columns) = (staging.table.name.quoted(), &staging.target.columns);
         Self {
             head: verb
                 .text(&table, &quote_names(columns), "VALUES ")
@@ -40,28 +40,28 @@ impl RowStatement {
         }
     }
 
-    /// Gives rows that are there, and keep their keys, all their values anew.
-    pub fn rewrite(one: &Changing) -> Self {
-        let columns = one.target.columns.iter().map(|c| quote_name(c));
+    /// Overwrites all values of existing rows whose keys are unchanged.
+    pub fn rewrite(staging: &StagingTable) -> Self {
+        let columns = staging.target.columns.iter().map(|c| quote_name(c));
         let sets = Vec::from_iter(columns.map(|c| format!("{c} = VALUES({c})")));
         let tail = format!(" ON DUPLICATE KEY UPDATE {}", sets.join(", "));
-        Self::insert(one, InsertVerb::Insert, tail.into_bytes())
+        Self::insert(staging, InsertVerb::Insert, tail.into_bytes())
     }
 
-    /// Deletes rows by their primary keys. A list of keys has no order: `order` is given where that matters.
-    pub fn delete(one: &Changing, order: Option<&ChangeOrder>) -> Self {
-        let (table, primary) = (&*one.table, &one.target.primary);
+    /// Deletes rows by primary key. A key list is unordered, so pass `order` if the order matters.
+    pub fn delete(staging: &StagingTable, order: Option<&ChangeOrder>) -> Self {
+        let (table, primary) = (&*staging.table, &staging.target.primary);
         let mut head = format!("DELETE FROM {} WHERE ", table.name.quoted());
-        // For `(a, b) IN ((?, ?))` MariaDB reads and locks the whole table.
-        let for_one_row = Some(format!("{head}{}", equals_key(one)));
+        // For `(a, b) IN ((?, ?))` MariaDB scans and locks the whole table.
+        let for_one_row = Some(format!("{head}{}", equals_key(staging)));
         let (mut tail, mut condition) = (String::new(), None);
         if is_listed(table, primary) {
             head += &format!("({}) IN (", quote_names(primary));
             tail.push(')');
         } else {
-            condition = Some(equals_key(one));
+            condition = Some(equals_key(staging));
         }
-        let sorted = order.map_or_else(Vec::new, |order| one.sorted_by(order, ""));
+        let sorted = order.map_or_else(Vec::new, |order| staging.sorted_by(order, ""));
         if !sorted.is_empty() {
             tail += &format!(" ORDER BY {}", sorted.join(", "));
         }
@@ -76,11 +76,11 @@ impl RowStatement {
     }
 }
 
-/// The condition that a row has the primary key that parameters give.
-pub(super) fn equals_key(one: &Changing) -> String {
-    let equals = one.target.primary.iter().map(|c| {
-        let value = match is_bits(&one.table, c) {
-            // It comes as bytes, and is compared as a number.
+/// The condition that matches a row's primary key against parameters.
+pub(super) fn equals_key(staging: &StagingTable) -> String {
+    let equals = staging.target.primary.iter().map(|c| {
+        let value = match is_bits(&staging.table, c) {
+            // A BIT value is sent as bytes but compared as a number.
             true => "CAST(CONV(HEX(?), 16, 10) AS UNSIGNED)",
             false => "?",
         };
@@ -94,9 +94,8 @@ fn is_bits(table: &Table, column: &str) -> bool {
     column.is_some_and(|c| c.data_type.starts_with("bit"))
 }
 
-/// True if a server compares lists of several such keys with values as it compares each column by itself.
-/// Texts of other character sets than UTF-8 are not converted there: `(a, b) IN ((?, ?), (?, ?))` finds
-/// others, or none.
+/// True if an IN list of these keys compares like column-by-column equality. Servers do not convert strings
+/// in character sets other than UTF-8 there: `(a, b) IN ((?, ?), (?, ?))` matches the wrong rows, or none.
 fn is_listed(table: &Table, primary: &[String]) -> bool {
     let is_plain = |name: &String| {
         let column = table.definition.column(name);

@@ -1,24 +1,26 @@
-//! Triggers of tables that are written by way of copies. The copies have none, and the shards' own run when
-//! the rows come there: right where each row comes by the same kind of statement as the client's, once.
+//! Triggers on the targets of staged writes. Staging tables have none; the shards' triggers fire when the
+//! changes are applied. That is correct if each row is applied once, by the same kind of statement as the
+//! client's.
 
-use super::{RowByRow, Staged, StagedEffect};
-use crate::plan::Read;
+use super::{RowByRow, StagedWrite, StagedEffect};
+use crate::plan::Planner;
 use crate::views;
 use catalog::definition::{Action, ForeignKey, RowAccess, Trigger};
 use catalog::{Catalog, SameName, Table, TableName};
 use errors::WriteError;
 use std::sync::Arc;
 
-impl Read<'_> {
-    /// Refuses a write whose triggers would see something else than on one server; `source` is what it reads.
+impl Planner<'_> {
+    /// Refuses a write whose triggers would behave differently than on a single server; `source` is the part
+    /// that it reads.
     pub(super) fn check_triggers(
         self,
-        source: Read<'_>,
-        staged: &Staged,
+        source: Planner<'_>,
+        staged: &StagedWrite,
     ) -> Result<(), WriteError> {
         for table in &staged.targets {
             let mut triggers = table.definition.triggers.iter();
-            if !triggers.all(|t| self.runs_alike(source, staged, (table, t))) {
+            if !triggers.all(|t| self.fires_identically(source, staged, (table, t))) {
                 let table = table.name.to_string();
                 return Err(WriteError::StagedTrigger { table });
             }
@@ -26,14 +28,14 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn runs_alike(self, source: Read<'_>, staged: &Staged, (table, t): (&Table, &Trigger)) -> bool {
+    fn fires_identically(self, source: Planner<'_>, staged: &StagedWrite, (table, t): (&Table, &Trigger)) -> bool {
         let is_at = |event| t.event.ends_with(event);
         let (runs, is_plain) = match &staged.effect {
             StagedEffect::Added(added) => (
                 is_at("INSERT")
                     || is_at("UPDATE") && added.on_duplicate.is_some()
                     || is_at("DELETE") && added.replace,
-                // RETURNING shows the rows of the stand-in.
+                // RETURNING shows the rows of the staging table.
                 added.returning.is_none(),
             ),
             StagedEffect::Changed if self.deletes() => (
@@ -45,37 +47,37 @@ impl Read<'_> {
                     is_at("UPDATE"),
                     !staged.ignores && !staged.returning && !source.sees_cascades(table, rows),
                 ),
-                // Rows that change are written anew, and those that stay as they are not at all.
+                // Changed rows are rewritten, and unchanged rows are not written at all.
                 None => return false,
             },
         };
-        // A server refuses a trigger that changes what its statement reads.
+        // A server rejects a trigger that changes a table that its statement reads.
         let changed = changed_by(self.ctx.catalog, table, t);
         let changes_source = source.read_tables().any(|s| changed.contains(&s.name));
-        // Shards get the rows in an order of their own, which rows of one key keep if they are new.
+        // Shards receive the rows in a different order; only new rows with the same key keep theirs.
         let is_known = match staged.effect {
-            StagedEffect::Added(_) => t.of_row.is_some(),
-            StagedEffect::Changed if staged.row_by_row.is_some() => t.of_row.is_some(),
-            StagedEffect::Changed => t.sees_row_alone(),
+            StagedEffect::Added(_) => t.analysis.is_some(),
+            StagedEffect::Changed if staged.row_by_row.is_some() => t.analysis.is_some(),
+            StagedEffect::Changed => t.is_row_local(),
         };
-        let is_placed = table.sharding().is_some() || t.sees_row_alone();
-        // Triggers of other events alone also have their rows changed one by one.
+        let is_placed = table.sharding().is_some() || t.is_row_local();
+        // Rows are updated one by one even if the table only has triggers for other events.
         let is_needed = runs || staged.row_by_row.is_some();
         (is_plain || !is_needed) && (!runs || is_known && is_placed && !changes_source)
     }
 
-    /// Those that it names, and those behind its views.
+    /// The tables that the statement references, including the base tables of its views.
     fn read_tables(self) -> impl Iterator<Item = Arc<Table>> {
         let named = self.names.tables.iter();
-        let behind = named
+        let base_tables = named
             .clone()
             .flat_map(move |t| views::read_by(self.ctx.catalog, t));
-        named.cloned().chain(behind)
+        named.cloned().chain(base_tables)
     }
 
-    /// True if a foreign key may carry the change of a row on to rows that were copied before.
+    /// True if a foreign key may cascade a row's update to rows that were fetched earlier.
     fn sees_cascades(self, table: &Table, rows: &RowByRow) -> bool {
-        let by_triggers = table.definition.triggers.iter().flat_map(|t| &t.of_row);
+        let by_triggers = table.definition.triggers.iter().flat_map(|t| &t.analysis);
         let set = Vec::from_iter(by_triggers.flat_map(|t| &t.sets).chain(&rows.assigned));
         let follows = |k: &ForeignKey| {
             k.table == table.name
@@ -87,11 +89,11 @@ impl Read<'_> {
     }
 }
 
-/// The tables whose rows a trigger may change, through further triggers and foreign keys too.
+/// The tables that a trigger may change, including through further triggers and foreign keys.
 fn changed_by(catalog: &Catalog, table: &Table, trigger: &Trigger) -> Vec<TableName> {
     let direct = |table: &Table, trigger: &Trigger| {
         let changed = trigger
-            .others()
+            .statements()
             .iter()
             .filter(|o| o.access != RowAccess::Reads);
         Vec::from_iter(changed.map(|o| TableName::new(&table.name.database, &*o.table)))

@@ -1,43 +1,44 @@
-//! ON DUPLICATE KEY UPDATE that may give the sharding key another value, or has a subquery. The statement
-//! runs on copies of the rows that its own may collide with, and rows move as for an UPDATE of the key.
+//! ON DUPLICATE KEY UPDATE that may change the sharding key, or has a subquery. The rows that the new ones
+//! may conflict with are gathered, the statement runs on them, and rows move as for an UPDATE of the key.
 //!
-//! Every unique key has the sharding key in it, so these are the rows with the sharding keys of the new ones.
+//! Every unique key includes the sharding key, so those are the rows with the same sharding keys as the new
+//! ones.
 
 use super::order::refers;
-use super::{ChangeOrder, Staged, StagedEffect, check_generated};
+use super::{ChangeOrder, StagedWrite, StagedEffect, check_generated};
 use crate::Refusal;
 use crate::analyze::restriction::ComparedKind;
-use crate::args::{Args, Source};
+use crate::args::{Args, ValueSource};
 use crate::plan::filter::FilterText;
 use crate::plan::gather::GatherRoute;
 use crate::plan::gather::fetch::TableFetch;
 use crate::plan::insert::check_on_duplicate;
-use crate::plan::{Plan, Read};
-use catalog::{KeyColumn, KeyType, KeyValue, SameName, Table, Use};
+use crate::plan::{Plan, Planner};
+use catalog::{KeyColumn, KeyType, KeyValue, SameName, Table, KeyUsage};
 use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource, Value, ValueKind};
 use sql::{Op, Token, TokenKind, TokenRange};
 use std::sync::Arc;
 
-/// New rows whose keys are looked up; for more the table is copied.
+/// The maximum number of new rows whose keys are looked up; beyond it the whole table is fetched.
 const ROWS_MAX: usize = 1000;
 
-/// The sharding key of each new row, by the places of its values; none if these are not all known.
+/// The sources of the sharding key values of each new row; empty unless all are known.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Upsert(Vec<Vec<(Source, TokenRange)>>);
+pub struct Upsert(Vec<Vec<(ValueSource, TokenRange)>>);
 
-impl Read<'_> {
-    /// True if rows may have to move, and can.
+impl Planner<'_> {
+    /// True if duplicates may have to move to other shards, and a staged write can do that.
     pub(in crate::plan) fn moves_duplicates(self, insert: &Insert, table: &Table) -> bool {
-        self.fits_copies(insert, table)
+        self.can_stage_upsert(insert, table)
             && check_on_duplicate(self, table, insert).is_err()
             && !self.ctx.catalog.tables.values().any(|t| refers(t, table))
     }
 
-    /// Copies give no ids, and have no triggers.
-    fn fits_copies(self, insert: &Insert, table: &Table) -> bool {
+    /// True if the upsert can be staged: staging tables generate no ids and have no triggers.
+    fn can_stage_upsert(self, insert: &Insert, table: &Table) -> bool {
         let definition = &table.definition;
-        let says_more = insert.ignore || insert.returning || self.traits.sets_last_insert_id;
+        let says_more = insert.ignore || insert.returning || self.flags.sets_last_insert_id;
         insert.on_duplicate.is_some()
             && !says_more
             && !definition.columns.iter().any(|c| c.auto_increment)
@@ -47,27 +48,27 @@ impl Read<'_> {
 
     pub(in crate::plan) fn has_subquery_on_duplicate(self, insert: &Insert) -> bool {
         let tokens = self.tokens.get(insert.tail as usize..).unwrap_or_default();
-        let tail = Read { tokens, ..self };
+        let tail = Planner { tokens, ..self };
         insert.on_duplicate.is_some() && (tail.has_word(b"SELECT") || tail.has_word(b"TABLE"))
     }
 
-    /// True if its subqueries find on copies what they find on one server, and foreign keys see the same.
-    pub(super) fn asks_beside_copies(self, insert: &Insert, table: &Table) -> bool {
+    /// True if the subqueries and foreign keys behave the same in a staged write as on a single server.
+    pub(super) fn can_stage_subqueries(self, insert: &Insert, table: &Table) -> bool {
         let is_assigned = |c: &String| insert.on_duplicate.iter().flatten().any(|a| a.is_name(c));
         let mut unique = table.definition.unique_keys.iter();
         let keeps_keys = unique.all(|k| k.partial.is_empty() && !k.columns.iter().any(is_assigned));
         let all = self.ctx.catalog.tables.values();
         let keys = all.flat_map(|t| &t.definition.foreign_keys);
         let mut referring = keys.filter(|k| k.table == table.name);
-        self.fits_copies(insert, table)
+        self.can_stage_upsert(insert, table)
             && !refers(table, table)
             && referring.all(|k| keeps_keys && !k.referred.iter().any(is_assigned))
             && !self.names.tables.iter().any(|t| t.is_view())
-            // Error 1093, which a further copy would hide.
+            // A duplicate temporary table would hide error 1093.
             && (self.ctx.flavor.mariadb || !self.may_read(table))
     }
 
-    /// False if the table that is filled is named once, but for qualified columns, and no view is.
+    /// False if the target table is named only once, apart from column qualifiers, and no view is used.
     fn may_read(self, table: &Table) -> bool {
         let is_dot = |t: &Token| t.kind == TokenKind::Op(Op::Dot);
         let names_it = |at: &usize| {
@@ -93,10 +94,10 @@ impl Read<'_> {
             let mut given = columns.iter().copied().chain(assigned);
             given.any(|c| c.is_name(&column.name))
         })?;
-        // A subquery of the table may read any row.
-        let asks = self.has_word(b"SELECT") || self.has_word(b"TABLE");
-        let keys = keys(insert, table, &columns).filter(|_| !(asks && self.may_read(table)));
-        let staged = Staged {
+        // A subquery on the target table may read any row.
+        let has_subquery = self.has_word(b"SELECT") || self.has_word(b"TABLE");
+        let keys = keys(insert, table, &columns).filter(|_| !(has_subquery && self.may_read(table)));
+        let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Changed,
             returning: false,
@@ -105,9 +106,9 @@ impl Read<'_> {
             upsert: Some(Upsert(keys.unwrap_or_default())),
             row_by_row: None,
         };
-        self.check_opened_once(Some(&table.name), why)?;
-        let together = self.staged(self, Vec::new(), None, why.to_string(), staged)?;
-        Ok(self.only_staged(together))
+        self.check_reopen(Some(&table.name), why)?;
+        let cross_shard = self.staged(self, Vec::new(), None, why.to_string(), staged)?;
+        Ok(self.only_staged(cross_shard))
     }
 }
 
@@ -115,14 +116,14 @@ fn keys(
     insert: &Insert,
     table: &Table,
     columns: &[&str],
-) -> Option<Vec<Vec<(Source, TokenRange)>>> {
+) -> Option<Vec<Vec<(ValueSource, TokenRange)>>> {
     let key = &table.sharding()?.key;
     let of_row = |values: &[Value]| {
         let value = |k: &KeyColumn| {
             let value = values.get(columns.iter().position(|c| c.is_name(&k.name))?)?;
             let source = match value.kind {
-                ValueKind::Literal { token, negated } => Source::Literal { token, negated },
-                ValueKind::Param(n) => Source::Param(n),
+                ValueKind::Literal { token, negated } => ValueSource::Literal { token, negated },
+                ValueKind::Param(n) => ValueSource::Param(n),
                 _ => return None,
             };
             Some((
@@ -142,16 +143,16 @@ fn keys(
 }
 
 impl Upsert {
-    /// Leaves of the table's copy the rows with the keys of the new ones, if all of these are certain.
-    pub(in crate::plan) fn narrow(&self, copies: &mut GatherRoute, table: &Table, args: &Args<'_>) {
-        let copied = copies
+    /// Restricts the fetch of `table` to the sharding keys of the new rows, if all of them are known.
+    pub(in crate::plan) fn narrow(&self, gather: &mut GatherRoute, table: &Table, args: &Args<'_>) {
+        let copied = gather
             .tables
             .iter_mut()
             .find(|c| c.table.name == table.name);
         let (Some(copied), Some(sharding)) = (copied, table.sharding()) else {
             return;
         };
-        let of_row = |row: &Vec<(Source, TokenRange)>| {
+        let of_row = |row: &Vec<(ValueSource, TokenRange)>| {
             let each = sharding
                 .key
                 .iter()
@@ -175,21 +176,21 @@ impl Upsert {
     }
 }
 
-/// What a column stores for a value, and the condition that finds rows which have that.
+/// The key that `column` stores for a value, and the condition that matches rows with that key.
 fn equal(
     column: &KeyColumn,
-    (source, tokens): (Source, TokenRange),
+    (source, tokens): (ValueSource, TokenRange),
     args: &Args<'_>,
 ) -> Option<(KeyValue, FilterText)> {
     let [stored, compared] =
-        [Use::Store, Use::Compare].map(|u| args.key_value(source, &column.kind, u));
+        [KeyUsage::Store, KeyUsage::Compare].map(|u| args.key_value(source, &column.kind, u));
     let key = stored
         .ok()
         .filter(|k| *k != KeyValue::Null && compared.is_ok_and(|c| c == *k))?;
     let kind = match column.kind {
         KeyType::Text { .. } => ComparedKind::Text,
         KeyType::Integer { .. } | KeyType::Decimal { .. } => ComparedKind::Number,
-        KeyType::Date | KeyType::DateTime { .. } => ComparedKind::Moment,
+        KeyType::Date | KeyType::DateTime { .. } => ComparedKind::DateTime,
         KeyType::Bytes { .. } | KeyType::Binary { .. } | KeyType::Uuid => return None,
     };
     let condition = FilterText::equal(&column.name, (source, tokens), kind, args)?;

@@ -1,23 +1,24 @@
-//! RETURNING of a DELETE on copies. Once the shards have the change, the stand-in holds only the rows that
-//! went, and the statement runs on it again to give them to the client.
+//! RETURNING for a staged DELETE. After the changes are applied to the shards, the staging table holds only
+//! the deleted rows, and the statement runs on it again to return them to the client.
 
-use crate::traits::{Traits, is_word};
+use crate::traits::{StatementFlags, is_word};
 use sql::parse::top_level;
 use sql::splice::Splices;
 use sql::{Op, Token, TokenKind, TokenRange};
 
-/// True if the second run gives what the first one did, be it without its condition.
+/// True if a second run returns the same values as the first, possibly with its WHERE removed.
 pub(super) fn can_return(text: &[u8], tokens: &[Token]) -> bool {
     let condition = condition(text, tokens).unwrap_or(TokenRange::new(0, 0));
     let (start, end) = (condition.start as usize, condition.end as usize);
-    repeats(text, &tokens[..start]) && repeats(text, &tokens[end..])
+    is_repeatable(text, &tokens[..start]) && is_repeatable(text, &tokens[end..])
 }
 
-/// The text for the second run, with the same parameters; `None` if its own condition finds each row again.
+/// The text for the second run, with the same parameters; `None` if the original WHERE matches every row
+/// again.
 pub fn without_condition(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
     let condition = condition(text, tokens)?;
     let inside = tokens.get(condition.start as usize..condition.end as usize)?;
-    if repeats(text, inside) {
+    if is_repeatable(text, inside) {
         return None;
     }
     let params = inside.iter().filter(|t| t.kind == TokenKind::Param).count();
@@ -26,12 +27,12 @@ pub fn without_condition(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
         condition.bytes(tokens),
         format!(" 1{} ", " OR ?".repeat(params)),
     );
-    Some(splices.apply_beside_comments(text, tokens))
+    Some(splices.apply_with_version_comments(text, tokens))
 }
 
-/// False with a subquery, which may read what has changed, or with RAND() and the like.
-fn repeats(text: &[u8], tokens: &[Token]) -> bool {
-    !Traits::of(text, tokens).non_deterministic
+/// False if the tokens have a subquery, which may read changed rows, or a function such as `RAND()`.
+fn is_repeatable(text: &[u8], tokens: &[Token]) -> bool {
+    !StatementFlags::of(text, tokens).non_deterministic
         && !tokens.iter().any(|t| is_word(text, *t, b"SELECT"))
 }
 

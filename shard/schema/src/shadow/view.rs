@@ -1,33 +1,34 @@
-//! The stand-in of a view, whose definition does not show its columns.
+//! Defines the temporary table for a view, whose CREATE statement does not list its columns.
 
-use super::Shadow;
+use super::TempTableDefinition;
 use catalog::definition::Column;
 use sql::ident::{quote_name, quote_qualified};
 
-/// What a server says of the columns of a view.
+/// A server's description of a view's columns.
 #[derive(Debug, Clone, Copy)]
 pub struct ViewColumns<'a> {
     /// The rows of SHOW FULL COLUMNS.
     pub shown: &'a [Vec<String>],
-    /// Names of texts that are JSON.
+    /// Names of the string columns that hold JSON.
     pub json: &'a [String],
-    /// As information_schema has them, where their defaults matter; else none.
+    /// The columns from information_schema if their defaults matter; otherwise empty.
     pub with_defaults: &'a [Column],
 }
 
-/// Makes one with the columns that the statement `keeps`. An error says why a default cannot be repeated.
-pub fn shadow_of_view(
+/// Builds the temporary table definition with the columns that `keeps` selects. Fails if a default cannot be
+/// reproduced.
+pub fn temp_table_for_view(
     view: ViewColumns<'_>,
     (database, table): (&str, &str),
     keeps: impl Fn(&str) -> bool,
-) -> Result<Shadow, String> {
+) -> Result<TempTableDefinition, String> {
     let all = view.shown.iter().filter_map(|row| match row.as_slice() {
         [name, kind, collation, null, _, default, ..] => {
             Some((name, kind, collation, (null, default)))
         }
         _ => None,
     });
-    // A statement that names none of them may count its rows.
+    // A statement that uses no column may still count the rows.
     let any = all.clone().any(|(name, ..)| keeps(name));
     let (mut columns, mut parts) = (Vec::new(), Vec::new());
     for (n, (name, kind, collation, (null, default))) in all.enumerate() {
@@ -41,7 +42,7 @@ pub fn shadow_of_view(
         let null = if null == "NO" { " NOT NULL" } else { " NULL" };
         let default = match view.with_defaults.iter().find(|c| c.name == *name) {
             Some(column) => default_clause(column)?,
-            // That of an expression is 0 or nothing; a column without one says so to clients.
+            // An expression column has the default 0 or none, and clients can see whether a column has one.
             None if default == "0" => " DEFAULT 0".to_string(),
             None => String::new(),
         };
@@ -54,7 +55,7 @@ pub fn shadow_of_view(
         columns.push(name.clone());
     }
     let (name, parts) = (quote_qualified(database, table), parts.join(", "));
-    Ok(Shadow {
+    Ok(TempTableDefinition {
         create: format!("CREATE TEMPORARY TABLE {name} ({parts}) ENGINE=InnoDB"),
         columns,
         keyless: None,
@@ -68,11 +69,12 @@ fn default_clause(column: &Column) -> Result<String, String> {
         return Ok(on_update);
     };
     let is_text = default.starts_with('\'');
-    // Names in it are those of the table behind the view; `?` is also what a server shows for other letters.
+    // Column names in a default refer to the base table, and `?` may replace a character that the server
+    // cannot show.
     if default.contains(['?', '\u{FFFD}']) || !is_text && default.contains('`') {
         let name = &column.name;
         return Err(format!(
-            "the default of its column {name} names other columns, or may not be shown exactly"
+            "the default of its column {name} references other columns, or may not be shown exactly"
         ));
     }
     let is_clock = default

@@ -1,4 +1,4 @@
-//! Sizes of tables for whoever looks: servers are asked again when what is known is old.
+//! A cache of table sizes that is refreshed on demand when it has expired.
 
 use super::TableSizes;
 use catalog::Catalog;
@@ -7,24 +7,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// How long sizes are taken for true: a server opens all its tables to say them.
-const KEPT: Duration = Duration::from_secs(30);
+/// How long sizes are cached. Reading them makes a server open all its tables.
+const TTL: Duration = Duration::from_secs(30);
 
-/// What the shards said last, and when.
+/// The most recent table sizes and the time at which they were read.
 #[derive(Debug, Default)]
-pub struct KnownSizes(Mutex<Option<(Instant, Arc<TableSizes>)>>);
+pub struct SizeCache(Mutex<Option<(Instant, Arc<TableSizes>)>>);
 
-impl KnownSizes {
-    /// The sizes. Who asks while others do waits for the same answer.
+impl SizeCache {
+    /// Returns the sizes, reading them if the cache has expired. Concurrent callers share one read.
     pub async fn of(&self, shards: &ShardMap, catalog: &Catalog) -> Arc<TableSizes> {
-        let mut known = self.0.lock().await;
-        if let Some((at, sizes)) = &*known
-            && at.elapsed() < KEPT
+        let mut cached = self.0.lock().await;
+        if let Some((at, sizes)) = &*cached
+            && at.elapsed() < TTL
         {
             return sizes.clone();
         }
         let sizes = Arc::new(TableSizes::read(shards, catalog).await);
-        *known = Some((Instant::now(), sizes.clone()));
+        *cached = Some((Instant::now(), sizes.clone()));
         sizes
     }
 }

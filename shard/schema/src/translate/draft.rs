@@ -1,8 +1,8 @@
-//! SHOW CREATE TABLE of one kind of server in the words of the other. Little is changed, and what comments
-//! for certain versions hold is written out: what the other server does not know, it refuses.
+//! Rewrites SHOW CREATE TABLE output from MySQL for MariaDB, or the reverse. Changes are minimal, and
+//! versioned comments are expanded so that the destination rejects the features it does not support.
 
-use super::Collations;
-use crate::foreign_key::without;
+use super::CollationMap;
+use crate::foreign_key::without_foreign_keys;
 use crate::shadow::Definition;
 use crate::weights::charset_of;
 use catalog::definition::{Column, TableDefinition};
@@ -12,99 +12,100 @@ use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
 
-/// A column, a key or a check.
+/// A translated column, key or check constraint.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DraftItem {
-    /// As it stands in CREATE TABLE.
+pub struct TranslatedItem {
+    /// The definition as it appears in CREATE TABLE.
     pub text: String,
-    /// The same without AUTO_INCREMENT, which needs a key beside it.
-    alone: String,
-    need: Need,
+    /// The definition without AUTO_INCREMENT, which would require a key.
+    standalone: String,
+    level: DependencyLevel,
 }
 
-/// Items may use those of an earlier kind.
+/// Dependency order: an item may reference items of an earlier kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Need {
+enum DependencyLevel {
     Column,
     GeneratedColumn,
     KeyOrCheck,
 }
 
-impl DraftItem {
-    /// False for a key or a check.
+impl TranslatedItem {
+    /// Returns false for a key or a check constraint.
     pub fn is_column(&self) -> bool {
-        self.need != Need::KeyOrCheck
+        self.level != DependencyLevel::KeyOrCheck
     }
 }
 
-/// A table for the other kind of server, without its foreign keys.
+/// A table definition translated for the other server flavor, without foreign keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Draft {
-    items: Vec<DraftItem>,
-    /// What stands behind them.
+pub struct TranslatedTable {
+    items: Vec<TranslatedItem>,
+    /// The table options.
     options: String,
 }
 
-impl Draft {
-    /// Of a table whose new columns get the collation `default`, between servers of these flavors; `None` if
-    /// the text cannot be read.
+impl TranslatedTable {
+    /// Translates `create` between the flavors `from` and `to`; `None` if it cannot be parsed. `default` is
+    /// the table's default collation.
     pub fn of(
         create: &str,
         (table, default): (&TableDefinition, &str),
         [from, to]: [Flavor; 2],
-        chosen: &Collations,
-    ) -> Option<Draft> {
+        chosen: &CollationMap,
+    ) -> Option<TranslatedTable> {
         let text = &match to.mariadb {
-            true => without_introducers(&without(create)?, from)?,
-            false => without(create)?,
+            true => without_introducers(&without_foreign_keys(create)?, from)?,
+            false => without_foreign_keys(create)?,
         };
         let lexed = Lexed::new(text.as_bytes(), LexMode::default(), from).ok()?;
         let tokens = &lexed.tokens;
-        let words = Words(Definition { text, tokens });
-        let (ranges, behind) = words.0.items()?;
+        let rewriter = Rewriter(Definition { text, tokens });
+        let (ranges, options_start) = rewriter.0.items()?;
         let mut items = Vec::new();
         for range in ranges {
-            let name = words
+            let name = rewriter
                 .0
                 .name(range.start)
-                .filter(|_| words.0.is_column(&range));
-            // One that the catalog does not know yet is found when the definitions are compared.
+                .filter(|_| rewriter.0.is_column(&range));
+            // A column that is not yet in the catalog is detected when the definitions are compared.
             let Some(column) = name.and_then(|n| table.column(&n)) else {
-                items.push(words.key_or_check(range, to));
+                items.push(rewriter.key_or_check(range, to));
                 continue;
             };
-            items.push(words.column(range, (column, chosen.of(&column.collation)), to));
+            items.push(rewriter.column(range, (column, chosen.of(&column.collation)), to));
         }
-        let rest = words.options(behind..tokens.len());
+        let rest = rewriter.options(options_start..tokens.len());
         let options = format!("DEFAULT {} {rest}", collated(chosen.of(default)));
-        Some(Draft { items, options })
+        Some(TranslatedTable { items, options })
     }
 
-    /// What follows `CREATE TABLE name`.
+    /// Returns the text that follows `CREATE TABLE name`.
     pub fn create(&self) -> String {
         let items: Vec<_> = self.items.iter().map(|i| i.text.as_str()).collect();
         format!("({}) {}", items.join(", "), self.options)
     }
 
-    /// The same of a table with these items alone, and a column of its own in case it has no visible one.
-    pub fn alone<'d>(items: impl Iterator<Item = &'d DraftItem>) -> String {
-        let items: Vec<_> = items.map(|i| i.alone.as_str()).collect();
+    /// Like `create`, for a trial table with only these items. It has an extra column in case none of them is
+    /// visible.
+    pub fn trial_table<'d>(items: impl Iterator<Item = &'d TranslatedItem>) -> String {
+        let items: Vec<_> = items.map(|i| i.standalone.as_str()).collect();
         format!(
             "(shardwright_trial BIT, {}) ENGINE=InnoDB",
             items.join(", ")
         )
     }
 
-    /// Each behind those that it may use.
-    pub fn in_order_of_need(&self) -> Vec<&DraftItem> {
+    /// Returns the items, each after those that it may reference.
+    pub fn in_dependency_order(&self) -> Vec<&TranslatedItem> {
         let mut items: Vec<_> = self.items.iter().collect();
-        items.sort_by_key(|i| i.need);
+        items.sort_by_key(|i| i.level);
         items
     }
 }
 
-/// MySQL shows each text of an expression with its character set in front. MariaDB would store `_utf8mb4'é'`
-/// as `'xC3xA9'`, and say nothing.
+/// Removes the character set introducers that MySQL shows before each string in an expression. MariaDB would
+/// silently store `_utf8mb4'é'` as `'xC3xA9'`.
 fn without_introducers(create: &str, flavor: Flavor) -> Option<String> {
     let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok()?;
     let mut splices = Splices::default();
@@ -132,20 +133,20 @@ fn without_introducers(create: &str, flavor: Flavor) -> Option<String> {
     String::from_utf8(splices.apply(create.as_bytes())).ok()
 }
 
-/// The two kinds differ in the collation that a character set has by itself.
+/// Spells out the collation, because MySQL and MariaDB have different defaults for a character set.
 fn collated(collation: &str) -> String {
     let charset = charset_of(collation).unwrap_or_default();
     format!("CHARACTER SET {charset} COLLATE {collation}")
 }
 
-struct Words<'a>(Definition<'a>);
+struct Rewriter<'a>(Definition<'a>);
 
-impl Words<'_> {
+impl Rewriter<'_> {
     fn is(&self, at: usize, kind: TokenKind) -> bool {
         self.0.tokens.get(at).is_some_and(|t| t.kind == kind)
     }
 
-    /// Behind a token, with the parentheses that it opens or that follow it without a space.
+    /// Returns the index after a token and any parentheses that it opens or that directly follow it.
     fn end_of(&self, at: usize) -> usize {
         let (tokens, opens) = (self.0.tokens, TokenKind::Op(Op::LParen));
         let is_call = self.is(at + 1, opens) && tokens[at].end == tokens[at + 1].start;
@@ -160,11 +161,11 @@ impl Words<'_> {
         tokens.len()
     }
 
-    /// Pieces of text without these ranges, which are in order.
-    fn without(&self, range: Range<usize>, cuts: &[(Range<usize>, String)]) -> String {
+    /// Returns the text of `range` with each of the sorted `cuts` replaced by its string.
+    fn splice(&self, range: Range<usize>, cuts: &[(Range<usize>, String)]) -> String {
         let (mut out, mut from) = (Vec::new(), range.start);
-        for (cut, instead) in cuts {
-            out.extend([self.0.slice(from..cut.start), instead.clone()]);
+        for (cut, replacement) in cuts {
+            out.extend([self.0.slice(from..cut.start), replacement.clone()]);
             from = cut.end;
         }
         out.push(self.0.slice(from..range.end));
@@ -177,7 +178,7 @@ impl Words<'_> {
         range: Range<usize>,
         (c, collation): (&Column, &str),
         to: Flavor,
-    ) -> DraftItem {
+    ) -> TranslatedItem {
         let mut at = self.end_of(range.start + 1);
         let (mut cuts, mut counter) = (Vec::new(), None);
         if !collation.is_empty() {
@@ -196,45 +197,46 @@ impl Words<'_> {
             }
             at = end;
         }
-        let text = self.without(range.clone(), &cuts);
+        let text = self.splice(range.clone(), &cuts);
         cuts.extend(counter.map(|word| (word, String::new())));
         cuts.sort_by_key(|(cut, _)| (cut.start, cut.end));
-        DraftItem {
+        TranslatedItem {
             text,
-            alone: self.without(range, &cuts),
-            need: match c.generated {
-                Some(_) => Need::GeneratedColumn,
-                None => Need::Column,
+            standalone: self.splice(range, &cuts),
+            level: match c.generated {
+                Some(_) => DependencyLevel::GeneratedColumn,
+                None => DependencyLevel::Column,
             },
         }
     }
 
-    /// True for a default that MySQL takes in parentheses only.
+    /// Returns true for a default that MySQL accepts only in parentheses.
     fn is_expression(&self, at: usize, c: &Column) -> bool {
         let is_long = c.base_type().ends_with("text") || c.base_type().ends_with("blob");
-        let is_moment = matches!(c.base_type(), "datetime" | "timestamp");
+        let is_datetime = matches!(c.base_type(), "datetime" | "timestamp");
         let is_call = self.is(at, TokenKind::Word) && self.end_of(at) > at + 1;
-        is_call && !(is_moment && self.0.is_word(at, "CURRENT_TIMESTAMP"))
+        is_call && !(is_datetime && self.0.is_word(at, "CURRENT_TIMESTAMP"))
             || is_long && (self.is(at, TokenKind::Str) || self.is(at, TokenKind::Hex))
             || self.is(at, TokenKind::QuotedName)
     }
 
-    fn key_or_check(&self, mut range: Range<usize>, to: Flavor) -> DraftItem {
+    fn key_or_check(&self, mut range: Range<usize>, to: Flavor) -> TranslatedItem {
         let is_check =
             self.0.is_word(range.start, "CONSTRAINT") && self.0.is_word(range.start + 2, "CHECK");
         if is_check && !to.mariadb {
-            // MySQL wants each name once in a database, MariaDB once in a table: it gives its own.
+            // Constraint names are unique per database in MySQL but per table in MariaDB; let MySQL generate
+            // one.
             range.start += 2;
         }
         let text = self.0.slice(range);
-        DraftItem {
-            alone: text.clone(),
+        TranslatedItem {
+            standalone: text.clone(),
             text,
-            need: Need::KeyOrCheck,
+            level: DependencyLevel::KeyOrCheck,
         }
     }
 
-    /// Without character set and collation, and without the word that a table is not encrypted.
+    /// Returns the table options without the character set, the collation and `ENCRYPTION='N'`.
     fn options(&self, range: Range<usize>) -> String {
         let mut cuts = Vec::new();
         for at in range
@@ -248,7 +250,7 @@ impl Words<'_> {
                 cuts.push((start..at + 3, String::new()));
             }
         }
-        self.without(range, &cuts)
+        self.splice(range, &cuts)
     }
 }
 
@@ -256,7 +258,7 @@ impl Words<'_> {
 mod tests {
     use super::*;
 
-    fn draft(create: &str, columns: &[(&str, &str, &str)], versions: [&str; 2]) -> Draft {
+    fn draft(create: &str, columns: &[(&str, &str, &str)], versions: [&str; 2]) -> TranslatedTable {
         let column = |(name, data_type, collation): &(&str, &str, &str)| Column {
             name: name.to_string(),
             data_type: data_type.to_string(),
@@ -267,36 +269,36 @@ mod tests {
             columns: columns.iter().map(column).collect(),
             ..TableDefinition::default()
         };
-        let mut chosen = Collations::default();
+        let mut chosen = CollationMap::default();
         chosen.insert("utf8mb4_0900_ai_ci", "utf8mb4_bin");
         let flavors = versions.map(Flavor::from_version);
-        Draft::of(create, (&table, "utf8mb4_0900_ai_ci"), flavors, &chosen).unwrap()
+        TranslatedTable::of(create, (&table, "utf8mb4_0900_ai_ci"), flavors, &chosen).unwrap()
     }
 
     #[test]
-    fn what_mariadb_would_skip_as_a_comment_is_written_out() {
+    fn versioned_comments_are_expanded() {
         let create = "CREATE TABLE `t` (`a` int NOT NULL AUTO_INCREMENT /*!80023 INVISIBLE */, \
             `e` enum('a?') COLLATE utf8mb4_0900_ai_ci COMMENT 'COLLATE x', PRIMARY KEY (`a`)) \
             ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_ai_ci /*!80016 ENCRYPTION='Y' */";
         let columns = [("a", "int", ""), ("e", "enum('a?')", "utf8mb4_0900_ai_ci")];
-        let made = draft(create, &columns, ["8.4.0", "10.11.6-MariaDB"]);
+        let translated = draft(create, &columns, ["8.4.0", "10.11.6-MariaDB"]);
         assert_eq!(
-            made.create(),
+            translated.create(),
             "(`a` int NOT NULL AUTO_INCREMENT INVISIBLE, \
              `e` enum('a?') CHARACTER SET utf8mb4 COLLATE utf8mb4_bin COMMENT 'COLLATE x', \
              PRIMARY KEY (`a`)) \
              DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin ENGINE=InnoDB ENCRYPTION='Y'"
         );
-        assert_eq!(made.items[0].alone, "`a` int NOT NULL INVISIBLE");
+        assert_eq!(translated.items[0].standalone, "`a` int NOT NULL INVISIBLE");
     }
 
     #[test]
-    fn mariadb_gets_texts_without_a_character_set_in_front() {
+    fn introducers_are_removed_for_mariadb() {
         let check = "CHECK (`_a` IN (_utf8mb4'é', _latin1'a', _latin1'é', _latin1 x'E9'))";
-        let made = without_introducers(check, Flavor::from_version("8.4.0")).unwrap();
+        let translated = without_introducers(check, Flavor::from_version("8.4.0")).unwrap();
         let wanted = "CHECK (`_a` IN ('é', _latin1'a', CONVERT(x'C3A9' USING latin1), \
             CONVERT(x'E9' USING latin1)))";
-        assert_eq!(made, wanted);
+        assert_eq!(translated, wanted);
     }
 
     #[test]
@@ -309,9 +311,9 @@ mod tests {
             ("b", "binary(36)", ""),
             ("c", "datetime", ""),
         ];
-        let made = draft(create, &columns, ["10.11.6-MariaDB", "8.4.0"]).create();
+        let translated = draft(create, &columns, ["10.11.6-MariaDB", "8.4.0"]).create();
         let items = "(`a` blob DEFAULT ('x'), `b` binary(36) DEFAULT (uuid()), \
             `c` datetime DEFAULT current_timestamp(), CHECK (`a` > 0))";
-        assert!(made.starts_with(items), "{made}");
+        assert!(translated.starts_with(items), "{translated}");
     }
 }

@@ -1,18 +1,19 @@
-//! Whether the other rows that a trigger uses are on the shard of its own.
+//! Checks that the other rows a trigger uses are on the same shard as its own row.
 
-use catalog::definition::{OtherRows, RowAccess, TableDefinition};
+use catalog::definition::{TriggerStatement, RowAccess, TableDefinition};
 use catalog::{Catalog, KeyColumn, Placement, SameName, Sharding};
 
-/// Each statement reads a reference table, or uses rows with the row's key in a table of the same group.
+/// Checks that each statement either reads a reference table, or uses rows with the trigger row's sharding
+/// key in a table of the same table group.
 ///
 /// # Errors
-/// The table of which that is not certain, and why.
-pub(crate) fn check_others<'t>(
+/// Returns the table for which this cannot be proved, and the reason.
+pub(crate) fn check_colocated<'t>(
     (catalog, database): (&Catalog, &str),
     own: (&Sharding, &TableDefinition),
-    others: &'t [OtherRows],
+    others: &'t [TriggerStatement],
 ) -> Result<(), (&'t str, &'static str)> {
-    let check = |rows: &'t OtherRows| {
+    let check = |rows: &'t TriggerStatement| {
         check(catalog, database, own, rows).map_err(|why| (&*rows.table, why))
     };
     others.iter().try_for_each(check)
@@ -22,18 +23,18 @@ fn check(
     catalog: &Catalog,
     database: &str,
     (own, own_definition): (&Sharding, &TableDefinition),
-    rows: &OtherRows,
+    rows: &TriggerStatement,
 ) -> Result<(), &'static str> {
     let table = catalog.table(database, &rows.table);
     let table = table.filter(|t| !t.is_view() && t.name.table == rows.table);
-    let table = table.ok_or("which is no table of its database")?;
+    let table = table.ok_or("which is not a table in the same database")?;
     let definition = &table.definition;
     if !rows.columns.iter().all(|c| definition.column(c).is_some()) {
-        return Err("with a word that is none of its columns");
+        return Err("with a name that is not one of its columns");
     }
     let sharding = match &table.placement {
         Placement::Reference if rows.access == RowAccess::Reads => return Ok(()),
-        Placement::Reference => return Err("and would change one of its copies alone"),
+        Placement::Reference => return Err("a reference table, and would change only one of its copies"),
         Placement::Sharded(s) if s.group.id == own.group.id => s,
         _ => return Err("which is neither in its table group nor a reference table"),
     };
@@ -42,7 +43,7 @@ fn check(
         let columns = definition
             .column(&theirs.name)
             .zip(own_definition.column(&ours.name));
-        // A server would store another value in a narrower column.
+        // The server would store a different value in a narrower column.
         equal.any(|(a, b)| a.is_name(&theirs.name) && b.is_name(&ours.name))
             && columns.is_some_and(|(a, b)| {
                 a.data_type == b.data_type
@@ -52,7 +53,7 @@ fn check(
     };
     if !sharding.key.iter().zip(&own.key).all(is_same) {
         return Err(
-            "without saying that its sharding key is that of NEW or OLD, and of the same type",
+            "without equating its sharding key to that of NEW or OLD, which must have the same type",
         );
     }
     if rows
@@ -66,7 +67,7 @@ fn check(
     match ids.any(|id| {
         rows.access == RowAccess::Adds || rows.assigns.iter().any(|c| c.is_name(&id.name))
     }) {
-        true => Err("whose AUTO_INCREMENT values each shard would count for itself"),
+        true => Err("whose AUTO_INCREMENT values each shard would generate independently"),
         false => Ok(()),
     }
 }

@@ -1,50 +1,50 @@
-//! Statements of a trigger on other rows, in the few forms that show which rows these are. Each names one
-//! table, without a database or an alias:
+//! Parses a trigger's statements on other rows, in the few forms that show which rows they use. Each names
+//! one table, without a database or an alias:
 //!
-//! - `INSERT [IGNORE] INTO t (a, b) VALUES (..)` or `SET a = ..`, with ON DUPLICATE KEY UPDATE; REPLACE alike
+//! - `INSERT [IGNORE] INTO t (a, b) VALUES (..)` or `SET a = ..`, with ON DUPLICATE KEY UPDATE; also REPLACE
 //! - `UPDATE t SET .. WHERE ..` and `DELETE FROM t WHERE ..`
 //! - `SELECT .. [INTO variables] FROM t [WHERE ..]`
 
 use super::Body;
-use catalog::definition::{OtherRows, RowAccess};
+use catalog::definition::{TriggerStatement, RowAccess};
 use sql::ident::name_of;
 use sql::{Op, TokenKind};
 use std::ops::Range;
 
-/// Words that mean no column, also where a table has one of that name.
-const NO_COLUMNS: &str = "\
+/// Keywords that never refer to a column, even if the table has one of that name.
+const RESERVED_KEYWORDS: &str = "\
     CURRENT_ROLE CURRENT_USER EXCEPT FOR GROUP INTERSECT INTO JOIN LIMIT LOCK ORDER OVER RETURNING SELECT \
     TABLE UNION WITH";
 
-/// Words beside which AND does not join conditions that all hold.
-const LOOSER: &str = "OR XOR BETWEEN CASE";
+/// Keywords next to which AND may not be a top-level conjunction.
+const NON_CONJUNCTIVE: &str = "OR XOR BETWEEN CASE";
 
-/// What ends an INTERVAL, of the usual ones.
+/// The common INTERVAL units.
 const UNITS: &str = "MICROSECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR";
 
-/// Those of one body.
+/// The statements of one trigger body.
 pub(super) struct Statements<'a> {
     body: Body<'a>,
     locals: &'a [String],
-    /// Each with its tokens; inner ones stand behind those around them.
-    found: Vec<(Range<usize>, OtherRows)>,
-    /// Tokens that are a part of their forms.
-    is_read: Vec<bool>,
+    /// Each statement with its token range. A nested statement comes after the one that contains it.
+    found: Vec<(Range<usize>, TriggerStatement)>,
+    /// For each token, whether it was consumed as part of a statement's syntax.
+    consumed: Vec<bool>,
 }
 
 impl<'a> Statements<'a> {
-    /// `None` if one has another form.
+    /// Parses the statements; `None` if one has an unsupported form.
     pub(super) fn of(body: Body<'a>, locals: &'a [String]) -> Option<Self> {
         let mut all = Self {
             body,
             locals,
             found: Vec::new(),
-            is_read: vec![false; body.tokens.len()],
+            consumed: vec![false; body.tokens.len()],
         };
         for (at, token) in body.tokens.iter().enumerate() {
             let is_call = body.is_op(Some(at + 1), Op::LParen) && !body.is_word(*token, "SELECT");
             let is_verb = body.is_one_of(*token, "INSERT REPLACE UPDATE DELETE SELECT");
-            if is_verb && !is_call && !all.is_read[at] && !body.is_op(at.checked_sub(1), Op::Dot) {
+            if is_verb && !is_call && !all.consumed[at] && !body.is_op(at.checked_sub(1), Op::Dot) {
                 let tokens = at..all.end_of(at);
                 let rows = all.statement(tokens.clone())?;
                 all.found.push((tokens, rows));
@@ -53,20 +53,20 @@ impl<'a> Statements<'a> {
         Some(all)
     }
 
-    /// True if nothing more is to be known of a token.
-    pub(super) fn has_read(&self, at: usize) -> bool {
-        self.is_read[at]
+    /// Returns true if the token needs no further analysis.
+    pub(super) fn is_consumed(&self, at: usize) -> bool {
+        self.consumed[at]
     }
 
-    /// Takes a name for a column of the innermost statement around it; `None` if it is none.
-    pub(super) fn note_column(&mut self, at: usize) -> Option<()> {
+    /// Records a name as a column of the innermost enclosing statement; `None` if it cannot be a column.
+    pub(super) fn record_column(&mut self, at: usize) -> Option<()> {
         let body = self.body;
         let is_part = [Op::LParen, Op::Dot]
             .iter()
             .any(|op| body.is_op(Some(at + 1), *op));
         let name = self
             .name(at)
-            .filter(|_| !is_part && !body.is_one_of(body.tokens[at], NO_COLUMNS))?;
+            .filter(|_| !is_part && !body.is_one_of(body.tokens[at], RESERVED_KEYWORDS))?;
         let (_, rows) = self
             .found
             .iter_mut()
@@ -77,12 +77,12 @@ impl<'a> Statements<'a> {
         Some(())
     }
 
-    /// What they do.
-    pub(super) fn into_rows(self) -> Vec<OtherRows> {
+    /// Returns the parsed statements.
+    pub(super) fn into_statements(self) -> Vec<TriggerStatement> {
         self.found.into_iter().map(|(_, rows)| rows).collect()
     }
 
-    fn statement(&mut self, tokens: Range<usize>) -> Option<OtherRows> {
+    fn statement(&mut self, tokens: Range<usize>) -> Option<TriggerStatement> {
         let (mut at, end) = (tokens.start, tokens.end);
         if self.eat(&mut at, "SELECT") {
             return self.select(tokens);
@@ -103,11 +103,11 @@ impl<'a> Statements<'a> {
             let rows = self.table(&mut at, RowAccess::Changes)?;
             return self.condition(at..end, rows);
         }
-        self.is_read[at] = true;
+        self.consumed[at] = true;
         self.insert(at + 1..end)
     }
 
-    fn select(&mut self, tokens: Range<usize>) -> Option<OtherRows> {
+    fn select(&mut self, tokens: Range<usize>) -> Option<TriggerStatement> {
         let mut at = self.find(tokens.clone(), "FROM")?;
         if let Some(mut into) = self.find(tokens.start..at, "INTO") {
             self.eat(&mut into, "INTO");
@@ -124,8 +124,8 @@ impl<'a> Statements<'a> {
         self.condition(at..tokens.end, rows)
     }
 
-    /// Behind its verb.
-    fn insert(&mut self, tokens: Range<usize>) -> Option<OtherRows> {
+    /// Parses an INSERT or REPLACE, starting after its first keyword.
+    fn insert(&mut self, tokens: Range<usize>) -> Option<TriggerStatement> {
         let mut at = tokens.start;
         self.eat(&mut at, "IGNORE");
         self.eat(&mut at, "INTO");
@@ -136,10 +136,10 @@ impl<'a> Statements<'a> {
             false => self.row(at..end)?,
         };
         for (n, (column, value)) in values.iter().enumerate() {
-            // Some modes let a column be given twice.
+            // Some SQL modes allow a column to be listed twice.
             values[..n].iter().all(|(c, _)| c != column).then_some(())?;
             rows.equal
-                .extend(self.of_own_row(value).map(|own| (column.clone(), own)));
+                .extend(self.trigger_row_column(value).map(|own| (column.clone(), own)));
         }
         at = end;
         if at < tokens.end {
@@ -159,52 +159,53 @@ impl<'a> Statements<'a> {
         Some(rows)
     }
 
-    /// `(a, b) VALUES (1, 2)`: each column with its value.
+    /// Parses `(a, b) VALUES (1, 2)` into columns and their values.
     fn row(&mut self, tokens: Range<usize>) -> Option<Vec<(String, Range<usize>)>> {
         let columns = self.parentheses(tokens.start)?;
         let mut at = columns.end + 1;
         (self.eat(&mut at, "VALUES") || self.eat(&mut at, "VALUE")).then_some(())?;
         let values = self.parentheses(at).filter(|v| v.end + 1 == tokens.end)?;
-        self.is_read[columns.clone()].fill(true);
+        self.consumed[columns.clone()].fill(true);
         let (columns, values) = (self.list(columns), self.list(values));
         let name = |c: &Range<usize>| self.name(c.start).filter(|_| c.len() == 1);
         let names: Vec<String> = columns.iter().map(name).collect::<Option<_>>()?;
         (names.len() == values.len()).then(|| names.into_iter().zip(values).collect())
     }
 
-    /// `a = 1, b = 2`: each column with its value.
+    /// Parses `a = 1, b = 2` into columns and their values.
     fn assignments(&mut self, tokens: Range<usize>) -> Option<Vec<(String, Range<usize>)>> {
         let each = self.list(tokens).into_iter().map(|one| {
             let name = self
                 .name(one.start)
                 .filter(|_| self.body.is_op(Some(one.start + 1), Op::Eq))?;
-            self.is_read[one.start] = true;
+            self.consumed[one.start] = true;
             Some((name, one.start + 2..one.end))
         });
         each.collect()
     }
 
-    /// WHERE, or nothing: notes the columns that it makes equal to those of the trigger's row.
-    fn condition(&mut self, tokens: Range<usize>, mut rows: OtherRows) -> Option<OtherRows> {
+    /// Parses an optional WHERE clause and records the columns that it equates with the trigger row's
+    /// columns.
+    fn condition(&mut self, tokens: Range<usize>, mut rows: TriggerStatement) -> Option<TriggerStatement> {
         let (mut start, body) = (tokens.start, self.body);
         if tokens.is_empty() {
             return Some(rows);
         }
         self.eat(&mut start, "WHERE").then_some(())?;
         let outer = self.outer(start..tokens.end);
-        let is_looser = |at: &usize| {
+        let breaks_conjunction = |at: &usize| {
             let token = body.tokens[*at];
-            // INTERVAL a AND b DAY: the unit closes it like a parenthesis.
+            // In `INTERVAL a AND b DAY` the unit acts like a closing parenthesis.
             let is_one_value = body.tokens.get(at + 1).is_some_and(|t| t.is_literal())
                 && body
                     .tokens
                     .get(at + 2)
                     .is_some_and(|t| body.is_one_of(*t, UNITS));
-            body.is_one_of(token, LOOSER)
+            body.is_one_of(token, NON_CONJUNCTIVE)
                 || body.is_word(token, "INTERVAL") && !is_one_value
                 || matches!(&body.text[token.range()], b"||" | b"|" | b":=" | b"{")
         };
-        if outer.iter().any(is_looser) {
+        if outer.iter().any(breaks_conjunction) {
             return Some(rows);
         }
         let ands = outer.into_iter().filter(|at| body.is(Some(*at), "AND"));
@@ -215,7 +216,7 @@ impl<'a> Statements<'a> {
         Some(rows)
     }
 
-    /// `a = NEW.b`, or the other way round.
+    /// Parses `a = NEW.b` or `NEW.b = a`.
     fn equality(&self, tokens: Range<usize>) -> Option<(String, String)> {
         let (start, end) = (tokens.start, tokens.end);
         let (column, own) = match tokens.len() {
@@ -223,16 +224,16 @@ impl<'a> Statements<'a> {
             5 if self.body.is_op(Some(start + 3), Op::Eq) => (start + 4, start..start + 3),
             _ => return None,
         };
-        // A variable hides a column of its name, and so does a word of the language.
+        // A local variable or a keyword takes precedence over a column of the same name.
         let name = self.name(column).filter(|n| !self.locals.contains(n))?;
         let is_word = self
             .body
             .is_one_of(self.body.tokens[column], super::words::VALUES);
-        (!is_word).then_some((name, self.of_own_row(&own)?))
+        (!is_word).then_some((name, self.trigger_row_column(&own)?))
     }
 
-    /// The column of `NEW.a` or `OLD.a`.
-    fn of_own_row(&self, tokens: &Range<usize>) -> Option<String> {
+    /// Returns the column name in `NEW.a` or `OLD.a`.
+    fn trigger_row_column(&self, tokens: &Range<usize>) -> Option<String> {
         let is_row = tokens.len() == 3
             && self
                 .body
@@ -241,18 +242,18 @@ impl<'a> Statements<'a> {
         self.name(tokens.start + 2).filter(|_| is_row)
     }
 
-    fn table(&mut self, at: &mut usize, access: RowAccess) -> Option<OtherRows> {
+    fn table(&mut self, at: &mut usize, access: RowAccess) -> Option<TriggerStatement> {
         let table = name_of(self.body.text, *self.body.tokens.get(*at)?)?;
-        self.is_read[*at] = true;
+        self.consumed[*at] = true;
         *at += 1;
-        Some(OtherRows {
+        Some(TriggerStatement {
             table,
             access,
-            ..OtherRows::default()
+            ..TriggerStatement::default()
         })
     }
 
-    /// Names of columns are compared without their case, which is clear in ASCII.
+    /// Column names are case-insensitive, which is only unambiguous for ASCII.
     fn name(&self, at: usize) -> Option<String> {
         let name = name_of(self.body.text, *self.body.tokens.get(at)?)?;
         name.is_ascii().then(|| name.to_ascii_lowercase())
@@ -261,13 +262,13 @@ impl<'a> Statements<'a> {
     fn eat(&mut self, at: &mut usize, word: &str) -> bool {
         let is_it = self.body.is(Some(*at), word);
         if is_it {
-            self.is_read[*at] = true;
+            self.consumed[*at] = true;
             *at += 1;
         }
         is_it
     }
 
-    /// The first semicolon from here on, or the parenthesis that closes what stands here.
+    /// Returns the index of the next semicolon, or of the parenthesis that closes the enclosing group.
     fn end_of(&self, start: usize) -> usize {
         let (mut depth, tokens) = (0usize, self.body.tokens);
         let end = (start..tokens.len()).find(|at| match tokens[*at].kind {
@@ -284,13 +285,13 @@ impl<'a> Statements<'a> {
         end.unwrap_or(tokens.len())
     }
 
-    /// What stands inside of those that open here.
+    /// Returns the token range inside the parentheses that open at `at`.
     fn parentheses(&self, at: usize) -> Option<Range<usize>> {
         let opens = self.body.is_op(Some(at), Op::LParen);
         opens.then(|| at + 1..self.end_of(at + 1))
     }
 
-    /// The tokens that are in no parentheses, and no names behind a dot.
+    /// Returns the tokens that are neither in parentheses nor after a dot.
     fn outer(&self, tokens: Range<usize>) -> Vec<usize> {
         let (mut out, mut at) = (Vec::new(), tokens.start);
         while at < tokens.end {
@@ -307,7 +308,7 @@ impl<'a> Statements<'a> {
         outer.find(|at| self.body.is(Some(*at), word))
     }
 
-    /// What commas separate.
+    /// Splits a token range at top-level commas.
     fn list(&self, tokens: Range<usize>) -> Vec<Range<usize>> {
         let outer = self.outer(tokens.clone()).into_iter();
         let commas = outer.filter(|at| self.body.is_op(Some(*at), Op::Comma));

@@ -1,7 +1,7 @@
-//! What bodies of triggers are taken for.
+//! Tests of the analysis of trigger bodies.
 
 use super::read;
-use catalog::definition::{OfRow, Trigger};
+use catalog::definition::{TriggerAnalysis, Trigger};
 use sql::{Flavor, LexMode};
 
 fn trigger(body: &str) -> Trigger {
@@ -14,7 +14,7 @@ fn under(body: &str, mode: LexMode) -> Trigger {
 }
 
 #[test]
-fn only_what_changes_rows_alone_is_harmless() {
+fn bodies_that_only_change_rows_preserve_the_session() {
     for body in [
         "SET NEW.v = UPPER(NEW.v), NEW.w = NOW()",
         "BEGIN SET NEW.v = IF(NEW.w > 1, 2, 3); SET NEW.w = NOW(); END",
@@ -24,7 +24,7 @@ fn only_what_changes_rows_alone_is_harmless() {
         "BEGIN DECLARE n INT; SET n = NEW.id; SET NEW.v = n; END",
         "IF NEW.v < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'negative'; END IF",
     ] {
-        assert!(trigger(body).is_harmless, "{body}");
+        assert!(trigger(body).preserves_session, "{body}");
     }
     for body in [
         "SET @last = NEW.id",
@@ -41,19 +41,19 @@ fn only_what_changes_rows_alone_is_harmless() {
         "SET NEW.v = MID (1)",
         "SET NEW.v = 'a\\', autocommit = 0, NEW.w = ''",
     ] {
-        assert!(!trigger(body).is_harmless, "{body}");
+        assert!(!trigger(body).preserves_session, "{body}");
     }
 }
 
 #[test]
-fn what_is_of_the_row_alone_says_which_columns() {
+fn row_local_bodies_report_assigned_and_read_columns() {
     let of = |sets: &[&str], reads: &[&str]| {
         let list = |names: &[&str]| names.iter().map(|n| n.to_string()).collect();
         let (sets, reads) = (list(sets), list(reads));
-        Some(OfRow {
+        Some(TriggerAnalysis {
             sets,
             reads,
-            ..OfRow::default()
+            ..TriggerAnalysis::default()
         })
     };
     for (body, expected) in [
@@ -73,16 +73,16 @@ fn what_is_of_the_row_alone_says_which_columns() {
             of(&[], &["v"]),
         ),
     ] {
-        let read = trigger(body).of_row.map(|of_row| OfRow {
+        let read = trigger(body).analysis.map(|analysis| TriggerAnalysis {
             body: String::new(),
-            ..of_row
+            ..analysis
         });
         assert_eq!(read, expected, "{body}");
     }
 }
 
 #[test]
-fn what_sees_other_rows_or_the_session_is_not_of_the_row() {
+fn unsupported_bodies_are_not_analyzed() {
     for body in [
         "INSERT INTO log VALUES (NEW.id)",
         "UPDATE totals SET n = n + 1",
@@ -118,41 +118,41 @@ fn what_sees_other_rows_or_the_session_is_not_of_the_row() {
         "SET NEW.Ä = 1",
         "BEGIN BEGIN DECLARE timestamp INT; END; SET timestamp = 5; END",
     ] {
-        assert_eq!(trigger(body).of_row, None, "{body}");
+        assert_eq!(trigger(body).analysis, None, "{body}");
     }
 }
 
 #[test]
-fn the_mode_says_what_a_body_means() {
+fn sql_mode_affects_the_analysis() {
     let oracle = LexMode {
-        foreign_grammar: true,
+        oracle_grammar: true,
         ..LexMode::default()
     };
     let read = under("BEGIN NEW.id := 7; END", oracle);
-    assert!(read.of_row.is_none() && !read.is_harmless);
+    assert!(read.analysis.is_none() && !read.preserves_session);
     let quotes = LexMode {
         ansi_quotes: true,
         ..LexMode::default()
     };
     let body = "SET NEW.v = \"f\"(1)";
-    assert!(under(body, quotes).of_row.is_none());
+    assert!(under(body, quotes).analysis.is_none());
     let plain = LexMode {
         no_backslash_escapes: true,
         ..LexMode::default()
     };
     let body = "SET NEW.v = 'a\\', NEW.id = '7'";
-    assert!(under(body, plain).of_row.is_none());
+    assert!(under(body, plain).analysis.is_none());
     assert!(
         trigger("SET NEW.v = 'it\\'s\\n', NEW.w = \"b\"")
-            .of_row
+            .analysis
             .is_some()
     );
 }
 
 #[test]
-fn only_what_holds_of_every_row_places_a_statement() {
+fn only_top_level_equalities_prove_colocation() {
     let is_placed = |body: &str| {
-        let others = trigger(body).of_row.expect(body).others;
+        let others = trigger(body).analysis.expect(body).statements;
         let key = ("k".to_string(), "id".to_string());
         others.iter().all(|o| o.equal.contains(&key))
     };

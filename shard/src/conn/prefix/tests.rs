@@ -1,5 +1,4 @@
-//! What goes ahead of requests: what is sent in which packets, and what becomes of the request when a prefix
-//! fails.
+//! Tests of how prefixes are packed into packets, and what happens to the request when one fails.
 
 use super::*;
 use crate::conn::ConnClass;
@@ -14,7 +13,7 @@ use wire::command::execute::Execution;
 use wire::framer::Expect;
 use wire::packet::put_packet_with;
 
-/// A server whose side the test plays.
+/// A mock server driven by the test.
 struct Server(TcpStream);
 
 async fn connected() -> (ServerConn, Server) {
@@ -24,7 +23,7 @@ async fn connected() -> (ServerConn, Server) {
     let logged_in = LoggedIn {
         open: crate::threads::OpenThread::new("s1".into(), 1),
         challenge: Default::default(),
-        names_all_changes: true,
+        tracks_all_variables: true,
         stream: NetStream::Tcp(ours.unwrap()),
         thread_id: 1,
         version: String::new(),
@@ -36,7 +35,7 @@ async fn connected() -> (ServerConn, Server) {
 }
 
 impl Server {
-    /// The next command: its byte and its body.
+    /// Reads the next command and returns its command byte and body.
     async fn command(&mut self) -> (u8, Vec<u8>) {
         let mut head = [0; HEADER_LEN];
         self.0.read_exact(&mut head).await.unwrap();
@@ -51,8 +50,8 @@ impl Server {
         String::from_utf8(text).unwrap()
     }
 
-    /// True if nothing more has come.
-    async fn is_left_alone(&mut self) -> bool {
+    /// Returns true if no further data arrives.
+    async fn receives_nothing(&mut self) -> bool {
         let more = self.0.read_u8();
         tokio::time::timeout(Duration::from_millis(50), more)
             .await
@@ -87,7 +86,7 @@ fn settings(name: &str, value: &str) -> Rc<Settings> {
 
 type Plan = fn(&mut ServerConn);
 
-/// Every kind of prefix, and its statement.
+/// Every kind of prefix, with its SQL.
 const KINDS: [(Plan, &str); 8] = [
     (
         |c| c.plan_session(&settings("time_zone", "'UTC'"), None),
@@ -121,7 +120,7 @@ const KINDS: [(Plan, &str); 8] = [
 ];
 
 #[tokio::test]
-async fn a_text_shares_its_packet_with_what_goes_ahead() {
+async fn query_shares_packet_with_prefixes() {
     for (plan, sql) in KINDS {
         let (mut conn, mut server) = connected().await;
         plan(&mut conn);
@@ -135,9 +134,9 @@ async fn a_text_shares_its_packet_with_what_goes_ahead() {
             server.ok(statements + 1, 0).await;
             statements
         };
-        let (answer, statements) = tokio::join!(conn.own_answer(Expect::Result), serve);
-        assert!(answer.unwrap().ok.is_some() && !conn.dirty, "{sql}");
-        assert_eq!(conn.answer_seq(), statements + 1);
+        let (response, statements) = tokio::join!(conn.read_response(Expect::Result), serve);
+        assert!(response.unwrap().ok.is_some() && !conn.dirty, "{sql}");
+        assert_eq!(conn.response_seq(), statements + 1);
         // Nothing is sent twice.
         conn.query(b"DELETE FROM u").await.unwrap();
         conn.flush().await.unwrap();
@@ -146,7 +145,7 @@ async fn a_text_shares_its_packet_with_what_goes_ahead() {
 }
 
 #[tokio::test]
-async fn a_prefix_that_fails_stops_a_text() {
+async fn failed_prefix_stops_query() {
     for (plan, sql) in KINDS {
         let (mut conn, mut server) = connected().await;
         plan(&mut conn);
@@ -154,11 +153,11 @@ async fn a_prefix_that_fails_stops_a_text() {
         let serve = async {
             server.query().await;
             server.refuse(1).await;
-            assert!(server.is_left_alone().await, "{sql}");
+            assert!(server.receives_nothing().await, "{sql}");
         };
-        let (answer, ()) = tokio::join!(conn.own_answer(Expect::Result), serve);
-        let failed = matches!(answer, Err(ShardError::Server { ref err, .. }) if err.code == 1064);
-        assert!(failed && conn.dirty, "{sql}: {answer:?}");
+        let (response, ()) = tokio::join!(conn.read_response(Expect::Result), serve);
+        let failed = matches!(response, Err(ShardError::Server { ref err, .. }) if err.code == 1064);
+        assert!(failed && conn.dirty, "{sql}: {response:?}");
         assert!(conn.settings.is_empty() && conn.database.is_none());
     }
 }
@@ -174,36 +173,36 @@ fn execution() -> Execution<'static> {
 }
 
 #[tokio::test]
-async fn a_prefix_that_fails_stops_an_execution() {
+async fn failed_prefix_stops_execution() {
     for (plan, sql) in KINDS {
         let (mut conn, mut server) = connected().await;
         plan(&mut conn);
         let serve = async {
             assert_eq!(server.query().await, sql);
             server.refuse(1).await;
-            server.is_left_alone().await
+            server.receives_nothing().await
         };
         let send = async {
             let execution = execution();
             conn.execute(&execution, &[]).await?;
-            conn.own_answer(Expect::Result).await
+            conn.read_response(Expect::Result).await
         };
-        let (answer, alone) = tokio::join!(send, serve);
-        assert!(answer.is_err() && conn.dirty, "{sql}");
-        // The execution does the same without the savepoint, so it went along.
+        let (response, alone) = tokio::join!(send, serve);
+        assert!(response.is_err() && conn.dirty, "{sql}");
+        // The execution does not depend on the savepoint, so both were sent together.
         assert_eq!(alone, !sql.starts_with("SAVEPOINT"), "{sql}");
     }
 }
 
 #[tokio::test]
-async fn a_text_with_a_semicolon_is_read_as_one_statement() {
+async fn query_with_semicolon_disables_multi_statements() {
     let (mut conn, mut server) = connected().await;
     conn.plan_transaction(None, Some(Begin::default()), &[]);
     let text = b"INSERT INTO t VALUES ('a;b')";
     let serve = async {
         assert_eq!(server.query().await, "START TRANSACTION");
         server.ok(1, SERVER_STATUS_IN_TRANS).await;
-        // The server is told before the text comes.
+        // The multi-statement option is turned off before the statement is sent.
         assert_eq!(server.command().await, (0x1b, vec![1, 0]));
         assert_eq!(server.query().await.as_bytes(), text);
         server.ok(1, 0).await;
@@ -211,11 +210,11 @@ async fn a_text_with_a_semicolon_is_read_as_one_statement() {
     };
     let send = async {
         conn.query(text).await?;
-        conn.own_answer(Expect::Result).await
+        conn.read_response(Expect::Result).await
     };
-    let (answer, ()) = tokio::join!(send, serve);
-    assert!(answer.is_ok() && conn.in_transaction);
-    // And told again before several come; a semicolon at the end is none between two.
+    let (response, ()) = tokio::join!(send, serve);
+    assert!(response.is_ok() && conn.in_transaction);
+    // It is turned on again for a shared packet; a trailing semicolon is not a separator.
     conn.plan_savepoint("a");
     conn.query(b"DELETE FROM t; ").await.unwrap();
     conn.flush().await.unwrap();
@@ -224,13 +223,13 @@ async fn a_text_with_a_semicolon_is_read_as_one_statement() {
 }
 
 #[tokio::test]
-async fn a_setting_with_a_semicolon_is_read_as_one_statement() {
+async fn setting_with_semicolon_disables_multi_statements() {
     let (mut conn, mut server) = connected().await;
     conn.plan_session(&settings("@x", "'; DROP TABLE t; -- '"), None);
     let serve = async {
         assert_eq!(server.command().await, (0x1b, vec![1, 0]));
         assert_eq!(server.query().await, "SET @`x` = '; DROP TABLE t; -- '");
-        assert!(server.is_left_alone().await, "the text did not wait");
+        assert!(server.receives_nothing().await, "the statement was sent before the prefix was confirmed");
         server.ok(1, 0).await;
         server.ok(1, 0).await;
         assert_eq!(server.query().await, "SELECT 1");
@@ -238,15 +237,15 @@ async fn a_setting_with_a_semicolon_is_read_as_one_statement() {
     };
     let send = async {
         conn.query(b"SELECT 1").await?;
-        conn.own_answer(Expect::Result).await
+        conn.read_response(Expect::Result).await
     };
-    let (answer, ()) = tokio::join!(send, serve);
-    assert!(answer.is_ok());
+    let (response, ()) = tokio::join!(send, serve);
+    assert!(response.is_ok());
     assert_eq!(conn.settings.len(), 1);
 }
 
 #[tokio::test]
-async fn answers_may_come_in_pieces() {
+async fn responses_may_be_fragmented() {
     let (mut conn, mut server) = connected().await;
     conn.plan_session(&settings("time_zone", "'UTC'"), Some(&"shop".into()));
     conn.plan_transaction(None, Some(Begin::default()), &[]);
@@ -269,18 +268,18 @@ async fn answers_may_come_in_pieces() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    let (answer, ()) = tokio::join!(conn.own_answer(Expect::Result), serve);
-    assert_eq!(answer.unwrap().ok.unwrap().affected_rows, 4);
+    let (response, ()) = tokio::join!(conn.read_response(Expect::Result), serve);
+    assert_eq!(response.unwrap().ok.unwrap().affected_rows, 4);
     assert_eq!(conn.database.as_deref(), Some("shop"));
     assert!(conn.in_transaction && !conn.dirty && conn.settings.len() == 1);
 }
 
 #[tokio::test]
-async fn a_beginning_stays_planned_until_it_is_sent() {
+async fn transaction_start_stays_planned_until_sent() {
     let (mut conn, mut server) = connected().await;
     conn.plan_transaction(None, Some(Begin::default()), &[]);
     conn.plan_last_insert_id(1);
-    // The session looks at the connection again before it sends anything.
+    // The session re-plans its settings before it sends anything.
     conn.plan_session(&conn.settings.clone(), None);
     conn.query(b"DELETE FROM t").await.unwrap();
     conn.flush().await.unwrap();

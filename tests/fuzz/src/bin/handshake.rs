@@ -1,4 +1,4 @@
-//! The login packets of both directions: no panic, and what is read is written back the same.
+//! Fuzzes the handshake packets of both directions: no panic, and decoded packets round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -18,14 +18,14 @@ fuzz_target!(|data: &[u8]| {
     }
     match FirstPacket::decode(data) {
         Ok(FirstPacket::Response(mut r)) => {
-            // Written as our own client side writes it: with flags for what is there.
-            let there = [
+            // Encode as our own client does, with capability flags that match the fields present.
+            let flags = [
                 (CLIENT_CONNECT_WITH_DB, r.database.is_some()),
                 (CLIENT_PLUGIN_AUTH, r.plugin.is_some()),
                 (CLIENT_PLUGIN_AUTH_LENENC, true),
                 (CLIENT_SSL, false),
             ];
-            for (flag, on) in there {
+            for (flag, on) in flags {
                 r.capabilities = if on { r.capabilities | flag } else { r.capabilities & !flag };
             }
             let mut again = Vec::new();

@@ -1,13 +1,14 @@
-//! Everything that reads packets after the login: no panic, no wrong length, and the same answer however
-//! the bytes are cut.
+//! Fuzzes all packet decoders of the command phase: no panic, no wrong length, and the same result for any
+//! fragmentation.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use wire::framer::{Control, Expect, Framer, Step};
-use wire::packet::{Front, front};
+use wire::packet::{NextPayload, next_payload};
 
-/// The controls that a framer sees and the bytes that it lets pass, when `cut` bytes come at a time.
-fn follow(expect: Expect, deprecate_eof: bool, bytes: &[u8], cut: usize) -> (Vec<Control>, usize, bool) {
+/// Feeds a framer `cut` bytes at a time; returns the control packets, the bytes forwarded, and whether it
+/// finished.
+fn run_framer(expect: Expect, deprecate_eof: bool, bytes: &[u8], cut: usize) -> (Vec<Control>, usize, bool) {
     let mut framer = Framer::new(expect, deprecate_eof);
     let (mut controls, mut passed, mut buf) = (Vec::new(), 0, Vec::new());
     for chunk in bytes.chunks(cut.max(1)) {
@@ -49,15 +50,15 @@ fuzz_target!(|data: &[u8]| {
         _ => Expect::Columns,
     };
     let deprecate = choice & 4 != 0;
-    let whole = follow(expect, deprecate, bytes, bytes.len());
-    let cut = follow(expect, deprecate, bytes, usize::from(*cut));
+    let whole = run_framer(expect, deprecate, bytes, bytes.len());
+    let cut = run_framer(expect, deprecate, bytes, usize::from(*cut));
     assert_eq!(whole.0, cut.0);
     assert_eq!(whole.2, cut.2);
-    match front(bytes, choice >> 3, 1 << 20) {
-        Ok(Front::Whole { payload, consumed, .. }) => {
+    match next_payload(bytes, choice >> 3, 1 << 20) {
+        Ok(NextPayload::Whole { payload, consumed, .. }) => {
             assert!(consumed <= bytes.len() && payload.end <= consumed);
         }
-        Ok(Front::Joined { consumed, .. }) => assert!(consumed <= bytes.len()),
+        Ok(NextPayload::Joined { consumed, .. }) => assert!(consumed <= bytes.len()),
         _ => {}
     }
     if let Ok(changes) = wire::session_state::entries(bytes) {

@@ -1,11 +1,11 @@
-//! A statement of any bytes is read, classified, planned and routed without a panic; tokens follow each
-//! other inside the text.
+//! Fuzzes tokenizing, classification, planning and routing with arbitrary bytes: no panic, and tokens are
+//! ordered and within the input.
 #![no_main]
 
 use catalog::*;
 use libfuzzer_sys::fuzz_target;
 use router::plan::explain::explain;
-use router::{Args, PlanContext, Planned, RouteContext, SessionFacts};
+use router::{Args, PlanContext, PlannedStatement, RouteContext, SessionFacts};
 use sql::{Flavor, LexMode, Lexed};
 
 /// The tables of the comparison corpus, whose statements are the seeds.
@@ -46,17 +46,17 @@ fuzz_target!(|data: &[u8]| {
         assert!(r.start >= end && r.end >= r.start && r.end <= text.len(), "{r:?}");
         end = r.end;
     }
-    let _ = sql::parameters::given(sql::cursor::Cursor::new(text, &lexed.tokens, mode));
+    let _ = sql::parameters::parse_using(sql::cursor::Cursor::new(text, &lexed.tokens, mode));
     let values = vec![sql::parameters::ParameterValue::Text(b"'\\".to_vec()); lexed.tokens.len()];
-    let _ = sql::parameters::with_values((text, &lexed.tokens), (mode, flavor), &values);
+    let _ = sql::parameters::substitute((text, &lexed.tokens), (mode, flavor), &values);
     CATALOG.with(|catalog| {
         let (database, flavor) = (Some("corpus"), Flavor::default());
-        let ctx = PlanContext { in_own: false, catalog, database, mode, flavor };
-        let planned = Planned::of(ctx, text, &lexed);
+        let ctx = PlanContext { in_virtual_database: false, catalog, database, mode, flavor };
+        let planned = PlannedStatement::of(ctx, text, &lexed);
         let text_keys = Default::default();
-        let strings = router::args::Strings::Utf8mb4;
+        let strings = router::args::StringEncoding::Utf8mb4;
         let args = Args { text, tokens: &lexed.tokens, mode, strings, params: &[], text_keys: &text_keys };
-        // Routing is part of it.
+        // EXPLAIN also exercises routing.
         let _ = explain(&planned, &RouteContext { catalog, args, session: SessionFacts::default() });
     });
 });

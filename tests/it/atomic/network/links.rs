@@ -1,63 +1,65 @@
-//! A second network, and two links to it that a test can cut or slow down (`tests/servers/network.sh`).
+//! A second network namespace, and two links to it that a test can cut or throttle
+//! (`tests/servers/network.sh`).
 
-use crate::configured::Site;
+use crate::configured::Netns;
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/network.sh");
-/// Set in the process that has a network of its own.
-const IS_APART: &str = "SHARDWRIGHT_TEST_IS_APART";
-/// The address of the far network.
-pub const FAR: &str = "10.0.0.2";
+/// Environment variable that is set in the process that runs in its own network namespace.
+const IN_NAMESPACE: &str = "SHARDWRIGHT_TEST_IS_APART";
+/// The address of the remote namespace.
+pub const REMOTE: &str = "10.0.0.2";
 
-/// True in a process that has a network of its own. Any other runs the test in such a one, or says that it
-/// cannot.
-pub fn is_apart(module: &str, test: &str) -> bool {
-    if std::env::var_os(IS_APART).is_some() {
+/// Returns true in a process that has its own network namespace. Any other process reruns the test in such a
+/// namespace, or reports that it cannot, and returns false.
+pub fn enter_namespace(module: &str, test: &str) -> bool {
+    if std::env::var_os(IN_NAMESPACE).is_some() {
         return true;
     }
     let check = Command::new(SCRIPT).arg("check").output().unwrap();
     if !check.status.success() {
         let why = String::from_utf8_lossy(&check.stderr);
-        // Not by eprintln!, which the harness hides for tests that pass.
+        // Not `eprintln!`, whose output the harness hides for passing tests.
         let line = format!("NOT TESTED: cuts in a real network ({})\n", why.trim());
         std::io::stderr().write_all(line.as_bytes()).unwrap();
         return false;
     }
-    // It may have to be built, which cannot fetch anything there.
+    // Build `shardctl` now if needed: the namespace has no network access for downloads.
     crate::binaries::shardctl();
     let name = format!("{}::{test}", module.split_once("::").unwrap().1);
     let out = Command::new(SCRIPT)
         .arg("apart")
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", &name, "--show-output"])
-        .env(IS_APART, "1")
+        .env(IN_NAMESPACE, "1")
         .stderr(Stdio::inherit())
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success() && said.contains(" 1 passed"), "{said}");
-    println!("{said}");
+    let output = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success() && output.contains(" 1 passed"), "{output}");
+    println!("{output}");
     false
 }
 
-/// Which link.
+/// One of the two links of the remote namespace.
 #[derive(Debug, Clone, Copy)]
 pub enum Link {
-    /// Between the far network and the shards.
+    /// The link to the shards.
     Shards,
-    /// To clients, the metadata service and other proxies.
+    /// The link to clients, the metadata service and other proxies.
     Rest,
 }
 
-/// Which packets of a link.
+/// The direction of traffic on a link.
 #[derive(Debug, Clone, Copy)]
-pub enum Way {
-    FromFar,
-    ToFar,
+pub enum Direction {
+    FromRemote,
+    ToRemote,
 }
 
-/// The far network. It lasts as long as a process that ends with this value, or with the test.
+/// The remote namespace. It exists as long as a holder process, which exits when this value is dropped or the
+/// test ends.
 pub struct Links(Child);
 
 impl Links {
@@ -78,39 +80,39 @@ impl Links {
         Links(holder)
     }
 
-    pub fn site(&self) -> Site {
+    pub fn netns(&self) -> Netns {
         let enter = ["nsenter", "--net", "--target", &self.0.id().to_string()];
-        Site {
+        Netns {
             enter: enter.map(String::from).to_vec(),
-            host: FAR,
+            host: REMOTE,
             loopback: "127.0.0.2",
         }
     }
 
-    fn queue(&self, link: Link, way: Way, discipline: &str) {
+    fn queue(&self, link: Link, direction: Direction, discipline: &str) {
         let link = format!("{link:?}").to_lowercase();
-        let enter = match way {
-            Way::FromFar => self.site().enter.join(" "),
-            Way::ToFar => String::new(),
+        let enter = match direction {
+            Direction::FromRemote => self.netns().enter.join(" "),
+            Direction::ToRemote => String::new(),
         };
         let tc = format!("{enter} tc qdisc replace dev {link} root {discipline}");
         let done = Command::new("sh").args(["-c", &tc]).status();
         assert!(done.unwrap().success(), "{tc}");
     }
 
-    /// Packets vanish, and neither end is notified.
-    pub fn cut(&self, link: Link, way: Way) {
-        self.queue(link, way, "blackhole");
+    /// Drops all packets without notifying either end.
+    pub fn cut(&self, link: Link, direction: Direction) {
+        self.queue(link, direction, "blackhole");
     }
 
-    /// Packets wait in a long queue. Many kernels have no netem, which would delay them by a fixed time.
-    pub fn slow_down(&self, link: Link, way: Way) {
-        self.queue(link, way, "tbf rate 200kbit burst 1600 limit 1000000");
+    /// Delays packets in a long queue. netem would give a fixed delay, but many kernels lack it.
+    pub fn slow_down(&self, link: Link, direction: Direction) {
+        self.queue(link, direction, "tbf rate 200kbit burst 1600 limit 1000000");
     }
 
     pub fn heal(&self, link: Link) {
-        for way in [Way::FromFar, Way::ToFar] {
-            self.queue(link, way, "pfifo limit 10000");
+        for direction in [Direction::FromRemote, Direction::ToRemote] {
+            self.queue(link, direction, "pfifo limit 10000");
         }
     }
 }

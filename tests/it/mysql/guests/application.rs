@@ -1,4 +1,4 @@
-//! What a guest has before it is one, and those who go on writing to it.
+//! The data that an external server holds before it is added, and the clients that keep writing to it.
 
 use crate::cluster::connect;
 use mysql_async::prelude::Queryable;
@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// More than one stretch of a copy.
+/// More rows than one backfill chunk holds.
 const ACCOUNTS: u32 = 6_000;
-/// Writers have ids from here on.
+/// The writers use ids from this one upward.
 const WRITTEN_FROM: u32 = 100_000;
-/// No such table, a deadlock, a lock that did not come: nothing was changed.
+/// No such table, deadlock and lock wait timeout: the statement changed nothing.
 const REFUSED: [u16; 3] = [1146, 1213, 1205];
 
 const TYPES: &str = "CREATE TABLE kinds (id INT, code VARCHAR(9) COLLATE utf8mb4_bin, \
@@ -46,10 +46,10 @@ pub(super) async fn run(c: &mut Conn, statements: &[&str]) {
     }
 }
 
-/// The database `shop`, whose texts have a collation that the other kind lacks.
+/// Creates the database `shop`, whose strings use a collation that the other server flavor lacks.
 pub(super) async fn fill(c: &mut Conn, collation: &str) {
     let accounts: Vec<_> = (1..=ACCOUNTS).map(|n| format!("('é{n}@x', 0)")).collect();
-    // Numbers of every size, with all their digits.
+    // Numbers of every magnitude, at full precision.
     let number = |n: i32| {
         format!("({n}, '', SIN({n}) * POW(10, {n} % 75 - 38), SIN({n}) * POW(10, {n} - 320))")
     };
@@ -79,17 +79,17 @@ pub(super) async fn fill(c: &mut Conn, collation: &str) {
     run(c, &statements).await;
 }
 
-/// Every value of the table of all types, as the binary protocol has it.
+/// Returns all rows of `kinds`, the table with every column type, read with the binary protocol.
 pub(super) async fn kinds(c: &mut Conn) -> Vec<Vec<Value>> {
     let sql = "SELECT kinds.*, hidden FROM shop.kinds ORDER BY id, code";
     let rows: Vec<Row> = c.exec(sql, ()).await.unwrap();
     rows.into_iter().map(Row::unwrap).collect()
 }
 
-/// By id: its number, and whether it has an entry.
+/// Maps an account id to its value `n` and whether the account has a row in `entry`.
 pub(super) type Accounts = BTreeMap<u32, (u32, bool)>;
 
-/// What writers have left.
+/// Returns the accounts that the writers have left in the database.
 pub(super) async fn accounts(c: &mut Conn) -> Accounts {
     let sql = format!("SELECT id, n FROM shop.account WHERE id >= {WRITTEN_FROM}");
     let rows: Vec<(u32, u32)> = c.query(sql).await.unwrap();
@@ -103,7 +103,8 @@ pub(super) async fn accounts(c: &mut Conn) -> Accounts {
     out
 }
 
-/// Sessions that insert, update and delete on the guest itself, and note what it has acknowledged.
+/// Sessions that insert, update and delete directly on the external server and record the acknowledged
+/// changes.
 pub(super) struct Writers {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU32>,
@@ -125,19 +126,19 @@ impl Writers {
         Writers { stop, done, tasks }
     }
 
-    /// Waits until the guest has taken some more changes.
-    pub(super) async fn go_on(&self) {
+    /// Waits until the external server has accepted some more writes.
+    pub(super) async fn wait_for_progress(&self) {
         let (before, since) = (self.done.load(Ordering::Relaxed), Instant::now());
         while self.done.load(Ordering::Relaxed) < before + 50 {
             assert!(
-                since.elapsed() < super::PATIENCE,
-                "the guest takes no writes"
+                since.elapsed() < super::TIMEOUT,
+                "the external server accepts no writes"
             );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
-    pub(super) async fn end(self) -> Accounts {
+    pub(super) async fn finish(self) -> Accounts {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Accounts::new();
         for task in self.tasks {

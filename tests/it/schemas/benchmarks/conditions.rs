@@ -1,16 +1,16 @@
-//! What a query asks of its rows, read roughly: a condition that is missed only makes an answer emptier.
+//! Extracts the predicates of a query with a rough parser. A missed predicate only makes the result smaller.
 
 use super::tables::Table;
 use std::collections::BTreeMap;
 
-/// A column of one use of a table: positions in `Conditions::uses` and in the table.
-pub type Place = (usize, usize);
+/// A column of a table reference: an index into `Conditions::uses` and a column index.
+pub type ColumnPos = (usize, usize);
 
-/// A table in a FROM clause.
-pub struct Use {
-    /// Its position among the tables.
+/// A table reference in a FROM clause.
+pub struct TableRef {
+    /// The index of the table in the benchmark's table list.
     pub table: usize,
-    /// It is read by a subquery that must not find several rows.
+    /// Whether the table is read by a scalar subquery, which must not return more than one row.
     pub is_scalar: bool,
     alias: String,
     block: usize,
@@ -18,27 +18,28 @@ pub struct Use {
 
 #[derive(Default)]
 pub struct Conditions {
-    pub uses: Vec<Use>,
-    /// Columns that must be equal.
-    pub joins: Vec<(Place, Place)>,
-    /// Values that satisfy a condition on a column; `None` is NULL. Without any, all but NULL may do.
-    pub values: BTreeMap<Place, Vec<Option<String>>>,
+    pub uses: Vec<TableRef>,
+    /// Pairs of columns that must be equal.
+    pub joins: Vec<(ColumnPos, ColumnPos)>,
+    /// Values that satisfy the predicates on a column; `None` is NULL. If the list is empty, any value except
+    /// NULL may do.
+    pub values: BTreeMap<ColumnPos, Vec<Option<String>>>,
 }
 
-/// A word in lower case, a number, a text with its first quote, or a sign.
+/// A lower-case word, a number, a string with its opening quote, or a symbol.
 #[derive(Default)]
 struct Token {
     text: String,
-    /// Where the SELECT begins that it belongs to, then those around it.
+    /// The start positions of the enclosing SELECTs, innermost first.
     blocks: Vec<usize>,
-    /// The word that began its clause.
+    /// The keyword that starts the token's clause.
     clause: String,
 }
 
 fn words(sql: &str) -> Vec<String> {
     let (mut out, mut rest) = (Vec::new(), sql.trim_start());
     while let Some(first) = rest.chars().next() {
-        let until = |goes_on: fn(char) -> bool| rest.find(|c| !goes_on(c)).unwrap_or(rest.len());
+        let until = |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
         let end = match first {
             '\'' => rest[1..].find('\'').unwrap() + 2,
             '0'..='9' => until(|c| c.is_ascii_digit() || c == '.'),
@@ -56,7 +57,7 @@ fn words(sql: &str) -> Vec<String> {
 }
 
 fn tokens(sql: &str) -> Vec<Token> {
-    // Number, depth of parentheses and clause of the blocks that are open.
+    // The start position, parenthesis depth and current clause of each open query block.
     let mut open: Vec<(usize, usize, String)> = Vec::new();
     let (mut out, mut depth) = (Vec::new(), 0);
     for (n, text) in words(sql).into_iter().enumerate() {
@@ -103,11 +104,11 @@ impl Reader<'_> {
         let is_listed =
             token.clause == "from" && ["from", ",", "join"].contains(&self.text(at - 1));
         if let Some(table) = table.filter(|_| is_listed) {
-            // Where there is no alias, this is a word that stands in front of no column.
+            // Without an alias, this is some other word, which never qualifies a column.
             let alias = self.text(at + 1 + usize::from(self.text(at + 1) == "as"));
             let (alias, block) = (alias.to_string(), token.blocks[0]);
             let is_scalar = block > 1 && self.text(block - 2) == "=";
-            self.found.uses.push(Use {
+            self.found.uses.push(TableRef {
                 table,
                 is_scalar,
                 alias,
@@ -116,8 +117,8 @@ impl Reader<'_> {
         }
     }
 
-    /// The column that is named here, and where its name ends.
-    fn column(&self, at: usize) -> Option<(Place, usize)> {
+    /// Resolves the column name at token `at`. Returns the column and the position after the name.
+    fn column(&self, at: usize) -> Option<(ColumnPos, usize)> {
         let qualifier = (self.text(at + 1) == ".").then(|| self.text(at));
         let at_name = if qualifier.is_some() { at + 2 } else { at };
         let in_block = |block: &usize| {
@@ -132,12 +133,13 @@ impl Reader<'_> {
                 column.filter(|_| is_meant).map(|c| (n, c))
             })
         };
-        let place = self.tokens.get(at)?.blocks.iter().find_map(in_block)?;
-        Some((place, at_name + 1))
+        let column_ref = self.tokens.get(at)?.blocks.iter().find_map(in_block)?;
+        Some((column_ref, at_name + 1))
     }
 
-    /// A text, or a sum of numbers plus `more`, and where it ends. Of a date with an interval, the date.
-    fn constant(&self, mut at: usize, more: f64) -> Option<(String, usize)> {
+    /// Parses a string, or a sum of numbers plus `offset`. Returns the value and the position after it. The
+    /// interval after a date is ignored.
+    fn constant(&self, mut at: usize, offset: f64) -> Option<(String, usize)> {
         while ["(", "cast"].contains(&self.text(at)) {
             at += 1;
         }
@@ -149,13 +151,13 @@ impl Reader<'_> {
             let sign = if self.text(at) == "-" { -1.0 } else { 1.0 };
             let at_number = at + usize::from(["+", "-"].contains(&self.text(at)));
             let Ok(n) = self.text(at_number).parse::<f64>() else {
-                return sum.map(|sum: f64| ((sum + more).to_string(), at));
+                return sum.map(|sum: f64| ((sum + offset).to_string(), at));
             };
             (sum, at) = (Some(sum.unwrap_or(0.0) + sign * n), at_number + 1);
         }
     }
 
-    /// Values that satisfy the operator at `at` and what follows it.
+    /// Returns values that satisfy the operator at token `at` and its operands.
     fn values(&self, at: usize) -> Vec<Option<String>> {
         let one = |more| self.constant(at + 1, more).map(|c| c.0);
         let value = match self.text(at) {
@@ -182,18 +184,18 @@ impl Reader<'_> {
 
     fn condition(&mut self, at: usize) {
         let is_condition = ["from", "where"].contains(&self.tokens[at].clause.as_str());
-        let Some((place, end)) = self
+        let Some((column_ref, end)) = self
             .column(at)
             .filter(|_| is_condition && self.text(at - 1) != ".")
         else {
             return;
         };
         if let Some((other, _)) = self.column(end + 1).filter(|_| self.text(end) == "=") {
-            return self.found.joins.push((place, other));
+            return self.found.joins.push((column_ref, other));
         }
         let values = self.values(end);
         let is_further_pattern = self.text(end) == "like" && self.text(at - 1) == "and";
-        let known = self.found.values.entry(place).or_default();
+        let known = self.found.values.entry(column_ref).or_default();
         match (known.last_mut(), values.first()) {
             (Some(Some(text)), Some(Some(more))) if is_further_pattern => text.push_str(more),
             _ => known.extend(values),

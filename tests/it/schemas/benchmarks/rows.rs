@@ -1,20 +1,22 @@
-//! Rows for a benchmark, made from its queries: rows by chance would pass none of their many conditions.
+//! Generates benchmark rows from the queries, because random rows would satisfy none of their many
+//! predicates.
 //!
-//! Each query gets a few samples. A sample has a row for each table that the query names, joined as it asks
-//! and with values from its literals. The last samples have flaws, which a query must notice.
+//! Each query gets a few samples. A sample has one row per table reference, with matching join columns and
+//! values taken from the query's literals. The last samples have flaws: they violate some predicates, which
+//! the query must detect.
 
-use super::conditions::{self, Conditions, Place};
+use super::conditions::{self, Conditions, ColumnPos};
 use super::tables::{Column, Table};
 use crate::random::Rng;
 use std::collections::BTreeMap;
 
-/// Samples of a query, and how many of them are without flaws.
+/// Samples per query, and how many of them satisfy all predicates.
 const SAMPLES: usize = 5;
 const FLAWLESS: usize = 3;
-/// Ids that a sample has for each table.
+/// The size of the id range that a sample has in each table.
 const IDS: usize = 64;
 
-/// Queries of TPC-DS rely on one number for each month.
+/// TPC-DS queries rely on each month having one sequence number.
 const MONTHS: &str =
     "UPDATE date_dim SET d_month_seq = (d_year - 1900) * 12 + d_moy - 1 WHERE d_year > 1900";
 
@@ -23,29 +25,29 @@ type Row = Vec<Option<String>>;
 struct Sample<'a> {
     tables: &'a [Table],
     conditions: &'a Conditions,
-    /// Among all samples.
+    /// The index of this sample among the samples of all queries.
     number: usize,
-    /// Of a hundred conditions, so many are not met.
+    /// The percentage of predicates that the sample violates.
     flaws: usize,
     rng: Rng,
 }
 
 impl Sample<'_> {
-    fn table(&self, of_use: usize) -> &Table {
-        &self.tables[self.conditions.uses[of_use].table]
+    fn table(&self, table_ref: usize) -> &Table {
+        &self.tables[self.conditions.uses[table_ref].table]
     }
 
-    /// A value that no condition asks for. Dimensions of a sample agree in them, so that blocks of a query
-    /// that are joined by names or brands find each other.
+    /// Returns a value for a column without a predicate. The dimension rows of a sample share these values,
+    /// so that query blocks joined by name or brand match.
     fn any_value(&mut self, column: &Column, is_fact: bool, may_be_null: bool) -> Option<String> {
-        let of_name = column
+        let name_hash = column
             .name
             .bytes()
             .fold(self.number, |n, b| (n * 31 + usize::from(b)) % 1_000_003);
         let seed = if is_fact {
             self.rng.below(1 << 30)
         } else {
-            of_name
+            name_hash
         };
         let mut rng = Rng::new(seed as u64);
         let is_id = column.name.ends_with("_sk") || column.name.ends_with("_id");
@@ -62,23 +64,23 @@ impl Sample<'_> {
             None if column.kind.starts_with("decimal") => {
                 format!("{}.{}", rng.below(200), rng.below(100))
             }
-            // A query of TPC-DS needs the only row of a third day of a month.
+            // A TPC-DS query requires that only one row has the third day of a month.
             None => (4 + rng.below(12)).to_string(),
         })
     }
 
-    fn row(&mut self, of_use: usize) -> Row {
+    fn row(&mut self, table_ref: usize) -> Row {
         let (tables, conditions) = (self.tables, self.conditions);
-        let table = &tables[conditions.uses[of_use].table];
+        let table = &tables[conditions.uses[table_ref].table];
         let mut row = Vec::new();
         for (n, column) in table.columns.iter().enumerate() {
-            let asked = conditions.values.get(&(of_use, n));
+            let candidates = conditions.values.get(&(table_ref, n));
             let is_fact_key = table.fact_key().is_some_and(|k| k.name == column.name);
             let may_be_null =
-                column.is_nullable && !is_fact_key && (asked.is_none() || self.flaws > 0);
+                column.is_nullable && !is_fact_key && (candidates.is_none() || self.flaws > 0);
             row.push(
-                match asked.filter(|v| !v.is_empty() && !self.rng.chance(self.flaws)) {
-                    // The same position in all lists keeps the parts of an OR together.
+                match candidates.filter(|v| !v.is_empty() && !self.rng.chance(self.flaws)) {
+                    // Using the same index in all lists keeps the predicates of one OR branch together.
                     Some(values) => values[self.number % values.len()].clone(),
                     None => self.any_value(column, table.fact_key().is_some(), may_be_null),
                 },
@@ -87,34 +89,35 @@ impl Sample<'_> {
         row
     }
 
-    /// Equal rows of a dimension get one id; the first has the id that facts refer to unless they are joined.
-    fn give_ids(&self, rows: &mut [Row]) {
+    /// Assigns ids. Equal dimension rows share an id; the first gets the id that fact rows reference unless
+    /// they are joined.
+    fn assign_ids(&self, rows: &mut [Row]) {
         let mut seen: BTreeMap<&str, Vec<Row>> = BTreeMap::new();
-        for (of_use, row) in rows.iter_mut().enumerate() {
-            let table = self.table(of_use);
+        for (table_ref, row) in rows.iter_mut().enumerate() {
+            let table = self.table(table_ref);
             let known = seen.entry(&table.name).or_default();
             let position = known.iter().position(|r| r == row).unwrap_or(known.len());
             known.push(row.clone());
-            if let Some(key) = own_key(table) {
+            if let Some(key) = single_column_key(table) {
                 row[key] = Some((self.number * IDS + position).to_string());
             }
         }
     }
 
-    /// Joined columns take the value of the one that has most to say: a key, or one with a condition.
+    /// Gives joined columns the value of the most constrained one: a key, or else a column with a predicate.
     fn join(&mut self, rows: &mut [Row]) {
         let mut joins = self.conditions.joins.clone();
         joins.retain(|_| !self.rng.chance(self.flaws));
-        let rank = |place: Place| {
-            let is_key = own_key(self.table(place.0)) == Some(place.1);
-            let is_asked = self
+        let rank = |column_ref: ColumnPos| {
+            let is_key = single_column_key(self.table(column_ref.0)) == Some(column_ref.1);
+            let has_predicate = self
                 .conditions
                 .values
-                .get(&place)
+                .get(&column_ref)
                 .is_some_and(|v| !v.is_empty());
-            (is_key, is_asked, rows[place.0][place.1].is_some(), place)
+            (is_key, has_predicate, rows[column_ref.0][column_ref.1].is_some(), column_ref)
         };
-        let mut source: BTreeMap<Place, Place> = BTreeMap::new();
+        let mut source: BTreeMap<ColumnPos, ColumnPos> = BTreeMap::new();
         for _ in 0..joins.len() {
             for (a, b) in &joins {
                 let both = [a, b].map(|p| *source.get(p).unwrap_or(p));
@@ -127,25 +130,25 @@ impl Sample<'_> {
         }
     }
 
-    /// A second fact with the same partners, so that sums add something up.
-    fn twin(&mut self, of_use: usize, row: &Row) -> Row {
-        let mut twin = self.row(of_use);
-        for place in self.conditions.joins.iter().flat_map(|(a, b)| [a, b]) {
-            if place.0 == of_use {
-                twin[place.1].clone_from(&row[place.1]);
+    /// Returns a second fact row with the same join values, so that aggregates cover more than one row.
+    fn twin(&mut self, table_ref: usize, row: &Row) -> Row {
+        let mut twin = self.row(table_ref);
+        for column_ref in self.conditions.joins.iter().flat_map(|(a, b)| [a, b]) {
+            if column_ref.0 == table_ref {
+                twin[column_ref.1].clone_from(&row[column_ref.1]);
             }
         }
-        if let Some(key) = own_key(self.table(of_use)) {
-            twin[key] = Some((self.number * IDS + IDS - 1 - of_use).to_string());
+        if let Some(key) = single_column_key(self.table(table_ref)) {
+            twin[key] = Some((self.number * IDS + IDS - 1 - table_ref).to_string());
         }
         twin
     }
 
-    /// Rows with the positions of their tables.
+    /// Returns the rows of the sample, each with its table index.
     fn rows(&mut self) -> Vec<(usize, Row)> {
         let uses = &self.conditions.uses;
         let mut rows: Vec<Row> = (0..uses.len()).map(|n| self.row(n)).collect();
-        self.give_ids(&mut rows);
+        self.assign_ids(&mut rows);
         self.join(&mut rows);
         let mut out = Vec::new();
         for (n, row) in rows.into_iter().enumerate() {
@@ -161,15 +164,15 @@ impl Sample<'_> {
     }
 }
 
-/// The position of a primary key of one column.
-fn own_key(table: &Table) -> Option<usize> {
+/// The column index of the primary key, if it has exactly one column.
+fn single_column_key(table: &Table) -> Option<usize> {
     let is_single = table.columns.iter().filter(|c| c.is_primary).count() == 1;
     table.columns.iter().position(|c| c.is_primary && is_single)
 }
 
-/// The statements that fill the tables, the same in every run.
+/// Returns the statements that load the tables. The output is deterministic.
 pub fn inserts(tables: &[Table], queries: &[String]) -> Vec<String> {
-    let mut of_table: BTreeMap<usize, Vec<String>> = BTreeMap::new();
+    let mut rows_by_table: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     for (n, sql) in queries.iter().enumerate() {
         let conditions = conditions::read(tables, sql);
         for round in 0..SAMPLES {
@@ -186,7 +189,7 @@ pub fn inserts(tables: &[Table], queries: &[String]) -> Vec<String> {
                     .iter()
                     .map(|v| mysql_async::Value::from(v.clone()).as_sql(false))
                     .collect();
-                of_table
+                rows_by_table
                     .entry(table)
                     .or_default()
                     .push(format!("({})", values.join(",")));
@@ -200,7 +203,7 @@ pub fn inserts(tables: &[Table], queries: &[String]) -> Vec<String> {
             rows.join(",")
         )
     };
-    let mut out: Vec<String> = of_table.into_iter().map(insert).collect();
+    let mut out: Vec<String> = rows_by_table.into_iter().map(insert).collect();
     if tables.iter().any(|t| t.name == "date_dim") {
         out.push(MONTHS.to_string());
     }

@@ -1,22 +1,22 @@
-//! The tables of a benchmark as a server has understood them, and how they are sharded.
+//! The tables of a benchmark, read back from a server, and their sharding rules.
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-/// How tables are placed.
+/// How the tables of a benchmark are sharded.
 #[derive(Debug, Clone, Copy)]
 pub enum Layout {
-    /// Every table by the hash of its own key: hardly any join stays on a shard.
+    /// Every table is hashed by its own key, so almost all joins are cross-shard.
     Hashed,
-    /// Facts by the hash of their movie or item, dimensions as reference tables.
+    /// Fact tables are hashed by movie or item; dimensions are reference tables.
     Star,
 }
 
 pub struct Column {
     pub name: String,
-    /// As in CREATE TABLE.
+    /// The column type as written in CREATE TABLE.
     pub kind: String,
-    /// Characters of a text.
+    /// The maximum length of a string column, in characters.
     pub length: Option<usize>,
     pub is_nullable: bool,
     pub is_primary: bool,
@@ -29,7 +29,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// The column that facts are joined by; a dimension has none.
+    /// The column that joins fact tables; `None` for a dimension.
     pub fn fact_key(&self) -> Option<&Column> {
         let is_dimension = ["item", "promotion"].contains(&self.name.as_str());
         let is_key = |c: &&Column| c.name == "movie_id" || c.name.ends_with("_item_sk");
@@ -68,10 +68,11 @@ impl Table {
     }
 }
 
-/// Table, column, type, length, whether it may be NULL, and its kind of key.
-type Described = (String, String, String, Option<usize>, bool, String);
+/// Table name, column name, type, length, nullability and key type.
+type ColumnInfo = (String, String, String, Option<usize>, bool, String);
 
-/// Runs the definitions in a new database of a plain server, which spares us parsing them.
+/// Creates the tables in a new database on a standalone server and reads their columns back, which avoids
+/// parsing the DDL.
 pub async fn read(server: &mut Conn, database: &str, definitions: &[String]) -> Vec<Table> {
     let first = [
         format!("CREATE DATABASE {database}"),
@@ -84,7 +85,7 @@ pub async fn read(server: &mut Conn, database: &str, definitions: &[String]) -> 
     let sql = "SELECT table_name, column_name, column_type, character_maximum_length, is_nullable = 'YES', \
                column_key FROM information_schema.columns WHERE table_schema = DATABASE() \
                ORDER BY table_name, ordinal_position";
-    let columns: Vec<Described> = server.query(sql).await.unwrap();
+    let columns: Vec<ColumnInfo> = server.query(sql).await.unwrap();
     let mut tables: Vec<Table> = Vec::new();
     for (table, name, kind, length, is_nullable, key) in columns {
         if tables.last().is_none_or(|t| t.name != table) {

@@ -1,13 +1,13 @@
-//! `shardctl reshard advise`.
+//! `shardctl reshard advise`: reports skew in table groups.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::{json, table};
 use admin_types::reshard::{ReshardAdvice, ShardShare};
 
-/// Shares of each table group, and the command that evens them out.
-pub(super) async fn show(client: &Client) -> Shown {
+/// Prints each shard's share of every table group, and the command that would balance the group.
+pub(super) async fn show(client: &Client) -> CliResult {
     let all: Vec<ReshardAdvice> = client.get("/v1/reshards/advice").await?;
     if client.format == Format::Json {
         return json(&all);
@@ -15,7 +15,7 @@ pub(super) async fn show(client: &Client) -> Shown {
     let mut rows = Vec::new();
     for advice in &all {
         let sum = |of: fn(&ShardShare) -> u64| advice.shards.iter().map(of).sum::<u64>().max(1);
-        let (now, after) = (sum(|s| s.statements), sum(|s| s.after));
+        let (now, after) = (sum(|s| s.statements), sum(|s| s.statements_after));
         for (n, s) in advice.shards.iter().enumerate() {
             rows.push(vec![
                 if n == 0 {
@@ -26,7 +26,7 @@ pub(super) async fn show(client: &Client) -> Shown {
                 s.shard.clone(),
                 s.statements.to_string(),
                 format!("{} %", s.statements * 100 / now),
-                format!("{} %", s.after * 100 / after),
+                format!("{} %", s.statements_after * 100 / after),
                 s.bytes.map_or("?".to_string(), |b| {
                     format!("{:.1}", b as f64 / f64::from(1 << 20))
                 }),
@@ -34,20 +34,20 @@ pub(super) async fn show(client: &Client) -> Shown {
         }
     }
     table(
-        &["tables", "shard", "statements", "share", "advised", "MiB"],
+        &["tables", "shard", "statements", "share", "share after moves", "MiB"],
         rows,
     );
     for advice in &all {
         println!("{}: {}", advice.tables, advice.note);
         for m in &advice.moves {
-            println!("  partition {} to {}", m.partition, m.shard);
+            println!("  move partition {} to {}", m.partition, m.shard);
         }
         let one = advice.tables.split(", ").next().unwrap_or_default();
         if !advice.moves.is_empty() {
             println!("  shardctl reshard start --spread {one} --by-load --auto --wait");
         }
         if advice.is_uneven_in_size {
-            println!("  uneven in size; this reads its keys, and names what would even that out:");
+            println!("  uneven in size; this command reads the sharding keys and plans how to balance it:");
             println!("  shardctl reshard plan --spread {one} --by-size");
         }
     }

@@ -1,30 +1,30 @@
-//! A bar for each redistribution and each table, until all are where they are to go by themselves.
+//! Progress bars for resharding jobs and their tables, shown until every job has reached its goal.
 
-use super::{list, past};
+use super::{list, fetch_history};
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::json;
-use crate::{Failed, Shown};
+use crate::{CliError, CliResult};
 use admin_types::reshard::ReshardView;
-use catalog::past::ReshardEnd;
+use catalog::past::ReshardOutcome;
 use catalog::reshard::Goal;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub(super) const LOOK: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// True if it goes no further by itself.
-fn is_there(r: &ReshardView) -> bool {
+/// Returns true if the job has reached its goal and will not advance without another command.
+fn has_reached_goal(r: &ReshardView) -> bool {
     match r.goal {
         Goal::Ready => r.stage.starts_with("ready"),
-        Goal::Switched => r.is_switched(),
-        // Its end is that it is gone.
-        Goal::SwitchedBack | Goal::Ended => false,
+        Goal::CutOver => r.is_cut_over(),
+        // These goals are reached when the job no longer exists.
+        Goal::RolledBack | Goal::Finished => false,
     }
 }
 
-/// The bars by job and table; the job's own has no table.
+/// Progress bars, keyed by job and table. The key of a job's own bar has no table.
 struct Bars {
     screen: MultiProgress,
     style: ProgressStyle,
@@ -32,7 +32,7 @@ struct Bars {
 }
 
 impl Bars {
-    fn new() -> Result<Self, Failed> {
+    fn new() -> Result<Self, CliError> {
         let style = "{prefix:>4} {bar:32} {pos:>10} of {len} rows  {msg}";
         let style = ProgressStyle::with_template(style).map_err(|e| e.to_string())?;
         Ok(Self {
@@ -48,16 +48,16 @@ impl Bars {
         above.set_message(message(r));
         for table in &r.tables {
             let (rows, phase) = match table.compared {
-                _ if r.is_switched() => (table.copied, "switched"),
+                _ if r.is_cut_over() => (table.copied, "cut over"),
                 0 => (table.copied, "copied"),
-                rows => (rows, "compared"),
+                rows => (rows, "verified"),
             };
             above = self.draw(r, Some((&table.name, &above)), (rows, table.total));
             above.set_message(format!("{} {phase}", table.name));
         }
     }
 
-    /// The bar of a job, or that of a table below another bar.
+    /// Updates the bar of a job, or of one of its tables. A new table bar is inserted below the given bar.
     fn draw(
         &mut self,
         r: &ReshardView,
@@ -72,10 +72,10 @@ impl Bars {
                 None => self.screen.add(bar),
             }
         });
-        // Nothing is known yet: an empty bar, not a full one.
+        // Show an empty bar, not a full one, while the total is unknown.
         let total = total.max(1);
         bar.set_length(total);
-        bar.set_position(if r.is_switched() { total } else { done });
+        bar.set_position(if r.is_cut_over() { total } else { done });
         bar.clone()
     }
 }
@@ -86,68 +86,68 @@ fn message(r: &ReshardView) -> String {
     if let Some(left) = (total - copied).checked_div(r.rows_per_second) {
         out += &format!(", {} rows/s, {left} s left", r.rows_per_second);
     }
-    if !r.is_switched() {
+    if !r.is_cut_over() {
         out += &format!(
             ", lag {} ms, pause at most {} ms",
             r.lag_ms, r.limits.pause_ms_max
         );
     }
-    if let Some(ms) = r.pause_ms.filter(|_| r.is_switched()) {
-        out += &format!("; statements waited {ms} ms");
+    if let Some(ms) = r.pause_ms.filter(|_| r.is_cut_over()) {
+        out += &format!("; statements were buffered for {ms} ms");
     }
-    if !r.trouble.is_empty() {
-        out += &format!("; {}", r.trouble);
+    if !r.last_error.is_empty() {
+        out += &format!("; {}", r.last_error);
     }
     out
 }
 
-/// How long they are watched.
+/// The condition that ends watching.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Until {
-    /// They go no further by themselves.
+    /// Every job has reached its goal.
     Goal,
-    /// There is no such redistribution any more.
-    Over,
+    /// Every job has finished and no longer exists.
+    Finished,
 }
 
-/// Shows them. Ends with 0 once they are there, also without a terminal for the bars, and with an error if
-/// one has ended with its rows where they were.
-pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> Shown {
-    watch_also_undone(client, (jobs, &[]), until).await
+/// Shows progress until `until` holds, then returns exit code 0. Works without a terminal too. Fails if a job
+/// was cancelled or rolled back.
+pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> CliResult {
+    watch_with_cancelled(client, (jobs, &[]), until).await
 }
 
-/// An error unless each of these, which are over, has moved its rows.
-async fn check_moved(client: &Client, over: Vec<u64>) -> Result<(), Failed> {
-    if over.is_empty() {
+/// Fails unless each of the given finished jobs completed its move.
+async fn check_completed(client: &Client, finished: Vec<u64>) -> Result<(), CliError> {
+    if finished.is_empty() {
         return Ok(());
     }
-    let past = past(client).await?;
+    let history = fetch_history(client).await?;
     let failure = |job: &u64| {
-        let record = past.iter().find(|r| r.job.0 == *job);
+        let record = history.iter().find(|r| r.job.0 == *job);
         match record.and_then(|r| r.ended) {
-            Some((_, ReshardEnd::Moved)) => None,
-            Some((_, how)) => Some(format!(
-                "redistribution {job} was {}, and its rows are where they were: see `shardctl audit`",
-                how.name()
+            Some((_, ReshardOutcome::Completed)) => None,
+            Some((_, outcome)) => Some(format!(
+                "resharding job {job} was {}, and its rows remain on their old shards: see `shardctl audit`",
+                outcome.name()
             )),
             None => Some(format!(
-                "there is no redistribution {job}; `shardctl reshard history` shows the last ones"
+                "resharding job {job} does not exist; `shardctl reshard history` lists recent jobs"
             )),
         }
     };
-    let failures: Vec<_> = over.iter().filter_map(failure).collect();
+    let failures: Vec<_> = finished.iter().filter_map(failure).collect();
     match failures.is_empty() {
         true => Ok(()),
         false => Err(failures.join("; ").into()),
     }
 }
 
-/// The same where some of them are meant to end as they may.
-pub(super) async fn watch_also_undone(
+/// Like [`watch`], but accepts any outcome for the jobs in `cancelled`.
+pub(super) async fn watch_with_cancelled(
     client: &Client,
-    (jobs, undone): (&[u64], &[u64]),
+    (jobs, cancelled): (&[u64], &[u64]),
     until: Until,
-) -> Shown {
+) -> CliResult {
     let mut bars = Bars::new()?;
     loop {
         let now = list(client).await?;
@@ -155,13 +155,13 @@ pub(super) async fn watch_also_undone(
         let (mut left, mut last) = (0, BTreeMap::new());
         for r in ours {
             bars.show(r);
-            left += usize::from(until == Until::Over || !is_there(r));
+            left += usize::from(until == Until::Finished || !has_reached_goal(r));
             last.insert(r.job, message(r));
         }
         if left == 0 {
             bars.all.values().for_each(ProgressBar::abandon);
-            let is_over = |job: &u64| !last.contains_key(job) && !undone.contains(job);
-            check_moved(client, jobs.iter().copied().filter(is_over).collect()).await?;
+            let is_finished = |job: &u64| !last.contains_key(job) && !cancelled.contains(job);
+            check_completed(client, jobs.iter().copied().filter(is_finished).collect()).await?;
             if client.format == Format::Json {
                 let ours = now.iter().filter(|r| jobs.contains(&r.job));
                 return json(&ours.collect::<Vec<_>>());
@@ -172,6 +172,6 @@ pub(super) async fn watch_also_undone(
             }
             return Ok(0);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

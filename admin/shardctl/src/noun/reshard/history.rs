@@ -1,30 +1,30 @@
-//! What became of redistributions.
+//! `shardctl reshard history`: recent resharding jobs and their outcomes.
 
-use crate::Shown;
+use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
-use crate::output::{json, maybe, table, time};
+use crate::output::{json, or_dash, table, time};
 use catalog::past::ReshardRecord;
 
-/// Shows them, the newest first.
-pub(super) async fn show(client: &Client) -> Shown {
+/// Prints the history, newest first.
+pub(super) async fn show(client: &Client) -> CliResult {
     let all: Vec<ReshardRecord> = client.get("/v1/reshards/history").await?;
     if client.format == Format::Json {
         return json(&all);
     }
     let row = |r: &ReshardRecord| {
-        let (ended, how) = match r.ended {
-            Some((at_ms, how)) => (time(at_ms), how.name()),
-            None => (String::new(), "on its way"),
+        let (ended, outcome) = match r.ended {
+            Some((at_ms, outcome)) => (time(at_ms), outcome.name()),
+            None => (String::new(), "in progress"),
         };
         vec![
             r.job.0.to_string(),
-            how.to_string(),
-            time(r.began_ms),
-            r.switched_ms.map(time).unwrap_or_default(),
+            outcome.to_string(),
+            time(r.started_at_ms),
+            r.cutover_at_ms.map(time).unwrap_or_default(),
             ended,
             r.rows.to_string(),
-            maybe(&r.pause_ms),
+            or_dash(&r.pause_ms),
             r.who.clone(),
             r.text.clone(),
         ]
@@ -32,13 +32,13 @@ pub(super) async fn show(client: &Client) -> Shown {
     let head = [
         "job",
         "result",
-        "began (UTC)",
-        "switched",
+        "started (UTC)",
+        "cutover",
         "ended",
         "rows",
         "pause ms",
-        "who",
-        "what",
+        "user",
+        "description",
     ];
     table(&head, all.iter().map(row).collect());
     Ok(0)

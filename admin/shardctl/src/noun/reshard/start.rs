@@ -1,95 +1,98 @@
-//! Orders that start redistributions, and the ways back of earlier ones that stand in their way.
+//! Starts resharding jobs, first finishing earlier jobs whose rollback window blocks them.
 
-use super::{bars, list, past};
-use crate::cli::How;
+use super::{bars, list, fetch_history};
+use crate::cli::ChangeOptions;
 use crate::client::Client;
-use crate::{Failed, Shown};
-use admin_types::order::{Order, OrderReply, OrderRequest};
+use crate::{CliError, CliResult};
+use admin_types::order::{AdminCommand, CommandResponse, CommandRequest};
 use admin_types::reshard::ReshardView;
 use catalog::reshard::Goal;
 use std::time::{Duration, Instant};
 
-/// How long the copies of an earlier redistribution may take to be dropped.
-const END_TIME: Duration = Duration::from_secs(600);
-/// For so long after a switch, the trouble of an attempt before it may still be shown.
-const STALE_TIME: Duration = Duration::from_secs(3);
+/// How long to wait for an earlier job to drop its old tables.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long after a cutover a job may still report the error of an earlier attempt.
+const STALE_ERROR_TIME: Duration = Duration::from_secs(3);
 
-/// Starts redistributions, and returns when they are over.
-pub(crate) async fn start_and_end(client: &Client, order: Order, how: &How) -> Shown {
-    if how.dry_run {
-        return client.order(order, how, None).await;
+/// Starts resharding jobs and waits until they have finished.
+pub(crate) async fn start_and_wait(client: &Client, command: AdminCommand, options: &ChangeOptions) -> CliResult {
+    if options.dry_run {
+        return client.execute(command, options, None).await;
     }
-    let started = started(client, order, how).await?;
-    bars::watch(client, &started, bars::Until::Over).await
+    let started = start_jobs(client, command, options).await?;
+    bars::watch(client, &started, bars::Until::Finished).await
 }
 
-pub(super) async fn start(client: &Client, order: Order, wait: bool, how: &How) -> Shown {
-    if how.dry_run {
-        return client.order(order, how, None).await;
+pub(super) async fn start(client: &Client, command: AdminCommand, wait: bool, options: &ChangeOptions) -> CliResult {
+    if options.dry_run {
+        return client.execute(command, options, None).await;
     }
     if !wait {
-        let give = async || client.order(order.clone(), how, None).await;
-        return ending_way_backs(client, how, give).await;
+        let send = async || client.execute(command.clone(), options, None).await;
+        return retry_after_finishing_blockers(client, options, send).await;
     }
-    let started = started(client, order, how).await?;
+    let started = start_jobs(client, command, options).await?;
     bars::watch(client, &started, bars::Until::Goal).await
 }
 
-/// Gives the order, and the numbers of what it has started: by the history, since one may be over already.
-async fn started(client: &Client, order: Order, how: &How) -> Result<Vec<u64>, Failed> {
-    let last = past(client).await?.iter().map(|r| r.job).max();
-    carried_out(client, order, how).await?;
-    let all = past(client).await?.into_iter().map(|r| r.job);
+/// Submits the command and returns the ids of the jobs that it started. The ids come from the history,
+/// because a job may already have finished.
+async fn start_jobs(client: &Client, command: AdminCommand, options: &ChangeOptions) -> Result<Vec<u64>, CliError> {
+    let last = fetch_history(client).await?.iter().map(|r| r.job).max();
+    submit(client, command, options).await?;
+    let all = fetch_history(client).await?.into_iter().map(|r| r.job);
     Ok(all.filter(|j| Some(*j) > last).map(|j| j.0).collect())
 }
 
-/// Gives an order whose end is waited for; only that is the answer.
-pub(super) async fn carried_out(client: &Client, order: Order, how: &How) -> Result<(), Failed> {
-    let request = OrderRequest {
-        order,
+/// Submits a command whose completion the caller waits for. Prints only the notes, to standard error.
+pub(super) async fn submit(client: &Client, command: AdminCommand, options: &ChangeOptions) -> Result<(), CliError> {
+    let request = CommandRequest {
+        command,
         dry_run: false,
-        expected_epoch: how.expected_epoch,
+        expected_epoch: options.expected_epoch,
     };
-    let give = async || client.post("/v1/orders", &request).await;
-    let reply: OrderReply = ending_way_backs(client, how, give).await?;
+    let send = async || client.post("/v1/commands", &request).await;
+    let reply: CommandResponse = retry_after_finishing_blockers(client, options, send).await?;
     reply.notes.iter().for_each(|n| eprintln!("{n}"));
     Ok(())
 }
 
-/// Gives an order; with `--yes`, the way back of an earlier redistribution ends where it stands in the way.
-async fn ending_way_backs<T>(
+/// Submits a command. If an earlier job's rollback window blocks it, `--yes` finishes that job and retries.
+async fn retry_after_finishing_blockers<T>(
     client: &Client,
-    how: &How,
-    give: impl AsyncFn() -> Result<T, Failed>,
-) -> Result<T, Failed> {
+    options: &ChangeOptions,
+    send: impl AsyncFn() -> Result<T, CliError>,
+) -> Result<T, CliError> {
     let mut ended = Vec::new();
     loop {
-        let error = match give().await {
+        let error = match send().await {
             Ok(done) => return Ok(done),
             Err(error) => error,
         };
-        // What ends changes the catalog, which somebody wants as it is.
-        let job = named_in(&error.text).filter(|_| how.expected_epoch.is_none());
+        // Finishing a job changes the catalog epoch, which `--expected-epoch` forbids.
+        let job = blocking_job(&error.text).filter(|_| options.expected_epoch.is_none());
         let Some(job) = job.filter(|j| !ended.contains(j)) else {
             return Err(error);
         };
-        // One in trouble may have the last copies of rows: a person has to look.
-        let is_fine = |r: &ReshardView| !r.is_switched() || r.trouble.is_empty();
-        match wait_for(client, job, STALE_TIME, is_fine).await? {
+        // A job that reports an error may hold the last copies of some rows, so an operator must decide.
+        let has_no_error = |r: &ReshardView| !r.is_cut_over() || r.last_error.is_empty();
+        match wait_for(client, job, STALE_ERROR_TIME, has_no_error).await? {
             None => {}
-            Some(r) if r.goal == Goal::Ended || r.phase == "ending" => {}
-            Some(r) if !r.is_switched() || !is_fine(&r) || r.goal == Goal::SwitchedBack => {
+            Some(r) if r.goal == Goal::Finished || r.phase == "cleanup" => {}
+            Some(r) if !r.is_cut_over() || !has_no_error(&r) || r.goal == Goal::RolledBack => {
                 return Err(error);
             }
-            Some(_) if how.yes => finish(client, job).await?,
+            Some(_) if options.yes => finish(client, job).await?,
             Some(_) => {
-                let text = format!("{}; or repeat this with --yes, which does that", error.text);
+                let text = format!("{}; or repeat the command with --yes to do that \
+                    automatically", error.text);
                 return Err(text.into());
             }
         }
-        if wait_for(client, job, END_TIME, |_| false).await?.is_some() {
+        if wait_for(client, job, FINISH_TIMEOUT, |_| false).await?.is_some() {
             let text = format!(
-                "redistribution {job} is not over yet: `shardctl reshard status` says why; repeat this then"
+                "resharding job {job} has not finished yet: see `shardctl reshard status`, then repeat the \
+                 command"
             );
             return Err(text.into());
         }
@@ -97,38 +100,39 @@ async fn ending_way_backs<T>(
     }
 }
 
-/// The redistribution that an order was refused for.
-fn named_in(refusal: &str) -> Option<u64> {
+/// Extracts the id of the blocking job from a refusal message.
+fn blocking_job(refusal: &str) -> Option<u64> {
     let (_, job) = refusal.rsplit_once("shardctl reshard finish ")?;
     let digits: String = job.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().ok()
 }
 
-async fn finish(client: &Client, job: u64) -> Result<(), Failed> {
-    eprintln!("redistribution {job} ends, and with it its way back");
-    let goal = Goal::Ended;
-    let request = OrderRequest {
-        order: Order::AimReshard { job, goal },
+async fn finish(client: &Client, job: u64) -> Result<(), CliError> {
+    eprintln!("Finishing resharding job {job}, which closes its rollback window.");
+    let goal = Goal::Finished;
+    let request = CommandRequest {
+        command: AdminCommand::SetReshardGoal { job, goal },
         dry_run: false,
         expected_epoch: None,
     };
-    let _: OrderReply = client.post("/v1/orders", &request).await?;
+    let _: CommandResponse = client.post("/v1/commands", &request).await?;
     Ok(())
 }
 
-/// The job once it is as wanted or the time is up; `None` once it is over.
+/// Polls a job until `condition` accepts it or `limit` elapses, and returns its last state, or `None` if the
+/// job has finished.
 async fn wait_for(
     client: &Client,
     job: u64,
     limit: Duration,
-    is_there: impl Fn(&ReshardView) -> bool,
-) -> Result<Option<ReshardView>, Failed> {
+    condition: impl Fn(&ReshardView) -> bool,
+) -> Result<Option<ReshardView>, CliError> {
     let until = Instant::now() + limit;
     loop {
         let now = list(client).await?.into_iter().find(|r| r.job == job);
-        if now.as_ref().is_none_or(&is_there) || Instant::now() > until {
+        if now.as_ref().is_none_or(&condition) || Instant::now() > until {
             return Ok(now);
         }
-        tokio::time::sleep(bars::LOOK).await;
+        tokio::time::sleep(bars::POLL_INTERVAL).await;
     }
 }

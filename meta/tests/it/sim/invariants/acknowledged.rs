@@ -1,4 +1,4 @@
-//! A read that begins after a change was acknowledged has it.
+//! A read that starts after a change was acknowledged includes that change.
 
 use crate::sim::history::History;
 
@@ -8,7 +8,7 @@ pub fn check(history: &History) -> Result<(), String> {
             if !read.requests.contains(&a.request) {
                 return Err(format!(
                     "{} was acknowledged at {:?} ({:?}), a read from {:?} to {:?} does not have it",
-                    a.request, a.at, a.answer, read.from, read.until
+                    a.request, a.at, a.result, read.from, read.until
                 ));
             }
         }

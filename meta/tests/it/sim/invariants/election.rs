@@ -1,7 +1,7 @@
-//! Two leaders never commit at one place of the log.
+//! Two leaders never commit at the same log index.
 //!
-//! openraft orders leaders by term and node, and lets a node of a higher number take over within a term;
-//! so what Raft's election safety is for is checked itself, and not that a term has one leader.
+//! openraft orders leaders by term and node id, and lets a node with a higher id take over within a term.
+//! This therefore checks the purpose of Raft's election safety directly, not that each term has one leader.
 
 use crate::sim::history::History;
 

@@ -1,4 +1,4 @@
-//! A read that begins after another one ended sees no older state.
+//! A read that starts after another one has ended never sees an older state.
 
 use crate::sim::history::History;
 

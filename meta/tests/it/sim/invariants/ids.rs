@@ -1,14 +1,14 @@
-//! Blocks of ids of one table never overlap.
+//! Leased id blocks of a table never overlap.
 
 use crate::sim::history::History;
-use catalog::Answer;
+use catalog::ChangeResult;
 
 pub fn check(history: &History) -> Result<(), String> {
     let mut blocks: Vec<_> = history
         .acknowledged
         .iter()
-        .filter_map(|a| match &a.answer {
-            Answer::Ids(ids) => Some((ids.clone(), &a.request)),
+        .filter_map(|a| match &a.result {
+            ChangeResult::Ids(ids) => Some((ids.clone(), &a.request)),
             _ => None,
         })
         .collect();

@@ -1,4 +1,4 @@
-//! No two registrations get one number, and one that a read missed once never comes back.
+//! No two registrations get the same incarnation, and a fenced incarnation never reappears.
 
 use crate::sim::history::History;
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub fn check(history: &History) -> Result<(), String> {
     let mut of: BTreeMap<u64, &str> = BTreeMap::new();
     for a in &history.acknowledged {
-        if let Some(n) = a.answer.incarnation()
+        if let Some(n) = a.result.incarnation()
             && let Some(other) = of.insert(n, &a.request)
             && other != a.request
         {

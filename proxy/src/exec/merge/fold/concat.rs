@@ -1,20 +1,20 @@
-//! GROUP_CONCAT of the texts that shards have made of each row. These come as UTF-8 or as bytes, but a server
-//! counts their length in their own character set.
+//! GROUP_CONCAT over the per-row strings that the shards produce. The strings arrive as UTF-8 or binary, but
+//! a server measures their length in their own character set.
 
 use super::row::{FoldError, FoldedRow};
-use crate::exec::merge::value::{Reader, Value};
+use crate::exec::merge::value::{ColumnReader, Value};
 use errors::ReadError;
-use router::plan::merge::{ColumnAt, FoldedText};
+use router::plan::merge::{ColumnAt, FoldedConcat};
 use wire::Malformed;
-use wire::cells::{RowShape, is_bare};
+use wire::cells::{RowShape, is_unprefixed};
 
-/// How a character set counts the length of a text.
+/// The unit in which a character set measures string length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unit {
     Bytes,
-    /// The same, and a cut leaves whole characters.
+    /// Bytes, but truncation keeps whole characters.
     Utf8,
-    /// One byte for each character, which may take more on its way.
+    /// One byte per character, although a character may take more bytes in transit.
     Characters,
 }
 
@@ -23,7 +23,7 @@ fn begins_character(byte: u8) -> bool {
 }
 
 impl Unit {
-    /// `None` if that is not known, or the separator may be another in this character set.
+    /// Returns `None` for an unknown character set, or one that may encode the separator differently.
     fn of(charset: &[u8], separator: &[u8]) -> Option<Self> {
         match charset {
             b"binary" => Some(Self::Bytes),
@@ -41,8 +41,8 @@ impl Unit {
         }
     }
 
-    /// How many bytes of a text stay if it is cut to a length.
-    fn kept(self, text: &[u8], length: usize) -> usize {
+    /// Returns how many bytes of `text` remain after truncation to `length`.
+    fn truncated_len(self, text: &[u8], length: usize) -> usize {
         let mut starts = (0..text.len()).filter(|at| begins_character(text[*at]));
         match self {
             _ if length >= self.length(text) => text.len(),
@@ -53,49 +53,49 @@ impl Unit {
     }
 }
 
-/// What is the same in all rows.
-struct Rules {
+/// The GROUP_CONCAT parameters, which are the same in all rows.
+struct Params {
     unit: Unit,
     separator: Vec<u8>,
     length_max: usize,
-    /// Beyond this length, only a server knows the value.
+    /// Beyond this length, only a server can compute the value.
     known_max: usize,
     rows_max: u64,
 }
 
-/// A warning that a value was cut.
-pub(super) struct Cut {
-    /// Orders the warnings of one group.
-    pub moment: u64,
-    /// The row that it names.
+/// A warning that a value was truncated.
+pub(super) struct Truncation {
+    /// Sort key for the warnings of one group.
+    pub order: u64,
+    /// The row number in the warning.
     pub row: u64,
 }
 
-/// One GROUP_CONCAT.
-pub(super) struct Joined {
-    plan: FoldedText,
-    /// The place of a row's text, and that of the first added column.
+/// The state of one GROUP_CONCAT.
+pub(super) struct GroupConcat {
+    plan: FoldedConcat,
+    /// The column index of the per-row string. Helper columns start at `visible`.
     text_at: usize,
     visible: usize,
-    rules: Option<Rules>,
-    /// The value so far; `None` while all rows were NULL.
+    params: Option<Params>,
+    /// The value so far; `None` while all rows have been NULL.
     value: Option<Vec<u8>>,
     length: usize,
-    /// For DISTINCT, the text that was joined last.
+    /// For DISTINCT, the string that was appended last.
     last: Vec<u8>,
-    /// Rows that were joined in this group, and in those before: warnings count them all.
+    /// Rows concatenated in this group. Warnings count those of earlier groups (`rows_before`) too.
     rows: u64,
     rows_before: u64,
-    /// The row of the group at which it was cut.
-    cut_at: Option<u64>,
-    /// ORDER BY has met a NULL in this group.
+    /// The number, within the group, of the row at which the value was truncated.
+    truncated_at: Option<u64>,
+    /// An ORDER BY key was NULL in this group.
     has_null_key: bool,
 }
 
-impl Joined {
-    /// For the column `at`; added ones stand behind `visible`.
+impl GroupConcat {
+    /// Creates the aggregate for column `at`. Helper columns start at `visible`.
     pub(super) fn new(
-        plan: &FoldedText,
+        plan: &FoldedConcat,
         shape: &RowShape<'_>,
         (at, visible): (usize, usize),
     ) -> Option<Self> {
@@ -104,43 +104,43 @@ impl Joined {
             ColumnAt::Hidden(n) => visible + n,
         };
         let (shown, text) = (shape.columns.get(at)?, shape.columns.get(text_at)?);
-        let is_alike = !is_bare(shown.kind) && shown.collation == text.collation;
+        let is_alike = !is_unprefixed(shown.kind) && shown.collation == text.collation;
         is_alike.then_some(Self {
             plan: *plan,
             text_at,
             visible,
-            rules: None,
+            params: None,
             value: None,
             length: 0,
             last: Vec::new(),
             rows: 0,
             rows_before: 0,
-            cut_at: None,
+            truncated_at: None,
             has_null_key: false,
         })
     }
 
-    /// The number in an added column; `None` for NULL.
+    /// Reads the integer in helper column `n`; `None` for NULL.
     fn number(&self, shape: &RowShape<'_>, row: &[u8], n: usize) -> Result<Option<u64>, Malformed> {
-        let reader = Reader::of_value(shape, self.visible + n).ok_or(Malformed("a length"))?;
+        let reader = ColumnReader::of_value(shape, self.visible + n).ok_or(Malformed("string length"))?;
         Ok(match reader.value(shape, row)? {
             Value::Int(number) => u64::try_from(number).ok(),
             _ => None,
         })
     }
 
-    fn read_rules(&self, shape: &RowShape<'_>, row: &[u8]) -> Result<Rules, FoldError> {
-        let beyond = || FoldError::Beyond(ReadError::NotFolded);
+    fn read_params(&self, shape: &RowShape<'_>, row: &[u8]) -> Result<Params, FoldError> {
+        let inexact = || FoldError::Inexact(ReadError::InexactAggregate);
         let text = |n| {
             shape
                 .cell(row, self.visible + n)
                 .map(Option::unwrap_or_default)
         };
-        let number = |n| self.number(shape, row, n)?.ok_or_else(beyond);
+        let number = |n| self.number(shape, row, n)?.ok_or_else(inexact);
         let length = |n| number(n).map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         let separator = self.plan.separator.map_or(Ok(&b","[..]), text)?;
-        Ok(Rules {
-            unit: Unit::of(text(self.plan.charset)?, separator).ok_or_else(beyond)?,
+        Ok(Params {
+            unit: Unit::of(text(self.plan.charset)?, separator).ok_or_else(inexact)?,
             separator: separator.to_vec(),
             length_max: length(self.plan.length_max)?,
             known_max: length(self.plan.packet_max)?,
@@ -148,25 +148,25 @@ impl Joined {
         })
     }
 
-    /// Begins a group, of which `row` is one.
+    /// Starts a new group. `row` is any of its rows.
     pub(super) fn begin(&mut self, shape: &RowShape<'_>, row: &[u8]) -> Result<(), FoldError> {
-        if self.rules.is_none() {
-            self.rules = Some(self.read_rules(shape, row)?);
+        if self.params.is_none() {
+            self.params = Some(self.read_params(shape, row)?);
         }
-        (self.value, self.length, self.rows, self.cut_at) = (None, 0, 0, None);
+        (self.value, self.length, self.rows, self.truncated_at) = (None, 0, 0, None);
         self.has_null_key = false;
         Ok(())
     }
 
-    /// Adds the row with this number in its group; false if DISTINCT takes it for a text that is written
-    /// otherwise.
+    /// Adds row `number` of the group. Returns false if DISTINCT treats it as a duplicate of a string with
+    /// different bytes.
     pub(super) fn add(
         &mut self,
         shape: &RowShape<'_>,
         row: FoldedRow<'_>,
         number: u64,
     ) -> Result<bool, FoldError> {
-        let (Some(text), Some(rules)) = (shape.cell(row.bytes, self.text_at)?, &self.rules) else {
+        let (Some(text), Some(params)) = (shape.cell(row.bytes, self.text_at)?, &self.params) else {
             return Ok(true);
         };
         if self.plan.is_distinct && !row.is_different {
@@ -175,53 +175,55 @@ impl Joined {
         if self.plan.is_distinct {
             text.clone_into(&mut self.last);
         }
-        let whole = self.number(shape, row.bytes, self.plan.length)?;
-        let was_cut = whole.is_none_or(|length| length > rules.length_max as u64);
+        let full_length = self.number(shape, row.bytes, self.plan.length)?;
+        let was_truncated = full_length.is_none_or(|length| length > params.length_max as u64);
         self.has_null_key |= row.has_null_key;
-        // Before it sorts, a server cuts long texts, and compares a NULL by whatever is in its place.
-        if was_cut && self.plan.is_sorted || self.has_null_key && self.value.is_some() {
-            return Err(FoldError::Beyond(ReadError::NotFolded));
+        // A server truncates long strings before it sorts, and compares a NULL by whatever bytes are in its
+        // place.
+        if was_truncated && self.plan.is_sorted || self.has_null_key && self.value.is_some() {
+            return Err(FoldError::Inexact(ReadError::InexactAggregate));
         }
         let value = self.value.get_or_insert_default();
-        if self.cut_at.is_some() || self.rows >= rules.rows_max {
+        if self.truncated_at.is_some() || self.rows >= params.rows_max {
             return Ok(true);
         }
-        let (start, room) = (value.len(), rules.length_max - self.length);
+        let (start, room) = (value.len(), params.length_max - self.length);
         if self.rows > 0 {
-            value.extend_from_slice(&rules.separator);
+            value.extend_from_slice(&params.separator);
         }
         value.extend_from_slice(text);
         self.rows += 1;
-        let more = rules.unit.length(&value[start..]);
-        if more > room || was_cut {
-            value.truncate(start + rules.unit.kept(&value[start..], room));
-            self.cut_at = Some(number);
+        let more = params.unit.length(&value[start..]);
+        if more > room || was_truncated {
+            value.truncate(start + params.unit.truncated_len(&value[start..], room));
+            self.truncated_at = Some(number);
         }
         self.length += more.min(room);
-        match self.length > rules.known_max {
-            true => Err(FoldError::Beyond(ReadError::NotFolded)),
+        match self.length > params.known_max {
+            true => Err(FoldError::Inexact(ReadError::InexactAggregate)),
             false => Ok(true),
         }
     }
 
-    /// Bytes of the value so far.
-    pub(super) fn held(&self) -> usize {
+    /// Returns the size of the value so far, in bytes.
+    pub(super) fn buffered_bytes(&self) -> usize {
         self.value.as_ref().map_or(0, Vec::len)
     }
 
-    /// The value of the group; `None` for NULL.
+    /// Takes the value of the group; `None` for NULL.
     pub(super) fn finish(&mut self) -> Option<Vec<u8>> {
         self.value.take()
     }
 
-    /// Counts the rows of the group as a server does, which joins sorted ones only if it `needs` the value.
-    pub(super) fn count(&mut self, needs: bool) -> Option<Cut> {
+    /// Counts the group's rows as a server does, and returns any truncation warning. A server concatenates
+    /// sorted rows only if it `needs` the value.
+    pub(super) fn count(&mut self, needs: bool) -> Option<Truncation> {
         if self.plan.is_sorted && !needs {
             return None;
         }
         self.rows_before += self.rows;
-        self.cut_at.map(|at| Cut {
-            moment: if self.plan.is_sorted { u64::MAX } else { at },
+        self.truncated_at.map(|at| Truncation {
+            order: if self.plan.is_sorted { u64::MAX } else { at },
             row: self.rows_before,
         })
     }

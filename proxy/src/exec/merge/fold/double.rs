@@ -1,42 +1,42 @@
-//! Sums, averages and variances in floating point. Each operation is the one that servers do, in their order:
-//! any other formula has other last digits.
+//! Floating-point sums, averages and variances. The operations and their order match the server's, because
+//! any other formula gives different last digits.
 
 use super::row::FoldError;
 use crate::exec::merge::double_text;
-use crate::exec::merge::value::{DECIMALS_FLOATING, Reader, Value};
+use crate::exec::merge::value::{DECIMALS_FLOATING, ColumnReader, Value};
 use errors::ReadError;
 use router::plan::merge::{FoldedDouble, Statistic};
 use wire::cells::RowShape;
 use wire::column::column_type as t;
 use wire::resultset::RowFormat;
 
-/// Powers of ten up to this one are exact.
+/// The largest exponent for which a power of ten is exact in a double.
 const ROUND_DIGITS_MAX: i128 = 22;
 
-/// One such aggregate.
-pub(super) struct Running {
+/// The state of one floating-point aggregate.
+pub(super) struct DoubleAggregate {
     statistic: Statistic,
-    value: Reader,
-    /// The digits of ROUND, and what it makes of a small negative number.
-    round: Option<(Reader, Reader)>,
+    value: ColumnReader,
+    /// Readers for the digits argument of ROUND, and for its result on a small negative number.
+    round: Option<(ColumnReader, ColumnReader)>,
     decimals: u8,
-    /// The client gets it as a column with these decimals stores it.
+    /// The client receives the value as a column with these decimals would store it.
     is_stored: bool,
     count: u64,
-    /// The sum; for a variance, that of the squared distances from `mean` (Welford's method).
+    /// The sum; for a variance, the sum of squared distances from `mean` (Welford's method).
     sum: f64,
     mean: f64,
 }
 
-impl Running {
-    /// For the column `at`; added ones stand behind `visible`.
+impl DoubleAggregate {
+    /// Creates the aggregate for column `at`. Helper columns start at `visible`.
     pub(super) fn new(
         plan: &FoldedDouble,
         shape: &RowShape<'_>,
         (at, visible): (usize, usize),
         is_stored: bool,
     ) -> Option<Self> {
-        let added = |n: usize| Reader::of_value(shape, visible + n);
+        let added = |n: usize| ColumnReader::of_value(shape, visible + n);
         let whole = |c: &&wire::column::ResultColumn| c.decimals >= DECIMALS_FLOATING;
         shape.columns.get(visible + plan.value).filter(whole)?;
         let round = match plan.round {
@@ -45,7 +45,7 @@ impl Running {
         };
         Some(Self {
             statistic: plan.statistic,
-            value: added(plan.value).filter(Reader::is_double)?,
+            value: added(plan.value).filter(ColumnReader::is_double)?,
             round,
             decimals: shape
                 .columns
@@ -73,8 +73,8 @@ impl Running {
         };
         self.count += 1;
         match (self.statistic, self.count) {
-            (Statistic::Spread { .. }, 1) => (self.mean, self.sum) = (number, 0.0),
-            (Statistic::Spread { .. }, count) => {
+            (Statistic::Variance { .. }, 1) => (self.mean, self.sum) = (number, 0.0),
+            (Statistic::Variance { .. }, count) => {
                 let distance = number - self.mean;
                 self.mean += distance / count as f64;
                 self.sum += distance * (number - self.mean);
@@ -85,12 +85,12 @@ impl Running {
         Ok(())
     }
 
-    /// True if all numbers were -0: their sum has a sign only where a server keeps it in a temporary table.
+    /// True if all values were -0. Their sum keeps its sign only if a server stores it in a temporary table.
     pub(super) fn is_negative_zero(&self) -> bool {
         self.count > 0 && self.sum == 0.0 && self.sum.is_sign_negative()
     }
 
-    /// Its value, with `row` any of the group; `None` for NULL.
+    /// Returns the aggregate's value, or `None` for NULL. `row` is any row of the group.
     pub(super) fn finish(
         &self,
         shape: &RowShape<'_>,
@@ -100,9 +100,9 @@ impl Running {
             (_, 0) => return Ok(None),
             (Statistic::Sum, _) => self.sum + 0.0,
             (Statistic::Average, count) => (self.sum + 0.0) / count as f64,
-            (Statistic::Spread { is_of_sample, .. }, 1) if is_of_sample => return Ok(None),
+            (Statistic::Variance { is_of_sample, .. }, 1) if is_of_sample => return Ok(None),
             (
-                Statistic::Spread {
+                Statistic::Variance {
                     is_of_sample,
                     is_deviation,
                 },
@@ -116,10 +116,10 @@ impl Running {
                 }
             }
         };
-        let beyond = || FoldError::Beyond(ReadError::NotFolded);
+        let inexact = || FoldError::Inexact(ReadError::InexactAggregate);
         if !number.is_finite() {
-            // Servers answer 0, NULL, the largest number or an error, by their kind and their plan.
-            return Err(beyond());
+            // Servers return 0, NULL, the largest double or an error, depending on their flavor and plan.
+            return Err(inexact());
         }
         let Some((digits, zero)) = &self.round else {
             return Ok(Some(number));
@@ -128,11 +128,11 @@ impl Running {
             (Value::Int(digits @ 0..=ROUND_DIGITS_MAX), Value::Double(zero)) => {
                 Ok(Some(rounded(number, digits as u32, zero)))
             }
-            _ => Err(beyond()),
+            _ => Err(inexact()),
         }
     }
 
-    /// A value as it travels.
+    /// Encodes a value for the wire.
     pub(super) fn cell(&self, number: f64, format: RowFormat) -> Vec<u8> {
         match format {
             RowFormat::Text => double_text::text(number, self.decimals).into_bytes(),
@@ -144,13 +144,13 @@ impl Running {
     }
 }
 
-/// What a column of type DOUBLE(m,d) makes of a number: it rounds the fraction alone, unlike ROUND.
+/// Returns `number` as a DOUBLE(m,d) column stores it. Unlike ROUND, that rounds the fraction separately.
 fn stored(number: f64, decimals: u8) -> f64 {
     let (whole, scale) = (number.floor(), 10u128.pow(decimals.into()) as f64);
     whole + ((number - whole) * scale).round_ties_even() / scale
 }
 
-/// ROUND; `zero` is what becomes of a negative number that is rounded away.
+/// Computes ROUND. `zero` is the result for a negative number that rounds to zero.
 fn rounded(number: f64, digits: u32, zero: f64) -> f64 {
     let scale = 10u128.pow(digits) as f64;
     let rounded = (number * scale).round_ties_even() / scale;

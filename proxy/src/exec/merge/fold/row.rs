@@ -1,14 +1,14 @@
-//! What the aggregates of a fold are given, and why they may not take it.
+//! The input rows and the errors of folded aggregates.
 
 use crate::exec::merge::value::Value;
 use errors::ReadError;
 use wire::Malformed;
 
-/// Why a group cannot be folded.
+/// The reason why a group cannot be folded.
 pub(in crate::exec::merge) enum FoldError {
     Malformed(Malformed),
-    /// Only a server can compute it: the error for a client that has rows already.
-    Beyond(ReadError),
+    /// Only a server can compute the value. Holds the error for a client that has already received rows.
+    Inexact(ReadError),
 }
 
 impl From<Malformed> for FoldError {
@@ -17,18 +17,18 @@ impl From<Malformed> for FoldError {
     }
 }
 
-/// A row of a group.
+/// A row of a group, as input to the aggregates.
 #[derive(Clone, Copy)]
 pub(in crate::exec::merge) struct FoldedRow<'r> {
     pub bytes: &'r [u8],
-    /// Its last key is another than that of the row before.
+    /// The row's last key differs from the previous row's.
     pub is_different: bool,
-    /// One of the keys by which rows come within a group is NULL.
+    /// One of the keys that order rows within the group is NULL.
     pub has_null_key: bool,
 }
 
 impl<'r> FoldedRow<'r> {
-    /// With the `keys` behind those of its group.
+    /// Wraps a row. `keys` are its sort keys after the group keys.
     pub(in crate::exec::merge) fn of(bytes: &'r [u8], keys: &[Value], is_different: bool) -> Self {
         Self {
             bytes,

@@ -1,21 +1,22 @@
-//! The cluster: its shards and servers, where rows are, what is on its way, and who changed what.
+//! Virtual tables about the cluster: shards, instances, pools, partitions, transactions, jobs, traffic rules,
+//! settings and the audit log.
 
 use crate::exec::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use crate::session::Session;
 use catalog::{Catalog, Placement, Role};
 use peers::call::{Counters, POOL_STATES};
-use peers::{Asked, Heard};
+use peers::{PeerReplies, PeerOutcome};
 use schema::size::TableSizes;
 use stats::{PartitionKey, PartitionLoad};
 use std::collections::BTreeMap;
-use txn::unfinished::{self, Unfinished};
+use txn::unfinished::{self, InDoubtList};
 
 pub(super) fn shards(s: &Session, catalog: &Catalog) -> Rows {
     let handles = s.worker.shared.shards();
     let row = |shard: &catalog::Shard| {
         let health = handles.get(&shard.name).map(|h| &h.health);
         let detail = health.map(|h| h.detail()).unwrap_or_default();
-        let is_up = health.is_some_and(|h| h.answers() == shard::Answers::Yes);
+        let is_up = health.is_some_and(|h| h.status() == shard::HealthStatus::Up);
         let (host, port) = shard.primary().address();
         vec![
             shard.name.as_str().into(),
@@ -50,21 +51,21 @@ pub(super) fn instances(catalog: &Catalog) -> Rows {
     rows
 }
 
-/// Connections of each proxy to each shard, by what they do.
-pub(super) fn pools(asked: &Asked<Counters>) -> Rows {
+/// Returns each proxy's connection counts per shard, by state.
+pub(super) fn pools(replies: &PeerReplies<Counters>) -> Rows {
     let mut rows = Vec::new();
-    for Heard { proxy, answer } in &asked.heard {
-        let mut of_shards: BTreeMap<&str, [u64; POOL_STATES.len()]> = BTreeMap::new();
-        for (name, n) in answer.iter().flat_map(|c| &c.counts) {
+    for PeerOutcome { proxy, result } in &replies.per_proxy {
+        let mut by_shard: BTreeMap<&str, [u64; POOL_STATES.len()]> = BTreeMap::new();
+        for (name, n) in result.iter().flat_map(|c| &c.counts) {
             let named = name.strip_prefix("pool_").and_then(|n| n.split_once('_'));
             let Some((state, shard)) = named else {
                 continue;
             };
             if let Some(at) = POOL_STATES.iter().position(|s| *s == state) {
-                of_shards.entry(shard).or_default()[at] = *n;
+                by_shard.entry(shard).or_default()[at] = *n;
             }
         }
-        rows.extend(of_shards.into_iter().map(|(shard, counts)| {
+        rows.extend(by_shard.into_iter().map(|(shard, counts)| {
             let mut row: Vec<Cell> = vec![proxy.name.as_str().into(), shard.into()];
             row.extend(counts.map(Cell::from));
             row
@@ -73,20 +74,20 @@ pub(super) fn pools(asked: &Asked<Counters>) -> Rows {
     rows
 }
 
-/// Branches that wait for their home. A shard that could not be asked has a row that says so.
-pub(super) fn global_transactions(catalog: &Catalog, found: &Unfinished) -> Rows {
+/// Returns the in-doubt branches, and one row for each shard that could not be queried.
+pub(super) fn global_transactions(catalog: &Catalog, found: &InDoubtList) -> Rows {
     let waiting = found.branches.iter().map(|branch| {
         let (gid, shard) = (branch.xid.gid, branch.xid.shard);
         vec![
             gid.to_string().into(),
-            catalog.shard_name(gid.home()).into(),
+            catalog.shard_name(gid.coordinator()).into(),
             catalog.shard_name(shard).into(),
             (unfinished::age(gid).as_millis() as u64).into(),
             branch.text().into(),
         ]
     });
-    let silent = found.silent.iter().map(|(shard, why)| {
-        let state = format!("unknown, as the shard cannot be asked: {why}");
+    let silent = found.unreachable.iter().map(|(shard, why)| {
+        let state = format!("unknown, because the shard cannot be queried: {why}");
         let shard = catalog.shard_name(*shard);
         vec![
             Cell::Null,
@@ -99,8 +100,8 @@ pub(super) fn global_transactions(catalog: &Catalog, found: &Unfinished) -> Rows
     waiting.chain(silent).take(ROWS_MAX).collect()
 }
 
-/// Partitions by table. Rows and bytes are those of the table on the partition's shard, as its server
-/// estimates them.
+/// Returns the partitions of each table. Rows and bytes are the server's estimates for the whole table on the
+/// partition's shard.
 pub(super) fn partitions(
     catalog: &Catalog,
     loads: &BTreeMap<PartitionKey, PartitionLoad>,
@@ -158,10 +159,10 @@ pub(super) fn traffic_rules(s: &Session, catalog: &Catalog) -> Rows {
     let rules = catalog.traffic.iter().map(|(number, rule)| {
         vec![
             (*number).into(),
-            rule.whose().into(),
+            rule.describe_match().into(),
             rule.effect().into(),
             rule.reason.as_str().into(),
-            rule.until_ms.map_or(Cell::Null, Cell::Moment),
+            rule.until_ms.map_or(Cell::Null, Cell::Timestamp),
             hits.get(number).copied().unwrap_or_default().into(),
         ]
     });
@@ -184,7 +185,7 @@ pub(super) fn audit(state: &catalog::State) -> Rows {
     let row = |r: &catalog::state::AuditRecord| {
         vec![
             r.number.into(),
-            Cell::Moment(r.at_ms),
+            Cell::Timestamp(r.at_ms),
             r.who.as_str().into(),
             r.what.as_str().into(),
             r.epoch.into(),

@@ -1,17 +1,17 @@
-//! What statements and sessions do, from all proxies.
+//! Virtual tables about statements and sessions, collected from all proxies.
 
 use crate::exec::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use peers::call::SessionView;
-use peers::{Asked, Heard, Whose};
-use stats::{DigestOrder, DigestSums, DigestView, ShardTime, SlowStatement};
+use peers::{PeerReplies, PeerOutcome, SessionScope};
+use stats::{DigestOrder, DigestReport, DigestView, ShardTime, SlowStatement};
 use std::cmp::Reverse;
 
-pub(super) fn digests(asked: Asked<DigestSums>) -> Rows {
-    let parts = asked.heard.into_iter().filter_map(|h| h.answer.ok());
-    let mut sum = DigestSums::merged(parts, DigestOrder::Time);
+pub(super) fn digests(replies: PeerReplies<DigestReport>) -> Rows {
+    let parts = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
+    let mut sum = DigestReport::merged(parts, DigestOrder::Time);
     sum.truncate(ROWS_MAX);
     let row = |d: &DigestView| {
-        let f = &d.figures;
+        let f = &d.totals;
         let shards: Vec<_> = d.shards.keys().map(String::as_str).collect();
         vec![
             d.id.to_string().into(),
@@ -30,33 +30,33 @@ pub(super) fn digests(asked: Asked<DigestSums>) -> Rows {
             f.rows_changed.into(),
             f.bytes.into(),
             shards.join(",").into(),
-            Cell::Moment(f.first_ms),
-            Cell::Moment(f.last_ms),
+            Cell::Timestamp(f.first_ms),
+            Cell::Timestamp(f.last_ms),
         ]
     };
     sum.digests.iter().map(row).collect()
 }
 
-/// What all proxies said, with their names.
-fn by_proxy<T>(asked: &Asked<Vec<T>>) -> Vec<(&str, &T)> {
+/// Flattens the replies, pairing each item with its proxy's name.
+fn by_proxy<T>(replies: &PeerReplies<Vec<T>>) -> Vec<(&str, &T)> {
     let mut all = Vec::new();
-    for Heard { proxy, answer } in &asked.heard {
-        let of = answer.iter().flatten();
+    for PeerOutcome { proxy, result } in &replies.per_proxy {
+        let of = result.iter().flatten();
         all.extend(of.map(|one| (&*proxy.name, one)));
     }
     all
 }
 
-/// The shards that a statement waited for, the longest first.
+/// Formats the shards that a statement waited for, longest wait first.
 fn waits(s: &SlowStatement) -> String {
     let wait = |t: &ShardTime| format!("{t} {} us", t.waited_us);
     s.waits.iter().map(wait).collect::<Vec<_>>().join(", ")
 }
 
-pub(super) fn slow_log(asked: Asked<Vec<SlowStatement>>, whose: &Whose) -> Rows {
+pub(super) fn slow_log(replies: PeerReplies<Vec<SlowStatement>>, visibility: &SessionScope) -> Rows {
     let row = |proxy: &str, s: &SlowStatement| {
         vec![
-            Cell::Moment(s.at_ms),
+            Cell::Timestamp(s.at_ms),
             proxy.into(),
             u64::from(s.session).into(),
             s.user.as_str().into(),
@@ -77,19 +77,19 @@ pub(super) fn slow_log(asked: Asked<Vec<SlowStatement>>, whose: &Whose) -> Rows 
             s.transaction.clone().into(),
         ]
     };
-    // The newest of all proxies.
-    let mut all = by_proxy(&asked);
-    // An older proxy gives everybody's.
-    all.retain(|(_, s)| match whose {
-        Whose::Anybodys => true,
-        Whose::User(name) => *name == s.user,
+    // Keep the newest entries across all proxies.
+    let mut all = by_proxy(&replies);
+    // An older proxy version returns all users' entries.
+    all.retain(|(_, s)| match visibility {
+        SessionScope::All => true,
+        SessionScope::User(name) => *name == s.user,
     });
     all.sort_by_key(|(_, s)| Reverse(s.at_ms));
     let rows = all.iter().take(ROWS_MAX).map(|(proxy, s)| row(proxy, s));
     rows.collect()
 }
 
-pub(super) fn sessions(asked: Asked<Vec<SessionView>>) -> Rows {
+pub(super) fn sessions(replies: PeerReplies<Vec<SessionView>>) -> Rows {
     let row = |proxy: &str, s: &SessionView| {
         vec![
             proxy.into(),
@@ -104,8 +104,8 @@ pub(super) fn sessions(asked: Asked<Vec<SessionView>>) -> Rows {
             s.pins.as_str().into(),
         ]
     };
-    // Those that do something, the longest first.
-    let mut all = by_proxy(&asked);
+    // Active sessions come first, longest-running first.
+    let mut all = by_proxy(&replies);
     all.sort_by_key(|(_, s)| Reverse((s.statement.is_some() || s.in_transaction, s.seconds)));
     let rows = all.iter().take(ROWS_MAX).map(|(proxy, s)| row(proxy, s));
     rows.collect()

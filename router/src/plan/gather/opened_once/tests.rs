@@ -1,4 +1,4 @@
-//! What opens copies twice, and how it is written so that it does not.
+//! Tests which statements reopen a temporary table, and how they are rewritten.
 
 use super::*;
 use catalog::definition::TableDefinition;
@@ -32,7 +32,7 @@ fn with<T>(sql: &str, f: impl FnOnce(PlanContext<'_>, &[Token]) -> T) -> T {
     let lexed = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let catalog = catalog();
     let ctx = PlanContext {
-        in_own: false,
+        in_virtual_database: false,
         catalog: &catalog,
         database: Some("d"),
         mode,
@@ -41,21 +41,21 @@ fn with<T>(sql: &str, f: impl FnOnce(PlanContext<'_>, &[Token]) -> T) -> T {
     f(ctx, &lexed.tokens)
 }
 
-fn once(sql: &str, added: Option<&str>) -> Result<Option<OpenedOnce>, &'static str> {
+fn once(sql: &str, added: Option<&str>) -> Result<Option<ReopenRewrite>, &'static str> {
     let tables = ["t", "u", "groups"].map(|t| TableName::new("d", t));
     let added = added.map(|t| TableName::new("d", t));
     with(sql, |ctx, tokens| {
-        opened_once(ctx, (sql.as_bytes(), tokens), &tables, added.as_ref())
+        avoid_reopen(ctx, (sql.as_bytes(), tokens), &tables, added.as_ref())
     })
 }
 
 fn text(sql: &str, added: Option<&str>) -> String {
-    let once = once(sql, added).unwrap().expect("it changes");
+    let once = once(sql, added).unwrap().expect("the statement is rewritten");
     String::from_utf8(once.text).unwrap()
 }
 
 #[test]
-fn one_use_of_each_table_stays() {
+fn single_references_are_not_rewritten() {
     for sql in [
         "SELECT t.a, u.b FROM t JOIN u ON t.a = u.b WHERE t.a IN (1, 2)",
         "WITH c AS (SELECT a FROM t) SELECT c.a FROM c, u",
@@ -72,7 +72,7 @@ fn one_use_of_each_table_stays() {
 }
 
 #[test]
-fn further_uses_have_their_own_copy() {
+fn repeated_references_use_duplicates() {
     for (sql, new) in [
         (
             "SELECT * FROM t a, t WHERE t.a > ALL (SELECT a FROM d.t WHERE d.t.b) LIMIT 1",
@@ -103,7 +103,7 @@ fn further_uses_have_their_own_copy() {
 }
 
 #[test]
-fn each_use_of_with_has_a_query_of_its_own() {
+fn each_cte_reference_gets_its_own_cte() {
     assert_eq!(
         text("WITH c AS (SELECT a FROM t) SELECT * FROM c x JOIN c", None),
         "WITH c AS (SELECT a FROM t), __shardwright_with_1 AS (SELECT a FROM `d`.`__shardwright_copy_0` AS \
@@ -112,7 +112,7 @@ fn each_use_of_with_has_a_query_of_its_own() {
 }
 
 #[test]
-fn what_changes_keeps_its_name() {
+fn write_target_keeps_its_name() {
     let new = text(
         "DELETE t FROM (SELECT MIN(a) k FROM t) m JOIN t ON t.a > m.k",
         None,
@@ -132,7 +132,7 @@ fn what_changes_keeps_its_name() {
 }
 
 #[test]
-fn what_would_differ_is_refused() {
+fn unsafe_rewrites_are_refused() {
     for sql in [
         "WITH c AS (SELECT a FROM t WHERE RAND() < 0.5) SELECT * FROM c x JOIN c y",
         "WITH c AS (SELECT a FROM t WHERE a > ?), e AS (SELECT a FROM c) SELECT * FROM e x JOIN e y",
@@ -148,7 +148,7 @@ fn what_would_differ_is_refused() {
 }
 
 #[test]
-fn mysql_refuses_subqueries_on_what_changes() {
+fn mysql_rejects_subqueries_on_the_target() {
     for (sql, refused) in [
         ("UPDATE t SET b = 1 WHERE a IN (SELECT b FROM u)", false),
         ("UPDATE t SET b = 1 WHERE a IN (SELECT b FROM d.t)", true),
@@ -164,7 +164,7 @@ fn mysql_refuses_subqueries_on_what_changes() {
         let found = with(sql, |ctx, tokens| {
             let parsed = sql::parse::parse(sql.as_bytes(), tokens, ctx.mode).unwrap();
             let a = Analysis::of(ctx, sql.as_bytes(), tokens, &parsed);
-            reads_changed(&a, &[&TableName::new("d", "t")])
+            subquery_reads_target(&a, &[&TableName::new("d", "t")])
         });
         assert_eq!(found, refused, "{sql}");
     }

@@ -1,21 +1,20 @@
-//! MySQL opens the tables of a query of WITH anew for each of its uses: each gets a query of its own.
+//! MySQL reopens the tables of a CTE for each reference to it, so each reference gets its own CTE.
 
-use super::{COPIES_MAX, Uses};
+use super::{COPIES_MAX, ReopenRewriter};
 use crate::analyze::block::QueryId;
 use crate::analyze::instance::{Relation, TableInstanceId};
-use crate::traits::Traits;
+use crate::traits::StatementFlags;
 use sql::cursor::Cursor;
 use sql::ident::name_of;
 use sql::splice::Splices;
 use sql::{LexMode, Op, TokenKind, TokenRange};
 
-pub(super) const TWICE: &str = "MySQL reads copies anew for a query of WITH that is used twice, and this one \
-     may give other rows then, or has parameters";
+pub(super) const TWICE: &str = "MySQL re-evaluates a CTE on temporary tables for each reference, and a CTE \
+    that is used twice may be nondeterministic or has parameters";
 
-impl Uses<'_, '_> {
-    /// The statement with one more query of WITH, for one use of a query that has several; `None` if none
-    /// has.
-    pub(super) fn with_one_use_apart(&self) -> Result<Option<Vec<u8>>, &'static str> {
+impl ReopenRewriter<'_, '_> {
+    /// Duplicates one CTE that has several references, for one of them. `None` if there is no such CTE.
+    pub(super) fn split_shared_cte(&self) -> Result<Option<Vec<u8>>, &'static str> {
         let queries = self.a.queries.iter().enumerate();
         let all: Vec<_> = queries
             .flat_map(|(q, query)| (0..query.ctes.len()).map(move |n| (q, n)))
@@ -24,20 +23,20 @@ impl Uses<'_, '_> {
             let uses = (0..self.a.instances.len()).filter(|i| self.is_use(*i, with));
             let (inside, outside): (Vec<_>, Vec<_>) = uses.partition(|i| self.is_in(*i, with));
             if let [_, .., last] = outside[..]
-                && self.reads_copies(with)
+                && self.reads_gathered(with)
             {
                 if all.len() >= 2 * COPIES_MAX {
-                    return Err("it reads tables too many times");
+                    return Err("it has too many repeated table references");
                 }
                 let copy = format!("__shardwright_with_{}", all.len());
-                return self.apart(last, &inside, &copy).map(Some);
+                return self.duplicate_cte(last, &inside, &copy).map(Some);
             }
         }
         Ok(None)
     }
 
-    /// Writes the query of a use once more, as `copy`; `inside` are the places where it reads itself.
-    fn apart(
+    /// Duplicates the CTE of reference `one` under the name `copy`; `inside` lists its recursive references.
+    fn duplicate_cte(
         &self,
         one: TableInstanceId,
         inside: &[TableInstanceId],
@@ -67,7 +66,7 @@ impl Uses<'_, '_> {
         Ok(splices.apply(self.text))
     }
 
-    /// `name (columns) AS (query)`, if the statement has that once.
+    /// The tokens of `name (columns) AS (query)`, if they occur exactly once in the statement.
     fn definition(&self, name: &str) -> Option<TokenRange> {
         let all = Cursor::new(self.text, self.a.tokens, LexMode::default());
         let mut found = (0..self.a.tokens.len()).filter_map(|start| {
@@ -82,14 +81,14 @@ impl Uses<'_, '_> {
         found.next().filter(|_| found.next().is_none())
     }
 
-    /// True if the text means the same rows wherever it stands.
+    /// True if the text yields the same rows wherever it appears.
     fn may_repeat(&self, place: TokenRange) -> bool {
         let tokens = &self.a.tokens[place.start as usize..place.end as usize];
-        let traits = Traits::of(self.text, tokens);
+        let flags = StatementFlags::of(self.text, tokens);
         let is_plain = !self.text.windows(3).any(|w| w == b"/*!");
         is_plain
-            && !traits.non_deterministic
-            && !traits.writes_user_variables
+            && !flags.non_deterministic
+            && !flags.writes_user_variables
             && tokens.iter().all(|t| t.kind != TokenKind::Param)
     }
 
@@ -97,16 +96,16 @@ impl Uses<'_, '_> {
         matches!(self.a.instances[i].relation, Relation::Cte(query, at) if (query, at) == (q, n))
     }
 
-    /// True if an instance stands in a query of WITH.
+    /// True if an instance is inside the given CTE.
     fn is_in(&self, i: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
         let of_with = self.a.queries[q].ctes[n].query;
         self.around(self.a.instances[i].block)
             .any(|query| Some(query) == of_with)
     }
 
-    fn reads_copies(&self, with: (QueryId, usize)) -> bool {
+    fn reads_gathered(&self, with: (QueryId, usize)) -> bool {
         let mut inside = (0..self.a.instances.len()).filter(|i| self.is_in(*i, with));
-        // Another query of WITH may read some.
+        // Another CTE may read temporary tables.
         inside.any(|i| {
             let instance = &self.a.instances[i];
             let is_other = matches!(instance.relation, Relation::Cte(..)) && !self.is_use(i, with);

@@ -1,9 +1,9 @@
-//! GROUP_CONCAT: shards make the text of each row, and the proxy joins these.
+//! GROUP_CONCAT: the shards produce the string of each row, and the proxy concatenates them.
 
 use super::{RowOrder, Wrapped};
-use crate::analyze::block::Piece;
+use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::calls::Call;
-use crate::plan::merge::find::Finder;
+use crate::plan::merge::find::MergePlanner;
 use crate::plan::merge::{ColumnAt, Combine, Hidden};
 use sql::{TokenKind, TokenRange};
 use sqlparser::ast::{
@@ -11,40 +11,40 @@ use sqlparser::ast::{
     FunctionArguments, OrderBySort,
 };
 
-/// A GROUP_CONCAT; columns are added ones, by their numbers.
+/// A folded GROUP_CONCAT. The `usize` fields are indexes of hidden columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FoldedText {
-    /// The text of one row, or NULL.
+pub struct FoldedConcat {
+    /// The string of one row, or NULL.
     pub text: ColumnAt,
-    /// The column with its length in bytes, before a shard has cut it.
+    /// The column with the string's length in bytes, before a shard truncates it.
     pub length: usize,
-    /// That with the name of its character set, in which lengths count.
+    /// The column with the name of the character set in which lengths are measured.
     pub charset: usize,
-    /// That with group_concat_max_len.
+    /// The column with `group_concat_max_len`.
     pub length_max: usize,
-    /// That with max_allowed_packet, at which some servers cut too.
+    /// The column with `max_allowed_packet`, at which some servers also truncate.
     pub packet_max: usize,
-    /// That with the separator, unless it is a comma.
+    /// The column with the separator; `None` for the default comma.
     pub separator: Option<usize>,
-    /// That with the number behind LIMIT.
+    /// The column with the value of LIMIT.
     pub limit: Option<usize>,
-    /// Of rows with one value of the last key, one counts.
+    /// Only one row counts per value of the last sort key.
     pub is_distinct: bool,
-    /// A server keeps the rows, and joins them only when it needs the value.
+    /// A server would buffer the rows and concatenate them only when it needs the value.
     pub is_sorted: bool,
 }
 
-/// Where the parts of a call stand.
-struct Places {
+/// The token positions of the parts of a GROUP_CONCAT call.
+struct ConcatTokens {
     values: TokenRange,
     separator: Option<u32>,
     limit: Option<u32>,
 }
 
-impl<'a> Finder<'_, 'a> {
-    pub(super) fn folded_text(
+impl<'a> MergePlanner<'_, 'a> {
+    pub(super) fn folded_concat(
         &mut self,
-        piece: &Piece<'a>,
+        expression: &AnalyzedExpr<'a>,
         call: &Call,
         wrapped: &Wrapped<'_>,
         item: usize,
@@ -52,25 +52,25 @@ impl<'a> Finder<'_, 'a> {
         let (FunctionArguments::List(list), None) = (&wrapped.aggregate.args, wrapped.round) else {
             return None;
         };
-        let columns = self.sorted_by(piece, list)?;
+        let columns = self.sorted_by(expression, list)?;
         let is_sorted = !columns.is_empty() || call.is_distinct;
-        // A server that keeps the rows joins the numbers of BIT values, and otherwise their bytes.
-        if is_sorted && self.uses_column(piece, |c| c.base_type() == "bit") {
+        // A server that buffers the rows concatenates BIT values as numbers, and otherwise as bytes.
+        if is_sorted && self.uses_column(expression, |c| c.base_type() == "bit") {
             return None;
         }
         let order = match call.is_distinct {
-            true => self.order_of_values(piece, list, columns)?,
+            true => self.order_of_values(expression, list, columns)?,
             false => self.order_of_rows(columns)?,
         };
         let places = self.places(call)?;
-        // A row of a shard stands for many with DISTINCT.
+        // With DISTINCT, one row from a shard represents many.
         let of_row = match call.is_distinct {
             true => "GROUP_CONCAT(DISTINCT ",
             false => "GROUP_CONCAT(",
         };
         let mut around =
             |before, after| self.add_column(Hidden::Around(before, places.values, after));
-        let folded = FoldedText {
+        let folded = FoldedConcat {
             text: match wrapped.is_bare && places.limit.is_none() {
                 true => ColumnAt::Visible(item),
                 false => ColumnAt::Hidden(around(of_row, ")")),
@@ -87,19 +87,19 @@ impl<'a> Finder<'_, 'a> {
         Some((Combine::Concat(folded), order))
     }
 
-    /// The name of a column that servers sort by all of.
-    fn sortable(&self, piece: &Piece<'a>, e: &Expr) -> Option<String> {
-        let column = self.column(piece, e)?;
+    /// The name of the column `e`, if servers sort by its entire value.
+    fn sortable(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<String> {
+        let column = self.column(expression, e)?;
         let is_odd = ["text", "blob", "bit"]
             .iter()
             .any(|t| column.base_type().ends_with(t));
         (!is_odd).then(|| column.name.clone())
     }
 
-    /// The columns of its own ORDER BY; `None` if it has something else.
+    /// The columns of the call's own ORDER BY; `None` if it has other expressions.
     fn sorted_by(
         &self,
-        piece: &Piece<'a>,
+        expression: &AnalyzedExpr<'a>,
         list: &FunctionArgumentList,
     ) -> Option<Vec<(String, bool)>> {
         let mut out: Vec<(String, bool)> = Vec::new();
@@ -110,7 +110,7 @@ impl<'a> Finder<'_, 'a> {
                 _ => return None,
             };
             for item in items {
-                let name = self.sortable(piece, &item.expr)?;
+                let name = self.sortable(expression, &item.expr)?;
                 if !out.iter().any(|(known, _)| *known == name) {
                     out.push((name, matches!(item.options.sort, Some(OrderBySort::Desc))));
                 }
@@ -119,17 +119,17 @@ impl<'a> Finder<'_, 'a> {
         Some(out)
     }
 
-    /// For DISTINCT of one column, whose values servers sort even without ORDER BY.
+    /// The row order for DISTINCT on one column, whose values servers sort even without ORDER BY.
     fn order_of_values(
         &self,
-        piece: &Piece<'a>,
+        expression: &AnalyzedExpr<'a>,
         list: &FunctionArgumentList,
         mut columns: Vec<(String, bool)>,
     ) -> Option<RowOrder> {
         let [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] = &list.args[..] else {
             return None;
         };
-        let name = self.sortable(piece, e)?;
+        let name = self.sortable(expression, e)?;
         if columns.is_empty() {
             columns.push((name.clone(), false));
         }
@@ -139,9 +139,9 @@ impl<'a> Finder<'_, 'a> {
         })
     }
 
-    fn places(&self, call: &Call) -> Option<Places> {
+    fn places(&self, call: &Call) -> Option<ConcatTokens> {
         let (outline, all) = (self.a.outline.as_ref()?, call.arguments?);
-        // None of these words is a name, and the call has no subquery.
+        // These keywords cannot be identifiers, and the call has no subquery.
         let find = |words: &[&str]| (all.start..all.end).find(|at| outline.is_word(*at, words));
         let literal = |word, kind| match find(&[word]) {
             Some(at) if at + 2 == all.end && self.is_kind(at + 1, kind) => Some(Some(at + 1)),
@@ -152,7 +152,7 @@ impl<'a> Finder<'_, 'a> {
             return None;
         }
         let end = find(&["ORDER", "SEPARATOR", "LIMIT"]).unwrap_or(all.end);
-        Some(Places {
+        Some(ConcatTokens {
             values: TokenRange::new(all.start + u32::from(call.is_distinct), end),
             separator: literal("SEPARATOR", TokenKind::Str)?,
             limit: literal("LIMIT", TokenKind::Int)?,

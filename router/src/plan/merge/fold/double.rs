@@ -1,52 +1,52 @@
-//! Aggregates that servers compute in floating point, row after row.
+//! Aggregates that servers compute in floating point, row by row.
 
 use super::{RowOrder, Wrapped};
-use crate::analyze::block::Piece;
+use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::calls::Call;
 use crate::plan::merge::expressions::{arguments, choices};
-use crate::plan::merge::find::Finder;
+use crate::plan::merge::find::MergePlanner;
 use crate::plan::merge::{Combine, Hidden};
 use sqlparser::ast::{BinaryOperator, DataType, Expr, UnaryOperator};
 
-/// Functions whose values are floating-point numbers.
+/// Functions that return floating-point numbers.
 const FLOATING: [&str; 8] = ["SQRT", "POW", "POWER", "EXP", "LN", "LOG", "LOG2", "LOG10"];
-/// Those whose values are if their first argument is.
-const KEEPING: [&str; 3] = ["ABS", "ROUND", "TRUNCATE"];
-/// Types that servers compute with in floating point.
+/// Functions that return a floating-point number if their first argument is one.
+const TYPE_PRESERVING: [&str; 3] = ["ABS", "ROUND", "TRUNCATE"];
+/// Column types that servers evaluate in floating point.
 const FLOATING_TYPES: [&str; 4] = ["float", "double", "char", "varchar"];
 
-/// What is computed of the numbers of a group.
+/// The kind of a floating-point aggregate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Statistic {
     /// SUM.
     Sum,
     /// AVG.
     Average,
-    /// VARIANCE, STD and their kin.
-    Spread {
-        /// It divides by one less than there are numbers.
+    /// VARIANCE, STD and their variants.
+    Variance {
+        /// The sample variant, which divides by `n - 1`.
         is_of_sample: bool,
-        /// The root of the variance.
+        /// The standard deviation: the square root of the variance.
         is_deviation: bool,
     },
 }
 
-/// Such an aggregate; columns are added ones, by their numbers.
+/// A folded floating-point aggregate. The `usize` fields are indexes of hidden columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoldedDouble {
-    /// Which one it is.
+    /// The aggregate function.
     pub statistic: Statistic,
-    /// The column with the argument, with all its bits.
+    /// The column with the argument at full precision.
     pub value: usize,
-    /// For ROUND around it: the column with the digits, and one with what a small negative number is rounded
-    /// to, which has a sign on some servers.
+    /// For an enclosing ROUND: the column with the precision, and a column with the rounded value of a small
+    /// negative number, which is a negative zero on some servers.
     pub round: Option<(usize, usize)>,
-    /// No function stands around it.
+    /// No function encloses the aggregate.
     pub(super) is_bare: bool,
 }
 
 fn statistic(name: &str) -> Option<Statistic> {
-    let spread = |is_of_sample, is_deviation| Statistic::Spread {
+    let spread = |is_of_sample, is_deviation| Statistic::Variance {
         is_of_sample,
         is_deviation,
     };
@@ -61,10 +61,10 @@ fn statistic(name: &str) -> Option<Statistic> {
     })
 }
 
-impl<'a> Finder<'_, 'a> {
+impl<'a> MergePlanner<'_, 'a> {
     pub(super) fn folded_double(
         &mut self,
-        piece: &Piece<'a>,
+        expression: &AnalyzedExpr<'a>,
         call: &Call,
         wrapped: &Wrapped<'_>,
     ) -> Option<(Combine, RowOrder)> {
@@ -72,11 +72,11 @@ impl<'a> Finder<'_, 'a> {
         let [argument] = arguments(wrapped.aggregate, &[&call.name])?[..] else {
             return None;
         };
-        if !matches!(statistic, Statistic::Spread { .. }) && !self.is_double(piece, argument) {
+        if !matches!(statistic, Statistic::Variance { .. }) && !self.is_double(expression, argument) {
             return None;
         }
         let (order, tokens) = (self.order_of_rows(Vec::new())?, call.arguments?);
-        // As text, FLOAT and DOUBLE(m,d) have fewer digits than their product with this.
+        // As text, FLOAT and DOUBLE(m,d) have fewer digits than their product with 1e0.
         let value = self.add_column(Hidden::Around("MAX((", tokens, ") * 1e0)"));
         let round = wrapped.round.map(|digits| {
             let digits = match digits {
@@ -95,16 +95,16 @@ impl<'a> Finder<'_, 'a> {
         Some((Combine::Double(folded), order))
     }
 
-    /// True if a sum of `e` should be a floating-point number; the columns of the answers show whether it is.
-    fn is_double(&self, piece: &Piece<'a>, e: &Expr) -> bool {
+    /// True if a sum of `e` should be a floating-point number; the result metadata confirms it at execution.
+    fn is_double(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> bool {
         use BinaryOperator::{Divide, Minus, Multiply, Plus};
-        let is = |e: &Expr| self.is_double(piece, e);
+        let is = |e: &Expr| self.is_double(expression, e);
         if let Some(all) = choices(e) {
             return all.into_iter().any(is);
         }
         match e {
             Expr::Identifier(_) | Expr::CompoundIdentifier(_) => self
-                .column(piece, e)
+                .column(expression, e)
                 .is_some_and(|c| FLOATING_TYPES.contains(&c.base_type())),
             Expr::UnaryOp {
                 op: UnaryOperator::Minus | UnaryOperator::Plus,
@@ -118,7 +118,7 @@ impl<'a> Finder<'_, 'a> {
             Expr::Cast { data_type, .. } => {
                 matches!(data_type, DataType::Double(_) | DataType::Float(_))
             }
-            Expr::Function(f) => match arguments(f, &KEEPING) {
+            Expr::Function(f) => match arguments(f, &TYPE_PRESERVING) {
                 Some(all) => all.first().is_some_and(|e| is(e)),
                 None => arguments(f, &FLOATING).is_some(),
             },

@@ -1,41 +1,41 @@
-//! Whether the aggregates of a SELECT add up from those of each shard.
+//! Decides whether the aggregates of a SELECT can be computed from per-shard aggregates.
 
-use super::part::{Aggregate, GroupColumn, Part};
-use crate::analyze::block::{Body, FromItem, Meaning, NamedColumn, Piece, Place};
+use super::part::{Aggregate, GroupColumn, PartialSelect};
+use crate::analyze::block::{Body, FromItem, Binding, ColumnRef, AnalyzedExpr, QueryPosition};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
-use crate::analyze::different_rows::is_grouped_as_text;
-use crate::args::Source;
-use crate::plan::merge::find::Finder;
+use crate::analyze::different_rows::is_grouped_as_string;
+use crate::args::ValueSource;
+use crate::plan::merge::find::MergePlanner;
 use catalog::definition::TableDefinition;
 use sql::{TokenKind, TokenRange};
 use sqlparser::ast::{Expr, Value};
 
-impl<'s, 'a> Finder<'s, 'a> {
-    /// The statement itself, whose subqueries are in its conditions and answered by each shard.
-    pub(super) fn whole_statement(&self) -> Option<Part> {
-        // Shards are sent FROM and WHERE alone, which a WITH in front of them gives other names.
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// Plans the outermost SELECT, if its subqueries are all in conditions, which each shard evaluates.
+    pub(super) fn whole_statement(&self) -> Option<PartialSelect> {
+        // The shards get only FROM and WHERE, whose names a preceding WITH could redefine.
         let has_names = !self.query.ctes.is_empty();
         let is_alone = self.computed_pieces()?.iter().all(|p| p.queries.is_empty());
         self.part().filter(|_| is_alone && !has_names)
     }
 
-    /// A SELECT anywhere in a statement, if it needs nothing but the rows of one sharded table.
-    pub(in crate::plan::merge) fn inner_part(&self) -> Option<Part> {
+    /// Plans a SELECT anywhere in a statement, if it depends only on the rows of one sharded table.
+    pub(in crate::plan::merge) fn inner_part(&self) -> Option<PartialSelect> {
         let (a, block) = (self.a, self.block);
         let [instance] = block.instances[..] else {
             return None;
         };
         a.instances[instance].sharding()?;
-        let is_own = |c: &NamedColumn<'_>| match c.meaning {
-            Meaning::Instance(i) => i == instance,
-            Meaning::Item(_) => true,
-            Meaning::Unknown => false,
+        let is_own = |c: &ColumnRef<'_>| match c.binding {
+            Binding::Instance(i) => i == instance,
+            Binding::Item(_) => true,
+            Binding::Unknown => false,
         };
         let mut all = self.computed_pieces()?.into_iter().chain(&block.conditions);
         let is_of_row =
-            |p: &Piece<'_>| p.queries.is_empty() && !p.has_unresolved && a.class(p).is_of_one_row();
+            |p: &AnalyzedExpr<'_>| p.queries.is_empty() && !p.has_unresolved && a.properties(p).is_row_local();
         if !all.all(|p| p.columns.iter().all(is_own)) || !block.conditions.iter().all(is_of_row) {
             return None;
         }
@@ -43,29 +43,29 @@ impl<'s, 'a> Finder<'s, 'a> {
             .filter(|p| !p.has_average() || self.gives_decimals())
     }
 
-    /// False behind IN and ANY, where a server may compare an average as a floating-point number.
+    /// False under IN and ANY, where a server may compare an average as a floating-point number.
     fn gives_decimals(&self) -> bool {
         let mut query = self.query;
-        while let Place::Operand(around) = query.place {
+        while let QueryPosition::Operand(around) = query.position {
             query = &self.a.queries[around];
         }
-        !matches!(query.place, Place::Expression(_)) || self.a.is_value(query)
+        !matches!(query.position, QueryPosition::Expression(_)) || self.a.is_scalar_subquery(query)
     }
 
-    /// What is computed from its groups; `None` with a star.
-    fn computed_pieces(&self) -> Option<Vec<&'s Piece<'a>>> {
+    /// The expressions that are evaluated on the groups; `None` if the select list has a `*`.
+    fn computed_pieces(&self) -> Option<Vec<&'s AnalyzedExpr<'a>>> {
         let block = self.block;
         let items = (0..block.items.len()).map(|n| self.item(n));
-        let mut out: Vec<&Piece<'_>> = items.collect::<Option<_>>()?;
+        let mut out: Vec<&AnalyzedExpr<'_>> = items.collect::<Option<_>>()?;
         out.extend(block.group_by.iter().chain(&block.having));
-        // That of a UNION is not the block's.
+        // The ORDER BY of a UNION does not belong to the block.
         if matches!(self.query.body, Body::Block(_)) {
             out.extend(self.query.order_by.iter().map(|o| &o.value));
         }
         Some(out)
     }
 
-    fn part(&self) -> Option<Part> {
+    fn part(&self) -> Option<PartialSelect> {
         let block = self.block;
         let [FromItem::Instance(id)] = block.from[..] else {
             return None;
@@ -78,7 +78,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         let clauses = block.clauses?;
         let from = clauses.from?.whole;
         let end = clauses.conditions.map_or(from.end, |c| c.whole.end);
-        let mut out = Part {
+        let mut out = PartialSelect {
             instance: id,
             table: table.name.clone(),
             alias: instance.label.clone(),
@@ -92,8 +92,8 @@ impl<'s, 'a> Finder<'s, 'a> {
                 .collect(),
             source: TokenRange::new(from.start, end),
         };
-        for piece in self.computed_pieces()? {
-            self.add_piece(piece, &table.definition, &mut out)?;
+        for expression in self.computed_pieces()? {
+            self.add_piece(expression, &table.definition, &mut out)?;
         }
         let is_new = |c: &GroupColumn| out.columns.iter().all(|g| g.name != c.name);
         out.counted.retain(is_new);
@@ -101,28 +101,28 @@ impl<'s, 'a> Finder<'s, 'a> {
         let is_plain = names
             .chain([&out.alias, &out.table.database])
             .all(|n| n.is_ascii());
-        // Of no rows there is one group, or with GROUP BY none: each shard must say which.
+        // Empty input yields one group, or none with GROUP BY; the shards' query must do the same.
         let has_groups = block.group_by.is_empty() || !out.columns.is_empty();
         (is_plain && has_groups && !out.calls.is_empty()).then_some(out)
     }
 
-    /// Notes what a part of the statement needs; `None` if that does not do.
+    /// Adds the columns and aggregates that `expression` needs to `out`; `None` if it is unsupported.
     fn add_piece(
         &self,
-        piece: &'s Piece<'a>,
+        expression: &'s AnalyzedExpr<'a>,
         definition: &TableDefinition,
-        out: &mut Part,
+        out: &mut PartialSelect,
     ) -> Option<()> {
-        if piece.has_unresolved || piece.is_odd || piece.reads_variables {
+        if expression.has_unresolved || expression.is_unrecognized || expression.reads_variables {
             return None;
         }
         let (mut calls, mut places) = (Vec::new(), Vec::new());
-        let aggregates = piece.calls.iter().map(|c| &self.a.calls[*c]);
+        let aggregates = expression.calls.iter().map(|c| &self.a.calls[*c]);
         for call in aggregates.filter(|c| c.is_aggregate()) {
             places.push(call.tokens?);
             match call.is_distinct {
-                true => self.add_counted(call, piece, definition, out)?,
-                false => calls.push(self.aggregate_of(call, piece, definition)?),
+                true => self.add_counted(call, expression, definition, out)?,
+                false => calls.push(self.aggregate_of(call, expression, definition)?),
             }
         }
         let is_inside = |t: &TokenRange| places.iter().any(|o| o != t && o.holds(*t));
@@ -131,19 +131,19 @@ impl<'s, 'a> Finder<'s, 'a> {
             query.outer.is_empty() && query.tokens.is_some_and(|t| !is_inside(&t))
         };
         if places.iter().any(is_inside)
-            || !piece.queries.iter().all(stands_apart)
-            || !self.keeps_averages(piece, &calls)
+            || !expression.queries.iter().all(stands_apart)
+            || !self.keeps_averages(expression, &calls)
         {
             return None;
         }
-        let is_group = self.is_group(piece);
-        for column in &piece.columns {
+        let is_group = self.is_group(expression);
+        for column in &expression.columns {
             if column.tokens.is_some_and(|t| is_inside(&t)) {
                 continue;
             }
-            match column.meaning {
-                Meaning::Item(_) => {}
-                Meaning::Instance(_) if is_group || self.is_grouped_by(column) => {
+            match column.binding {
+                Binding::Item(_) => {}
+                Binding::Instance(_) if is_group || self.is_grouped_by(column) => {
                     let name = &column.name.last()?.value;
                     let column = group_column(definition, name, self.is_grouped_by(column))?;
                     if !out.columns.contains(&column) {
@@ -161,22 +161,22 @@ impl<'s, 'a> Finder<'s, 'a> {
         Some(())
     }
 
-    /// COUNT(DISTINCT a, b) stays as it is: shards group by these columns too.
+    /// `COUNT(DISTINCT a, b)` is not rewritten; the shards also group by these columns.
     fn add_counted(
         &self,
         call: &Call,
-        piece: &Piece<'_>,
+        expression: &AnalyzedExpr<'_>,
         definition: &TableDefinition,
-        out: &mut Part,
+        out: &mut PartialSelect,
     ) -> Option<()> {
         if !call.name.eq_ignore_ascii_case("COUNT") {
             return None;
         }
-        for column in self.a.plain_arguments(call, piece)? {
+        for column in self.a.plain_arguments(call, expression)? {
             let name = &column.name.last()?.value;
-            let own = column.meaning == Meaning::Instance(out.instance);
-            // Servers count long texts by all their bytes, and may group by the first ones.
-            is_grouped_as_text(definition.column(name)?)?;
+            let own = column.binding == Binding::Instance(out.instance);
+            // Servers count long strings by all their bytes, but may group them by a prefix.
+            is_grouped_as_string(definition.column(name)?)?;
             let column = group_column(definition, name, true).filter(|_| own)?;
             if !out.counted.contains(&column) {
                 out.counted.push(column);
@@ -185,17 +185,17 @@ impl<'s, 'a> Finder<'s, 'a> {
         Some(())
     }
 
-    /// True if nothing makes a floating-point number of an average: a server has more digits for that than it
-    /// shows, and than a quotient of sums has.
-    fn keeps_averages(&self, piece: &Piece<'_>, aggregates: &[Aggregate]) -> bool {
+    /// True if no average is converted to floating point. For that, a server uses more digits than it
+    /// displays, and more than a quotient of sums has.
+    fn keeps_averages(&self, expression: &AnalyzedExpr<'_>, aggregates: &[Aggregate]) -> bool {
         const DECIMAL: [&str; 6] = ["COALESCE", "IFNULL", "NULLIF", "IF", "ROUND", "TRUNCATE"];
         if !aggregates.iter().any(|a| a.function == "AVG") {
             return true;
         }
-        let calls = piece.calls.iter().map(|c| &self.a.calls[*c]);
+        let calls = expression.calls.iter().map(|c| &self.a.calls[*c]);
         let mut others = calls.filter(|c| !c.is_aggregate());
         let is_decimal = |c: &Call| DECIMAL.iter().any(|d| c.name.eq_ignore_ascii_case(d));
-        let Some(range) = piece.tokens else {
+        let Some(range) = expression.tokens else {
             return false;
         };
         let mut tokens = (range.start..range.end).filter(|at| {
@@ -209,15 +209,15 @@ impl<'s, 'a> Finder<'s, 'a> {
                 Some(TokenKind::Float | TokenKind::Str | TokenKind::Param)
             )
         };
-        let text = piece.expr.to_string().to_ascii_uppercase();
+        let text = expression.expr.to_string().to_ascii_uppercase();
         let is_cast = [" DOUBLE", " FLOAT", " REAL"]
             .iter()
             .any(|t| text.contains(t));
-        others.all(is_decimal) && !tokens.any(may_be_double) && !is_cast && piece.queries.is_empty()
+        others.all(is_decimal) && !tokens.any(may_be_double) && !is_cast && expression.queries.is_empty()
     }
 
-    /// The number in `GROUP BY 2`: where it stands, and its value in this text.
-    fn position(&self, group: &Piece<'_>) -> Option<(Source, u64)> {
+    /// The position in `GROUP BY 2`: its source, and its value in this text.
+    fn position(&self, group: &AnalyzedExpr<'_>) -> Option<(ValueSource, u64)> {
         let Expr::Value(value) = group.expr else {
             return None;
         };
@@ -227,26 +227,26 @@ impl<'s, 'a> Finder<'s, 'a> {
         source(self.a.tokens, group.expr).zip(digits.parse().ok())
     }
 
-    /// What an item of GROUP BY stands for.
-    fn grouped_by(&self, group: &'s Piece<'a>) -> Option<&'s Piece<'a>> {
+    /// Resolves a GROUP BY position or alias to its expression.
+    fn grouped_by(&self, group: &'s AnalyzedExpr<'a>) -> Option<&'s AnalyzedExpr<'a>> {
         match self.position(group) {
             Some((_, n)) => self.item(usize::try_from(n).ok()?.checked_sub(1)?),
-            None => self.meant(group),
+            None => self.resolve_alias(group),
         }
     }
 
-    /// True if it is an expression of GROUP BY, or written like one.
-    fn is_group(&self, piece: &Piece<'_>) -> bool {
+    /// True if `expression` is a GROUP BY expression, or is written identically.
+    fn is_group(&self, expression: &AnalyzedExpr<'_>) -> bool {
         let mut groups = self.block.group_by.iter();
         groups.any(|g| {
-            let meant = self.grouped_by(g);
-            std::ptr::eq(g, piece) || meant.is_some_and(|m| m.expr == piece.expr)
+            let resolved = self.grouped_by(g);
+            std::ptr::eq(g, expression) || resolved.is_some_and(|m| m.expr == expression.expr)
         })
     }
 
-    /// True if GROUP BY names the column itself.
-    fn is_grouped_by(&self, column: &NamedColumn<'_>) -> bool {
-        let last = |c: &NamedColumn<'_>| c.name.last().map(|n| n.value.to_lowercase());
+    /// True if GROUP BY lists the column itself.
+    fn is_grouped_by(&self, column: &ColumnRef<'_>) -> bool {
+        let last = |c: &ColumnRef<'_>| c.name.last().map(|n| n.value.to_lowercase());
         let mut groups = self
             .block
             .group_by
@@ -255,15 +255,15 @@ impl<'s, 'a> Finder<'s, 'a> {
         groups.any(|g| g.plain_column().is_some_and(|c| last(c) == last(column)))
     }
 
-    /// An aggregate whose values over parts of the rows add up to that over all.
+    /// Plans a decomposable aggregate: one that can be computed from its values over subsets of the rows.
     fn aggregate_of(
         &self,
         call: &'s Call,
-        piece: &Piece<'_>,
+        expression: &AnalyzedExpr<'_>,
         definition: &TableDefinition,
     ) -> Option<Aggregate> {
         let (whole, arguments) = (call.tokens?, call.arguments?);
-        if self.hides_digits(piece, arguments) || self.has_params(whole) {
+        if self.hides_digits(expression, arguments) || self.has_params(whole) {
             return None;
         }
         let name = call.name.trim_matches('`').to_ascii_uppercase();
@@ -272,13 +272,13 @@ impl<'s, 'a> Finder<'s, 'a> {
         ];
         let function = *known.iter().find(|k| **k == name)?;
         if matches!(function, "MIN" | "MAX") {
-            // Of equal texts, which one a server shows depends on the order of its rows.
-            let inside = |c: &&NamedColumn<'_>| c.tokens.is_some_and(|t| arguments.holds(t));
-            for column in piece.columns.iter().filter(inside) {
+            // Which of several equal strings a server returns depends on the row order.
+            let inside = |c: &&ColumnRef<'_>| c.tokens.is_some_and(|t| arguments.holds(t));
+            for column in expression.columns.iter().filter(inside) {
                 let name = &column.name.last()?.value;
                 let by = crate::analyze::comparison::of_column(definition, name)?;
-                let is_moment = definition.column(name)?.data_type.starts_with("timestamp");
-                if is_moment || !matches!(by, Comparison::Value | Comparison::Bytes) {
+                let is_datetime = definition.column(name)?.data_type.starts_with("timestamp");
+                if is_datetime || !matches!(by, Comparison::Value | Comparison::Bytes) {
                     return None;
                 }
             }
@@ -291,7 +291,7 @@ impl<'s, 'a> Finder<'s, 'a> {
     }
 }
 
-/// A column whose values come back the same from a table that is made of them.
+/// The grouping column `name`, if its values survive a round trip through a temporary table.
 fn group_column(definition: &TableDefinition, name: &str, is_plain: bool) -> Option<GroupColumn> {
     let column = definition.column(name)?;
     let is = |kinds: &[&str]| kinds.iter().any(|k| column.data_type.starts_with(k));

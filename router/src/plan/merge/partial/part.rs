@@ -1,7 +1,7 @@
-//! One SELECT whose aggregates shards compute: what they are asked, and what adds their answers up.
+//! One partially aggregated SELECT: the query for the shards, and the expressions that combine their results.
 
 use crate::analyze::instance::TableInstanceId;
-use crate::args::{Args, Source};
+use crate::args::{Args, ValueSource};
 use crate::plan::forward::Shards;
 use crate::plan::gather::NO_LIMIT;
 use catalog::TableName;
@@ -9,36 +9,36 @@ use sql::ident::{quote_name, quote_qualified};
 use sql::splice::{Splices, excerpt};
 use sql::{TokenKind, TokenRange};
 
-/// The table that holds what shards send; further ones have a number behind it.
+/// The temporary table for the shards' results; further tables get a numeric suffix.
 const TABLE: &str = "__shardwright_partial";
 
-/// A SELECT that is finished on aggregates of its groups.
+/// A SELECT that is finished on partial aggregates.
 #[derive(Debug, Clone)]
-pub(in crate::plan::merge) struct Part {
+pub(in crate::plan::merge) struct PartialSelect {
     pub instance: TableInstanceId,
     pub table: TableName,
     pub alias: String,
-    /// Columns that it names outside of aggregates.
+    /// The columns referenced outside aggregates.
     pub columns: Vec<GroupColumn>,
-    /// Further ones, whose different values it counts.
+    /// Further columns, which are arguments of `COUNT(DISTINCT ...)`.
     pub counted: Vec<GroupColumn>,
-    /// The numbers in its GROUP BY: a plan serves texts with other values too.
-    pub positions: Vec<(Source, u64)>,
-    /// Its other aggregates.
+    /// The positions in GROUP BY, checked at each execution: the plan is reused for texts with other values.
+    pub positions: Vec<(ValueSource, u64)>,
+    /// The aggregates without DISTINCT.
     pub calls: Vec<Aggregate>,
-    /// FROM with WHERE.
+    /// The FROM and WHERE clauses.
     pub source: TokenRange,
 }
 
-/// A column that shards group by.
+/// A column that the shards group by.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::plan::merge) struct GroupColumn {
     pub name: String,
-    /// Equal values may look different.
+    /// The column is a string, so equal values may have different bytes.
     pub is_text: bool,
 }
 
-/// An aggregate function and where it stands.
+/// An aggregate function call and its token ranges.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::plan::merge) struct Aggregate {
     pub function: &'static str,
@@ -46,31 +46,32 @@ pub(in crate::plan::merge) struct Aggregate {
     pub arguments: TokenRange,
 }
 
-/// What shards send for one SELECT in one execution.
+/// The partial aggregation of one SELECT, for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartRoute {
-    /// Where the rows are.
+    /// The shards that hold the rows.
     pub shards: Shards,
-    /// The table for what they send.
+    /// The temporary table for the shards' results.
     pub table: TableName,
-    /// Its columns.
+    /// The columns of that table.
     pub columns: Vec<String>,
-    /// Behind those that shards group by, so many, stand aggregates.
+    /// The number of leading grouping columns; the aggregates follow.
     pub groups: usize,
-    /// Those with sums, which are exact as DECIMAL alone.
+    /// The indexes of the SUM columns, which are exact only as DECIMAL.
     pub sums: Vec<usize>,
-    /// A query that has these columns and needs no parameters.
+    /// A query without parameters that has these columns.
     pub definition: Vec<u8>,
-    /// What each shard is asked.
+    /// The query that each shard runs.
     pub select: Vec<u8>,
-    /// Numbers of the client's parameters in it.
+    /// The indexes of the client's parameters that appear in `select`.
     pub params: Vec<u16>,
-    /// Says 1 if texts that count as equal look different; `None` without texts.
+    /// A query that returns 1 if grouped strings compare equal but have different bytes; `None` without
+    /// strings.
     pub ambiguity: Option<String>,
 }
 
 impl Aggregate {
-    /// The functions that shards compute for it, each with its call.
+    /// The aggregates that the shards compute for this one, as (function name, call text).
     pub(in crate::plan::merge) fn on_shards(
         &self,
         args: &Args<'_>,
@@ -88,7 +89,8 @@ impl Aggregate {
         }
     }
 
-    /// What adds these up, from the column `n` on; `may_be_empty` if shards may send no row at all.
+    /// The expression that combines the partial values, starting at column `n`. Set `may_be_empty` if the
+    /// shards may send no rows.
     fn finish(&self, n: usize, may_be_empty: bool) -> String {
         let column = |n| quote_name(&column_name(n));
         match self.function {
@@ -108,14 +110,15 @@ fn column_name(n: usize) -> String {
     format!("__shardwright_{n}")
 }
 
-impl Part {
-    /// MySQL goes on from an average with other digits than from its quotient.
+impl PartialSelect {
+    /// True if the SELECT has an AVG, which MySQL carries with different precision than the equivalent
+    /// quotient.
     pub(in crate::plan::merge) fn has_average(&self) -> bool {
         self.calls.iter().any(|c| c.function == "AVG")
     }
 
-    /// For an execution, as the part with this number; `splices` make the client's text read what shards
-    /// send.
+    /// Routes the part with index `number` for one execution, and adds the `splices` that make the client's
+    /// text read its temporary table.
     pub(super) fn route(
         &self,
         args: &Args<'_>,
@@ -192,7 +195,7 @@ impl Part {
     }
 }
 
-/// Numbers of the parameters whose places are wanted.
+/// The indexes of the parameters whose token positions satisfy `is_wanted`.
 pub(in crate::plan::merge) fn params_where(
     args: &Args<'_>,
     is_wanted: impl Fn(TokenRange) -> bool,

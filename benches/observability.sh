@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# What does it cost to know what happens? sysbench point selects through two proxies over the same server, in turn
-# within every round: one that counts by digest, writes a slow log and is looked at, and one that does none of it.
-# Prints the throughput of each round and the median of the ratios; the budget is at least 0.98.
+# Measures the overhead of observability. Each round runs sysbench point selects through two proxies on the same server:
+# one with digest statistics, a slow log and a metrics request, and one without. Prints the throughput of each round
+# and the median ratio, which must be at least 0.98.
 #
-#   benches/seeing.sh [-c "16 64"] [-s seconds] [-r rounds] [-o other binary for the side without]
+#   benches/observability.sh [-c "16 64"] [-s seconds] [-r rounds] [-o other binary for the baseline]
 #
 # Needs: mariadb-server, sysbench, curl, target/release/shardwright. Everything on loopback.
 set -euo pipefail
@@ -61,7 +61,7 @@ run() { # port command threads
 mariadb --no-defaults -h127.0.0.1 -P24308 -ubench -pbench -e "CREATE DATABASE sbtest"
 mariadb --no-defaults -h127.0.0.1 -P24309 -ubench -pbench -e "CREATE DATABASE IF NOT EXISTS sbtest"
 run 24308 prepare 1 >/dev/null
-# Somebody looks at the page all the time.
+# Scrape the metrics, as a monitoring system would.
 curl -sN http://127.0.0.1:24081/metrics >/dev/null
 rate() { run "$1" run "$2" | awk '/^ *queries:/ { gsub(/[()]/, "", $3); print $3 }'; }
 for c in $threads; do

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# What do accounts by rights and the check for stored code cost? Ratios of runs in turn:
-# - point selects, and updates, of 64 clients that are 64 users with different rights, against the same as one user;
-# - how many of these updates log in anew, which does not depend on what else the machine does;
-# - INSERT into a table with a harmless trigger against one without, through the proxy and on the server itself.
+# Measures the cost of per-privilege shard accounts and of the stored code check, as ratios of alternating runs:
+# - point selects and updates by 64 clients as 64 users with different privileges, against the same as one user;
+# - the number of shard logins for these updates, which is independent of machine load;
+# - INSERT into a table with a harmless trigger against one without, through the proxy and directly on the server.
 #
-#   benches/rights.sh [-s seconds] [-r rounds] [-p connections to the shard]
+#   benches/privileges.sh [-s seconds] [-r rounds] [-p connections to the shard]
 #
-# Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=folder). Everything on loopback.
+# Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=directory). Everything on loopback.
 set -euo pipefail
 seconds=3 rounds=5 pool=64 users=64
 while getopts s:r:p: o; do case $o in
@@ -60,6 +60,6 @@ done | python3 -c "
 import statistics, sys
 rounds = [[int(n) for n in line.split()] for line in sys.stdin]
 ratio = lambda at: statistics.median(r[at] / r[at + 1] for r in rounds)
-print('$users users to one: reads %.2f, updates %.2f' % (ratio(0), ratio(6)))
-print('INSERT with a trigger to without: %.2f through the proxy, %.2f on the server' % (ratio(2), ratio(4)))
+print('$users users vs. one: reads %.2f, updates %.2f' % (ratio(0), ratio(6)))
+print('INSERT with vs. without a trigger: %.2f through the proxy, %.2f on the server' % (ratio(2), ratio(4)))
 "

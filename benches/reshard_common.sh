@@ -1,4 +1,4 @@
-# What benches/reshard.sh, grow.sh and scale.sh share; they set $port and $admin, and source this.
+# Helpers for benches/reshard.sh, grow.sh and scale.sh, which set $port and $admin and then source this file.
 cd "$(dirname "$0")/.."
 bin=$(realpath "${BIN:-target/release}")
 dir=$(mktemp -d)
@@ -18,21 +18,21 @@ ctl() { "$bin/shardctl" --endpoint "127.0.0.1:$admin" "$@"; }
 sql() { mariadb --no-defaults -h127.0.0.1 -uroot -P"${2:-$port}" -N -e "$1"; }
 port_of() { cat "$dir/q/shards/$1/port"; }
 seconds_since() { awk -v began="$1" -v now="$EPOCHREALTIME" 'BEGIN { printf "%.2f", now - began }'; }
-# Shows what a command has printed only if it fails.
+# Runs a command and prints its output only if it fails.
 quietly() { "$@" >"$dir/output" 2>&1 || { cat "$dir/output" >&2; return 1; }; }
-# The values of a field in the JSON of shardctl, one a line.
+# Prints the values of a field in shardctl's JSON output, one per line.
 field() { sed -n "s/^ *\"$1\": \([^,]*\),\?\$/\1/p"; }
 wait_until() {
   local until=$((SECONDS + 60))
   until "$@"; do
-    [ $SECONDS -lt $until ] || { echo "not after a minute: $*" >&2; ctl reshard status >&2; exit 1; }
+    [ $SECONDS -lt $until ] || { echo "timed out after 60 s: $*" >&2; ctl reshard status >&2; exit 1; }
     sleep 0.05
   done
 }
 is_over() { [ "$(ctl reshard status)" = none ]; }
-pauses_are_noted() { ! ctl reshard status --output json | field pause_ms | grep null >/dev/null; }
+pauses_are_recorded() { ! ctl reshard status --output json | field pause_ms | grep null >/dev/null; }
 
-# Errors after which a client repeats its transaction are counted; any other ends sysbench.
+# Retryable errors are counted; any other error stops sysbench.
 sysbench=(sysbench --db-driver=mysql --mysql-host=127.0.0.1 --mysql-port="$port" --mysql-user=root
   --mysql-ignore-errors=1205,1213,1412 --rand-type=uniform)
 
@@ -41,9 +41,9 @@ start_load() { # name, arguments of sysbench
   loads[$1]=$!
 }
 
-# Ends a load, and prints its rate, its slowest transaction and its errors.
+# Stops a load and prints its throughput, maximum latency and error count.
 end_load() { # name
-  kill "${loads[$1]}" 2>/dev/null || { echo "$1 has ended with an error:" >&2; grep FATAL "$dir/$1.load" >&2; exit 1; }
+  kill "${loads[$1]}" 2>/dev/null || { echo "$1 failed:" >&2; grep FATAL "$dir/$1.load" >&2; exit 1; }
   wait "${loads[$1]}" 2>/dev/null || true
   unset "loads[$1]"
   awk -v name="$1" '
@@ -55,6 +55,6 @@ end_load() { # name
         if ($i ~ /^err\/s/) errors += $(i + 1)
       }
     }
-    END { printf "%s: %.0f transactions/s, the longest %.0f ms; %.0f repeated (1205, 1213, 1412), no other error\n",
+    END { printf "%s: %.0f transactions/s, max latency %.0f ms; %.0f retried (1205, 1213, 1412), no other error\n",
       name, done / n, longest, errors }' "$dir/$1.load"
 }

@@ -1,0 +1,232 @@
+//! Tracks the accounts of this proxy on each shard, and creates them with their grants.
+
+use crate::grants::{DatabasePrivileges, by_database, databases};
+use crate::owner;
+use crate::random::random_string;
+use catalog::{Catalog, EffectivePrivileges, PrivilegeSet};
+use meta_client::MetaService;
+use shard::Login;
+use shard::account::{AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Timeout for one round of account maintenance on a shard.
+pub(super) const SHARD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Accounts for a privilege set that no user has had for this long are dropped. By then their sessions use
+/// other accounts, and transactions that began under them have finished.
+const RETIRE_AFTER: Duration = Duration::from_secs(3600);
+/// One proxy incarnation's accounts on a shard. Accounts replicate, so a new primary has them too.
+#[derive(Clone)]
+struct ShardAccounts {
+    incarnation: u64,
+    /// Password of the proxy's own account.
+    password: Arc<str>,
+    /// Logins of the per-privilege-set accounts.
+    logins: Arc<AccountsOnShard>,
+    granted: BTreeMap<AccountId, DatabasePrivileges>,
+}
+
+/// The shard accounts of this proxy process.
+pub struct OwnAccounts {
+    pub(super) incarnation: Cell<u64>,
+    /// The privilege sets that need accounts.
+    pub book: Arc<AccountRegistry>,
+    shards: RefCell<HashMap<Arc<str>, ShardAccounts>>,
+    /// The value of `fence_after_ms` when accounts of other proxies were last seen.
+    pub(super) fence_after: Cell<Option<Duration>>,
+}
+
+impl Default for OwnAccounts {
+    fn default() -> Self {
+        let book = AccountRegistry::default();
+        // Users from the configuration file can log in immediately.
+        book.account_of(&EffectivePrivileges::everything());
+        Self {
+            incarnation: Cell::default(),
+            book: Arc::new(book),
+            shards: RefCell::default(),
+            fence_after: Cell::default(),
+        }
+    }
+}
+
+impl OwnAccounts {
+    /// Switches to a new incarnation, which uses new accounts.
+    pub fn become_incarnation(&self, incarnation: u64) {
+        self.incarnation.set(incarnation);
+    }
+
+    /// Returns the login of the proxy's own account. Falls back to `manager` while there is no incarnation,
+    /// which happens if the metadata service is unreachable at startup.
+    pub fn login(&self, manager: &Login) -> Result<Login, String> {
+        let incarnation = self.incarnation.get();
+        if incarnation == 0 {
+            return Ok(manager.clone());
+        }
+        let on_shard = self.on_shard(manager)?;
+        Ok(Login {
+            user: AccountName::own(incarnation).to_string().into(),
+            password: on_shard.password,
+            accounts: Some(on_shard.logins),
+            ..manager.clone()
+        })
+    }
+
+    /// Discards the account state of a shard that has left the cluster.
+    pub(crate) fn forget(&self, shard: &str) {
+        self.shards.borrow_mut().remove(shard);
+    }
+
+    /// Repeats the grants on a shard's new primary, with the same passwords: a restored backup may lack some.
+    pub(crate) fn verify_again(&self, shard: &str) {
+        if let Some(accounts) = self.shards.borrow_mut().get_mut(shard) {
+            accounts.granted.clear();
+        }
+    }
+
+    /// Returns the account state for a shard; it is empty for a new incarnation.
+    fn on_shard(&self, manager: &Login) -> Result<ShardAccounts, String> {
+        let mut shards = self.shards.borrow_mut();
+        let incarnation = self.incarnation.get();
+        let is_current = |s: &&ShardAccounts| s.incarnation == incarnation;
+        if let Some(known) = shards.get(&manager.shard).filter(is_current) {
+            return Ok(known.clone());
+        }
+        let fresh = ShardAccounts {
+            incarnation,
+            password: random_string()?.into(),
+            logins: Arc::default(),
+            granted: BTreeMap::new(),
+        };
+        shards.insert(manager.shard.clone(), fresh.clone());
+        Ok(fresh)
+    }
+
+    /// Lists all accounts that should exist, with their privileges.
+    fn wanted(&self, catalog: &Catalog) -> Vec<(AccountName, DatabasePrivileges)> {
+        let (incarnation, databases) = (self.incarnation.get(), databases(catalog));
+        let none = |d: &String| (d.clone(), PrivilegeSet::default());
+        let own = databases.iter().map(none).collect();
+        let mut out = vec![(AccountName::own(incarnation), own)];
+        for (id, set) in self.book.all() {
+            let privileges = by_database(&databases, &set);
+            let of = |id| AccountName::of_set(incarnation, id, &set);
+            if set.has_ddl_privilege() {
+                out.push((of(id.ddl()), privileges.clone()));
+                out.push((of(id.definitions()), privileges.clone()));
+            }
+            out.push((of(id), privileges));
+        }
+        out
+    }
+
+    /// Creates missing accounts on a shard and updates their grants.
+    pub(crate) async fn ensure(
+        &self,
+        manager: &Login,
+        catalog: &Catalog,
+        meta: &dyn MetaService,
+    ) -> Result<(), String> {
+        if self.incarnation.get() == 0 {
+            return Ok(());
+        }
+        let shard_accounts = self.on_shard(manager)?;
+        let mut missing = self.wanted(catalog);
+        missing.retain(|(name, privileges)| shard_accounts.granted.get(&name.id) != Some(privileges));
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let creation = self.make(manager, &shard_accounts, missing, meta);
+        let shard = &manager.shard;
+        tokio::time::timeout(SHARD_TIMEOUT, creation)
+            .await
+            .map_err(|_| format!("shard {shard} does not respond to its management account"))?
+    }
+
+    async fn make(
+        &self,
+        manager: &Login,
+        shard_accounts: &ShardAccounts,
+        missing: Vec<(AccountName, DatabasePrivileges)>,
+        meta: &dyn MetaService,
+    ) -> Result<(), String> {
+        let text = |e: shard::ShardError| e.to_string();
+        let mut conn = ManagementConn::connect(manager).await.map_err(text)?;
+        conn.require_writable().await.map_err(text)?;
+        // The lock name is stored in the system database.
+        conn.prepare_system().await.map_err(text)?;
+        let catalog = meta.watch().borrow().clone();
+        owner::check(&mut conn, &manager.shard, &catalog).await?;
+        if !conn.lock(shard_accounts.incarnation).await.map_err(text)? {
+            return Err(
+                "another process is changing this proxy's accounts".to_string(),
+            );
+        }
+        // Check only after locking: a process that fences the incarnation kills this connection first.
+        let state = meta.state().await.map_err(|e| e.to_string())?;
+        if !state.incarnations.contains_key(&shard_accounts.incarnation) {
+            return Err(format!("incarnation {} is fenced", shard_accounts.incarnation));
+        }
+        conn.prepare_commit_role().await.map_err(text)?;
+        for (name, privileges) in missing {
+            let granted = shard_accounts.granted.get(&name.id);
+            if granted.is_none() {
+                let password: Arc<str> = match (name.id, shard_accounts.logins.get(name.id)) {
+                    (AccountId::OWN, _) => shard_accounts.password.clone(),
+                    (_, Some((_, known))) => known,
+                    _ => random_string()?.into(),
+                };
+                conn.create(name, &password).await.map_err(text)?;
+                let user = name.to_string().into();
+                shard_accounts.logins.put(name.id, (user, password));
+            }
+            for (database, privileges) in &privileges {
+                if granted.and_then(|granted| granted.get(database)) != Some(privileges) {
+                    conn.grant(name, database, *privileges).await.map_err(text)?;
+                }
+            }
+            if !manager.term.has_ended()
+                && let Some(now) = self.shards.borrow_mut().get_mut(&manager.shard)
+            {
+                now.granted.insert(name.id, privileges);
+            }
+        }
+        Ok(())
+    }
+
+    /// Retires privilege sets that no user has had for `RETIRE_AFTER`, including the read-only sets of
+    /// dropped databases.
+    pub(super) fn retire(&self, catalog: &Catalog) {
+        let of_users = catalog.users.values().map(EffectivePrivileges::of);
+        let of_readers = catalog.databases.keys().map(|d| EffectivePrivileges::reading(d));
+        let sets: HashSet<EffectivePrivileges> = of_users.chain(of_readers).collect();
+        let everything = EffectivePrivileges::everything();
+        let is_used = |set: &EffectivePrivileges| *set == everything || sets.contains(set);
+        self.book.retire(RETIRE_AFTER, is_used);
+    }
+
+    /// Returns this proxy's accounts whose privilege set has been retired.
+    pub(super) fn unused<'a>(&self, own: impl Iterator<Item = &'a AccountName>) -> Vec<AccountName> {
+        let known: HashSet<AccountId> = self.book.all().into_iter().map(|(id, _)| id).collect();
+        let is_used = |n: &&AccountName| n.id == AccountId::OWN || known.contains(&n.id.rows());
+        own.filter(|n| !is_used(n)).copied().collect()
+    }
+
+    /// Forgets accounts that were dropped on a shard, so that they are recreated.
+    pub(super) fn forget_missing(&self, shard: &str, existing: &[AccountName]) {
+        let mut shards = self.shards.borrow_mut();
+        let Some(shard_accounts) = shards.get_mut(shard) else {
+            return;
+        };
+        let incarnation = shard_accounts.incarnation;
+        let exists = |id| {
+            existing
+                .iter()
+                .any(|n| (n.incarnation, n.id) == (incarnation, id))
+        };
+        shard_accounts.granted.retain(|id, _| exists(*id));
+        shard_accounts.logins.retain(exists);
+    }
+}

@@ -1,0 +1,13 @@
+//! Dedicated server connections for admin tasks.
+
+use shard::{ConnClass, Login, ServerConn, ShardError};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Timeout for inspecting one server.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Opens a dedicated connection outside the pools.
+pub(crate) async fn connect(login: &Login) -> Result<ServerConn, ShardError> {
+    ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await
+}

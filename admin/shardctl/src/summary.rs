@@ -1,0 +1,163 @@
+//! Describes what an admin command did, or would do in a dry run.
+
+use admin_types::alert::SilenceCommand;
+use admin_types::order::AdminCommand;
+use admin_types::traffic::TrafficCommand;
+use admin_types::user::UserCommand;
+use catalog::reshard::Goal;
+
+/// A verb in the past tense and in the infinitive.
+type Verb = (&'static str, &'static str);
+
+const ADD: Verb = ("Added", "add");
+const CHANGE: Verb = ("Changed", "change");
+const CREATE: Verb = ("Created", "create");
+const DROP: Verb = ("Dropped", "drop");
+const IMPORT: Verb = ("Imported", "import");
+const REQUEST: Verb = ("Requested", "request");
+
+/// The effect of an admin command, as a verb and its object.
+pub(crate) struct Summary {
+    verb: Verb,
+    object: String,
+}
+
+impl Summary {
+    /// Describes `command`. `PutShard` counts as adding a server; see [`Summary::address_change`].
+    pub(crate) fn of(command: &AdminCommand) -> Self {
+        let (verb, object) = describe(command);
+        Self { verb, object }
+    }
+
+    /// Describes a `PutShard` command for a server that is already in the cluster.
+    pub(crate) fn address_change(name: &str, host: &str, port: u16) -> Self {
+        let object = format!("the address of {name} to {host}:{port}");
+        Self { verb: CHANGE, object }
+    }
+
+    /// Returns the sentence to print, such as `Added shard s3 (10.0.0.7:3306).`
+    pub(crate) fn message(&self, dry_run: bool) -> String {
+        let (past, infinitive) = self.verb;
+        match dry_run {
+            true => format!("Dry run: would {infinitive} {}.", self.object),
+            false => format!("{past} {}.", self.object),
+        }
+    }
+}
+
+fn describe(command: &AdminCommand) -> (Verb, String) {
+    use AdminCommand as C;
+    match command {
+        C::PutShard { name, host, port, external, .. } => {
+            (ADD, format!("{} {name} ({host}:{port})", kind(*external)))
+        }
+        C::DisableShard { name, disabled } => match disabled {
+            true => (("Disabled", "disable"), format!("shard {name}")),
+            false => (("Enabled", "enable"), format!("shard {name}")),
+        },
+        C::PutRule { database, table, .. } => (CREATE, format!("the sharding rule for {database}.{table}")),
+        C::DropRule { database, table } => (DROP, format!("the sharding rule for {database}.{table}")),
+        C::RaiseSequence { database, table, next } => {
+            let object = format!("the next id of {database}.{table} to {next}");
+            (("Raised", "raise"), object)
+        }
+        C::Set { name, value } => match value {
+            Some(value) => (("Set", "set"), format!("{name} to {value}")),
+            None => (("Reset", "reset"), format!("{name} to its default")),
+        },
+        C::Drain { incarnation, draining } => describe_drain(*incarnation, *draining),
+        C::Fence { incarnation } => (("Fenced", "fence"), format!("proxy incarnation {incarnation}")),
+        C::ImportTable { database, table, .. } => (IMPORT, format!("table {database}.{table}")),
+        C::ImportDatabase { name, shard } => (IMPORT, format!("database {name} from {shard}")),
+        C::RefreshTable { database, table } => (("Refreshed", "refresh"), format!("{database}.{table}")),
+        C::ResolveTransaction { transaction, .. } => {
+            (("Resolved", "resolve"), format!("transaction {transaction}"))
+        }
+        C::Reshard { .. } => (("Started", "start"), "resharding".to_string()),
+        C::SetReshardGoal { job, goal } => (REQUEST, format!("that resharding job {job} {}", step(*goal))),
+        C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
+        C::Traffic(command) => describe_traffic(command),
+        C::Silence(command) => describe_silence(command),
+        C::User(command) => describe_user(command),
+    }
+}
+
+fn kind(is_external: bool) -> &'static str {
+    match is_external {
+        true => "external server",
+        false => "shard",
+    }
+}
+
+fn describe_drain(incarnation: u64, draining: bool) -> (Verb, String) {
+    let object = format!("draining proxy incarnation {incarnation}");
+    match draining {
+        true => (("Started", "start"), object),
+        false => (("Stopped", "stop"), object),
+    }
+}
+
+fn describe_limits(job: u64, paused: Option<bool>) -> (Verb, String) {
+    let object = format!("resharding job {job}");
+    match paused {
+        Some(true) => (("Paused", "pause"), object),
+        Some(false) => (("Resumed", "resume"), object),
+        None => (CHANGE, format!("the limits of {object}")),
+    }
+}
+
+/// Names the step that leads to `goal`. The job takes it in the background, after the command returns.
+fn step(goal: Goal) -> &'static str {
+    match goal {
+        Goal::Ready => "wait for its cutover",
+        Goal::CutOver => "cut over",
+        Goal::RolledBack => "roll back",
+        Goal::Finished => "clean up and end",
+    }
+}
+
+fn describe_traffic(command: &TrafficCommand) -> (Verb, String) {
+    match command {
+        TrafficCommand::PutTrafficRule { .. } => (CREATE, "the traffic rule".to_string()),
+        TrafficCommand::DropTrafficRule { number } => (DROP, format!("traffic rule {number}")),
+    }
+}
+
+fn describe_silence(command: &SilenceCommand) -> (Verb, String) {
+    match command {
+        SilenceCommand::PutSilence { minutes, .. } => (CREATE, format!("a {minutes}-minute silence")),
+        SilenceCommand::DropSilence { number } => (("Removed", "remove"), format!("silence {number}")),
+    }
+}
+
+fn describe_user(command: &UserCommand) -> (Verb, String) {
+    match command {
+        UserCommand::CreateUser { name, .. } => (CREATE, format!("user {name}")),
+        UserCommand::SetPassword { name, .. } => (CHANGE, format!("the password of user {name}")),
+        UserCommand::DropUser { name } => (DROP, format!("user {name}")),
+        UserCommand::Grant { name, database, privileges } => {
+            (("Granted", "grant"), format!("{privileges} on {database} to {name}"))
+        }
+        UserCommand::Revoke { name, database, privileges } => {
+            (("Revoked", "revoke"), format!("{privileges} on {database} from {name}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dry_run_does_not_claim_a_change() {
+        let summary = Summary::of(&AdminCommand::PutShard {
+            name: "s3".to_string(),
+            host: "10.0.0.7".to_string(),
+            port: 3306,
+            force: false,
+            external: false,
+        });
+        assert_eq!(summary.message(false), "Added shard s3 (10.0.0.7:3306).");
+        assert_eq!(summary.message(true), "Dry run: would add shard s3 (10.0.0.7:3306).");
+    }
+}
