@@ -2,8 +2,8 @@
 
 mod certificate;
 mod demo;
-mod grow;
-mod nodes;
+mod scale_out;
+mod meta_nodes;
 pub(crate) mod servers;
 mod time_zones;
 
@@ -13,7 +13,7 @@ use crate::role;
 use control::ShardConfig;
 use meta::MetaConfig;
 use meta_client::token;
-use nodes::Nodes;
+use meta_nodes::Nodes;
 use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
 use servers::Server;
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<(), String> {
     }
     if let Some(count) = args.add_shards {
         return match running(&dir) {
-            Some(_) => grow::add_shards(args, &dir, count, print_line),
+            Some(_) => scale_out::add_shards(args, &dir, count, print_line),
             None => Err(format!("no quickstart is running in {}", dir.display())),
         };
     }
@@ -218,14 +218,14 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
 
 /// Starts the standalone metadata nodes, if there are any.
 fn start_nodes(args: &QuickstartArgs, dir: &Path, token: &Path) -> Result<Nodes, String> {
-    let count = args.meta.max(nodes::known(dir));
+    let count = args.meta.max(meta_nodes::known(dir));
     if count > 0 && dir.join("meta/meta.redb").exists() {
         return Err(format!(
             "the quickstart in {} uses an embedded metadata node; --meta requires a new cluster (--fresh)",
             dir.display()
         ));
     }
-    nodes::start(dir, count, token, print_line)
+    meta_nodes::start(dir, count, token, print_line)
 }
 
 fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String]) -> Config {
@@ -330,5 +330,5 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     line("");
     let port = address.port().to_string();
     let out = out.replace("PORT", &port);
-    out.replace("ADMIN", &args.admin_port.to_string()) + &grow::commands(args, servers.len())
+    out.replace("ADMIN", &args.admin_port.to_string()) + &scale_out::commands(args, servers.len())
 }

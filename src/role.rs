@@ -1,7 +1,7 @@
 //! The roles of the binary. Each assembles its components from the configuration and runs until shutdown.
 
 pub(crate) mod meta;
-pub(crate) mod mover;
+pub(crate) mod reshard_worker;
 pub(crate) mod proxy;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};

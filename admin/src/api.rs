@@ -9,7 +9,7 @@ mod counters;
 mod databases;
 mod inspection;
 mod log;
-mod orders;
+mod commands;
 mod proxies;
 mod reshards;
 mod rules;
@@ -59,7 +59,7 @@ pub(crate) const RESOURCES: [&Resource; 21] = [
     &audit::RESOURCE,
     &inspection::RESOURCE,
     &log::RESOURCE,
-    &orders::RESOURCE,
+    &commands::RESOURCE,
 ];
 
 /// State shared by the API handlers.
@@ -102,7 +102,7 @@ pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
         .merge(audit::routes())
         .merge(inspection::routes())
         .merge(log::routes())
-        .merge(orders::routes())
+        .merge(commands::routes())
         .layer(axum::middleware::from_fn_with_state(
             app.clone(),
             access::authorize,

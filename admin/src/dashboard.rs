@@ -18,7 +18,7 @@ mod partitions;
 mod rules;
 mod running;
 mod settings;
-mod shown;
+mod formatting;
 mod statements;
 mod topology;
 mod transactions;

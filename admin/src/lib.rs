@@ -3,10 +3,10 @@
 
 mod api;
 mod dashboard;
-mod host;
+mod host_check;
 mod openapi;
 mod role;
-mod wrong_token;
+mod auth_failures;
 
 pub use api::ApiAccess;
 pub use role::{AccessRole, Tokens};
@@ -17,7 +17,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
 use control::Controller;
-use host::Hosts;
+use host_check::Hosts;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ fn routes(
     pages: Router,
 ) -> Router {
     let described = get(|| async { Json(openapi::document()) });
-    let checked = axum::middleware::from_fn_with_state(hosts, host::check);
+    let checked = axum::middleware::from_fn_with_state(hosts, host_check::check);
     Router::new()
         .route("/metrics", get(metrics))
         .with_state(status.clone())

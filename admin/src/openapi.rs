@@ -148,7 +148,7 @@ pub(crate) fn document() -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use admin_types::order::CommandRequest;
+    use admin_types::command::CommandRequest;
 
     /// Returns a sample value of a field type.
     fn example(kind: &str) -> Value {

@@ -1,6 +1,6 @@
 //! Access roles of the admin port, with one token per role.
 
-use admin_types::order::AdminCommand;
+use admin_types::command::AdminCommand;
 use aws_lc_rs::constant_time;
 use axum::http::Method;
 

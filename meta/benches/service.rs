@@ -190,7 +190,7 @@ async fn commits(n: &Nodes) {
 
 async fn large_cluster(n: &Nodes) {
     let state = large_state();
-    let sealed = meta::sealed::seal(&state).unwrap();
+    let sealed = meta::encoding::seal(&state).unwrap();
     println!(
         "snapshot of {SHARDS} shards and {TABLES} tables: {:.1} MiB",
         sealed.len() as f64 / f64::from(1 << 20)

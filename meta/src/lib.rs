@@ -9,7 +9,7 @@ mod leases;
 mod node;
 pub mod raft;
 pub mod run;
-pub mod sealed;
+pub mod encoding;
 pub mod serve;
 mod service;
 

@@ -5,7 +5,7 @@ mod members;
 use crate::disk::{Disk, DiskError, RedbDisk};
 use crate::leases::Leases;
 use crate::raft::log_store::LogStore;
-use crate::raft::machine::{StateMachine, CatalogUpdate};
+use crate::raft::state_machine::{StateMachine, CatalogUpdate};
 use crate::raft::network::{Network, Transport};
 use crate::raft::{self, Raft};
 use catalog::{ChangeResult, Catalog, Change, Fence, Proposal, State};

@@ -1,7 +1,7 @@
 //! The openraft types and configuration. No other crate depends on the Raft implementation.
 
 pub mod log_store;
-pub mod machine;
+pub mod state_machine;
 pub mod network;
 
 use catalog::{ChangeResult, Proposal};

@@ -2,4 +2,4 @@
 
 mod account;
 pub(crate) mod handshake;
-pub(crate) mod rights;
+pub(crate) mod privileges;

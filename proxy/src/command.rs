@@ -12,7 +12,7 @@ mod prepare;
 mod query;
 mod reset_connection;
 mod send_long_data;
-mod serve;
+mod command_loop;
 mod set_option;
 mod statistics;
 mod stmt_close;

@@ -1,44 +1,15 @@
 //! DDL statements. Each schema change runs as a resumable job on the affected shards.
 
-pub(crate) mod account;
 mod alter;
-mod collations;
-mod counter;
-mod create;
-mod define;
-mod forced;
-mod from_query;
-mod from_session;
-mod functions;
-pub(crate) mod globals;
-mod held;
-mod in_doubt;
-mod job;
-mod kept;
-mod key_columns;
-mod like;
-mod maintain;
-mod on_shard;
-mod progress;
-mod put_back;
-mod read_again;
-mod references;
-mod rehearsal;
-mod routine;
-pub(crate) mod rule;
-mod sequences;
-mod settled;
-pub(crate) mod statement;
-mod tables;
-mod temporary;
-mod triggers;
-mod turn;
-mod under_locks;
-mod unfilled;
-mod users;
-mod views;
+pub(crate) mod dispatch;
+pub(crate) mod admin;
+pub(crate) mod job;
+pub(crate) mod lock;
+pub(crate) mod stored_object;
+pub(crate) mod table;
 
-use crate::exec::{Run, write};
+use crate::exec::Run;
+use crate::exec::transaction::cross_shard_write;
 use crate::session::branches::Branches;
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
@@ -80,7 +51,7 @@ struct DdlExecutor<'s> {
 impl<'s> DdlExecutor<'s> {
     fn of(s: &'s mut Session) -> Self {
         Self {
-            clock: write::common_time(s),
+            clock: cross_shard_write::common_time(s),
             worker: s.worker.clone(),
             io: &s.io,
             client: &mut s.client,

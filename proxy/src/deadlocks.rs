@@ -12,7 +12,7 @@ use crate::worker::lock_waits::address;
 use catalog::ShardId;
 use errors::AvailabilityError;
 use peers::call::{Contender, ContendersRequest, AbortVictim};
-use shard::verbs::locks::{LockBlocker, RowLockWait};
+use shard::commands::lock_waits::{LockBlocker, RowLockWait};
 use shard::{HealthStatus, ConnClass, Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;

@@ -1,72 +1,22 @@
 //! Statement execution: the operators that run a plan, and the per-statement context (`Run`) that they share.
 
-mod accepted;
-mod account_tables;
-pub(crate) mod admission;
-pub(crate) mod all_or_nothing;
-mod answered;
-pub(crate) mod beside_temporary;
-pub(crate) mod bound;
-pub(crate) mod call;
-pub(crate) mod columns;
-mod commit;
-pub(crate) mod cursor;
-mod default_shard_only;
-mod forward;
-mod found_first;
-pub(crate) mod gather;
-mod hinted;
-mod in_place;
-mod insert;
-mod isolation;
-mod key_moves;
-pub(crate) mod kill;
-pub(crate) mod leased;
-mod lock_by_keys;
-mod lock_everywhere;
-pub(crate) mod lock_tables;
-pub(crate) mod merge;
-pub(crate) mod moving;
-mod new_ids;
-mod partial;
-mod pipelined;
-pub(crate) mod planned_text;
-pub(crate) mod reading;
-pub(crate) mod relay;
-pub(crate) mod request;
-mod resolve;
-mod returning;
-mod row_locks;
-pub(crate) mod row_numbers;
-pub(crate) mod rows;
-mod scatter;
-pub(crate) mod session_values;
 pub(crate) mod set;
-mod side_lease;
-pub(crate) mod sizes;
-mod snapshot;
-mod stage;
-mod stand_in;
-mod state_changed;
-pub(crate) mod statement_variables;
-mod stored_functions;
-mod stored_id;
-mod streams;
-pub(crate) mod temporary;
-mod text_keys;
-mod together;
+pub(crate) mod backend;
+pub(crate) mod dispatch;
+pub(crate) mod dml;
+pub(crate) mod lock;
+pub(crate) mod read;
+pub(crate) mod session_state;
+pub(crate) mod system;
 pub(crate) mod transaction;
-pub(crate) mod user_variables;
-pub(crate) mod virtual_tables;
-pub(crate) mod write;
 
-use self::bound::BoundStatement;
-use self::request::Request;
-use crate::plans::CachedPlan;
+use self::backend::bound_statement::BoundStatement;
+use self::backend::request::Request;
+use crate::cached_plan::CachedPlan;
 use crate::session::client_state::ClientState;
 use crate::session::{Session, ExecError};
 use crate::worker::Worker;
-use crate::worker::in_use::EpochGuard;
+use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{Catalog, ShardId};
 use router::args::ParamRef;
 use router::stored_function::StoredCalls;
@@ -149,7 +99,7 @@ impl<'a> Run<'a> {
                 rounds_as_cursor: self.bound.is_some_and(|b| b.has_declined_cursor)
                     && s.worker.flavor.get().mariadb,
                 prepared: self.bound.is_some(),
-                no_gap_locks: !isolation::locks_gaps(s),
+                no_gap_locks: !session_state::isolation::locks_gaps(s),
                 keeps_locks: s.branches.in_transaction() || !s.client.settings.autocommit,
                 explicit_ids: s.worker.shared.config.explicit_ids,
                 gather_unavailable: false,

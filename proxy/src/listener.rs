@@ -1,21 +1,21 @@
 //! Listening sockets and the workers' accept loops. Each worker has one thread, runtime and socket.
 
-mod spread;
+mod balancer;
 
-pub(crate) use spread::ClientBalancer;
+pub(crate) use balancer::ClientBalancer;
 
 use crate::auth::handshake;
 use crate::buffers::BufferShare;
 use crate::deadlocks;
 use crate::process_state::Shared;
-use crate::questions::WorkerRequest;
+use crate::worker_request::WorkerRequest;
 use crate::session::client_io::ClientIo;
 use crate::session::{Session, err_packet};
 use crate::worker::{Worker, batching};
 use errors::{ClientError, LoginError};
 use shard::NetStream;
 use socket2::{Domain, Protocol, Socket, Type};
-use spread::AcceptedClient;
+use balancer::AcceptedClient;
 use stats::audit::AuditEvent;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::rc::Rc;

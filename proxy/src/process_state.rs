@@ -2,10 +2,10 @@
 
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
-use crate::ids::IdBlocks;
+use crate::auto_increment::IdBlocks;
 use crate::metrics::Metrics;
-use crate::published_pools::PublishedPools;
-use crate::questions::WorkerRequest;
+use crate::pool_snapshots::PublishedPools;
+use crate::worker_request::WorkerRequest;
 use crate::registry::Registry;
 use crate::statistics::Statistics;
 use crate::traffic::TrafficStates;
@@ -21,8 +21,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, mpsc};
 use txn::TransactionConfig;
-use txn::driver::RecoveryState;
-use txn::gate::CommitGate;
+use txn::recovery_service::RecoveryState;
+use txn::commit_gate::CommitGate;
 use txn::key_moves::KeyMoves;
 use wire::auth::RsaKey;
 use wire::handshake::{CACHING_SHA2, NATIVE};

@@ -2,7 +2,7 @@
 
 mod ids;
 mod info;
-mod secrets;
+mod redaction;
 
 pub(crate) use ids::number_of;
 pub(crate) use info::{Kill, SessionInfo};

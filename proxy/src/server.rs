@@ -1,20 +1,20 @@
 //! Starting and stopping the workers.
 
-mod answers;
+mod peer_rpc;
 
-use self::answers::RpcHandler;
+use self::peer_rpc::RpcHandler;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
-use crate::ids::IdBlocks;
+use crate::auto_increment::IdBlocks;
 use crate::metrics::Metrics;
 use crate::process_state::{LogLevels, Shared};
-use crate::published_pools::PublishedPools;
+use crate::pool_snapshots::PublishedPools;
 use crate::registry::Registry;
 use crate::start_error::StartError;
 use crate::statistics::{ObservabilityOptions, Statistics};
 use crate::traffic::TrafficStates;
 use crate::users::Users;
-use crate::{listener, questions};
+use crate::{listener, worker_request};
 use meta_client::MetaService;
 use peers::Peers;
 use shard::ShardDirectory;
@@ -116,7 +116,7 @@ impl Proxy {
         let registry = Registry::new(config.max_connections);
         registry.set_number(peers.me().registered().number);
         let (worker_queues, receivers): (Vec<_>, Vec<_>) =
-            (0..workers).map(|_| questions::channel()).unzip();
+            (0..workers).map(|_| worker_request::channel()).unzip();
         let shared = Arc::new(Shared {
             buffers: BufferBudget::new(config.client_buffers_bytes),
             config,

@@ -3,40 +3,40 @@
 //! Commands (`command/`) and operators (`exec/`) are functions over the components that they need. Every
 //! statement ends in [`Session::end_statement`].
 
-mod after_steps;
-pub(crate) mod allowed;
+mod multi_step_cleanup;
+pub(crate) mod setting_checks;
 pub(crate) mod branch;
 pub(crate) mod branches;
-mod claims;
+mod table_claims;
 pub(crate) mod client_io;
 pub(crate) mod client_state;
 pub(crate) mod counters;
 pub(crate) mod current_database;
-mod described;
+mod log_records;
 pub(crate) mod diagnostics;
-pub(crate) mod guarded;
-mod kept;
+pub(crate) mod global_lock_error;
+mod undo_capture;
 mod lock_waits;
 pub(crate) mod long_data;
-mod measured;
-pub(crate) mod move_watch;
+mod measurement;
+pub(crate) mod key_move_watch;
 pub(crate) mod outcome;
 pub(crate) mod settings;
 pub(crate) mod statement_end;
-pub(crate) mod statements;
-pub(crate) mod steps;
-mod stop;
+pub(crate) mod prepared_statements;
+pub(crate) mod multi_step;
+mod exec_error;
 pub(crate) mod transaction;
-pub(crate) mod turns;
-pub(crate) mod waiting;
+pub(crate) mod ddl_state;
+pub(crate) mod cancellation;
 
 use self::branches::Branches;
 use self::client_io::ClientIo;
 use self::client_state::{ClientState, TransactionChoice};
 use self::outcome::LastStatement;
 use self::settings::SessionSettings;
-use self::statements::Statements;
-use self::waiting::{Cancellable, cancellable};
+use self::prepared_statements::Statements;
+use self::cancellation::{Cancellable, cancellable};
 use crate::registry::SessionInfo;
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -53,7 +53,7 @@ use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
 
 pub(crate) use outcome::Outcome;
-pub(crate) use stop::{ExecResult, ExecError, err_packet};
+pub(crate) use exec_error::{ExecResult, ExecError, err_packet};
 
 /// The result of a successful login.
 #[derive(Debug)]

@@ -3,17 +3,19 @@
 //! Queries and DML go to `exec`, schema changes to `ddl`, and listings to `show`. The submodules handle
 //! statements that wrap or refer to other statements.
 
-mod dynamic;
+mod dynamic_sql;
 mod explain;
 mod get_diagnostics;
 mod kill;
-mod named_text;
-mod resolve;
+mod emulated_prepare;
+mod resolve_transaction;
 mod set_statement;
-pub(crate) mod typed_values;
+pub(crate) mod parameter_conversion;
 
-use crate::exec::admission::run_admitted;
-use crate::exec::{Run, lock_tables, rows, set, transaction};
+use crate::exec::dispatch::admission::run_admitted;
+use crate::exec::{Run, set};
+use crate::exec::transaction::{lock_tables, control};
+use crate::exec::dispatch::statement;
 use crate::session::{ExecResult, Outcome, Session};
 use crate::{ddl, show};
 use router::{Local, Plan};
@@ -27,28 +29,28 @@ pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
 async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
     match &run.plan.plan {
         Plan::Query(_) | Plan::Insert(_) | Plan::Temporary(_) | Plan::Refuse(_) => {
-            rows::execute(s, run).await
+            statement::execute(s, run).await
         }
         Plan::Local(plan) => match &**plan {
             // Boxed separately, so that COMMIT does not allocate the much larger future of `local`.
-            Local::Transaction(t) => Box::pin(transaction::run(s, t, run)).await,
+            Local::Transaction(t) => Box::pin(control::run(s, t, run)).await,
             other => Box::pin(local(s, other, run)).await,
         },
-        Plan::List(list) => Box::pin(show::list::run(s, list, run)).await,
+        Plan::List(list) => Box::pin(show::tables::run(s, list, run)).await,
         Plan::Databases(shard) => Box::pin(show::databases::run(s, *shard, run)).await,
         Plan::Variables(shard) => Box::pin(show::variables::run(s, *shard, run)).await,
         Plan::Definition(shard, table) => {
-            Box::pin(show::definition::run(s, (*shard, table), run)).await
+            Box::pin(show::create_table::run(s, (*shard, table), run)).await
         }
         Plan::Routine(shard, database) => {
-            Box::pin(show::routine::run(s, *shard, database.as_deref(), run)).await
+            Box::pin(show::create_routine::run(s, *shard, database.as_deref(), run)).await
         }
-        Plan::Ddl(d) => Box::pin(ddl::statement::run(s, &d.ddl, run)).await,
+        Plan::Ddl(d) => Box::pin(ddl::dispatch::run(s, &d.ddl, run)).await,
     }
 }
 
 async fn flush(s: &mut Session, run: Run<'_>) -> ExecResult {
-    transaction::commit_all(s).await?;
+    control::commit_all(s).await?;
     let mut words = run.lexed.tokens.iter().map(|t| &run.text[t.range()]);
     if words.any(|w| w.eq_ignore_ascii_case(b"STATUS")) {
         show::server_status::reset_counters(s).await?;
@@ -65,9 +67,9 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             Ok(Outcome::nothing())
         }
         Local::Flush => flush(s, run).await,
-        Local::Transaction(t) => transaction::run(s, t, run).await,
+        Local::Transaction(t) => control::run(s, t, run).await,
         Local::Set(list) => set::run(s, list, run).await,
-        Local::SetGlobal(list) => ddl::globals::run(s, list, run).await,
+        Local::SetGlobal(list) => ddl::admin::set_global::run(s, list, run).await,
         Local::SetStatement(at) => set_statement::run(s, *at, run, self::run).await,
         Local::ExplainOnShard(at) => explain::run(s, *at, run).await,
         Local::Use(database) => {
@@ -76,43 +78,43 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             Ok(Outcome::nothing())
         }
         Local::Kill { query, target } => kill::run(s, target, *query, run).await,
-        Local::AccountTables(_) | Local::VirtualTables(_) => rows::execute(s, run).await,
+        Local::AccountTables(_) | Local::VirtualTables(_) => statement::execute(s, run).await,
         Local::VirtualListing(listing) => show::virtual_tables::run(s, listing, run).await,
         Local::LockTables(lock) => lock_tables::lock(s, lock, run).await,
         Local::UnlockTables => lock_tables::unlock(s, run).await,
-        Local::Account(statement) => ddl::account::run(s, statement, run).await,
-        Local::Rule(rule) => ddl::rule::run(s, rule, run).await,
-        Local::Prepare(text) => dynamic::prepare(s, text.as_deref(), run).await,
-        Local::ExecutePrepared => dynamic::execute_prepared(s, run, self::run).await,
+        Local::Account(statement) => ddl::admin::account::run(s, statement, run).await,
+        Local::Rule(rule) => ddl::admin::sharding_rule::run(s, rule, run).await,
+        Local::Prepare(text) => dynamic_sql::prepare(s, text.as_deref(), run).await,
+        Local::ExecutePrepared => dynamic_sql::execute_prepared(s, run, self::run).await,
         Local::ExecuteImmediate(text) => {
-            dynamic::execute_immediate(s, text.as_deref(), run, self::run).await
+            dynamic_sql::execute_immediate(s, text.as_deref(), run, self::run).await
         }
-        Local::Resolve(resolve) => resolve::run(s, resolve, run).await,
-        Local::ExplainShard(at) => show::plan::run(s, *at, run),
+        Local::Resolve(resolve) => resolve_transaction::run(s, resolve, run).await,
+        Local::ExplainShard(at) => show::explain_shard::run(s, *at, run),
         Local::ShowShards => Ok(show::send_result(s, &show::shards::rows(s), run)),
         Local::ShowShardedTables => {
             let set = show::sharded_tables::rows(s, run.catalog)?;
             Ok(show::send_result(s, &set, run))
         }
-        Local::ShowProxySessions => show::sessions::run(s, run).await,
+        Local::ShowProxySessions => show::proxy_sessions::run(s, run).await,
         Local::ShowProcessList { full } => show::processlist::run(s, *full, run).await,
         Local::ShowStatus { global, condition } => {
             show::server_status::run(s, *global, *condition, run).await
         }
-        Local::ShowProxyStatus => Ok(show::send_result(s, &show::status::rows(s), run)),
+        Local::ShowProxyStatus => Ok(show::send_result(s, &show::proxy_status::rows(s), run)),
         Local::ShowUnsupported => Ok(show::send_result(s, &show::unsupported::rows(), run)),
         Local::ShowTransactionStatus(gid) => show::transactions::status(s, gid, run).await,
         Local::ShowGlobalTransactions => show::transactions::all(s, run).await,
         Local::ShowReshardJobs => {
-            let rows = show::reshards::rows(s).await?;
+            let rows = show::reshard_jobs::rows(s).await?;
             Ok(show::send_result(s, &rows, run))
         }
-        Local::ShowDdlJobs => Ok(show::send_result(s, &show::jobs::rows(run.catalog), run)),
+        Local::ShowDdlJobs => Ok(show::send_result(s, &show::ddl_jobs::rows(run.catalog), run)),
         Local::ShowGrants { of } => {
             let set = show::grants::rows(s, run.catalog, of.as_deref())?;
             Ok(show::send_result(s, &set, run))
         }
-        Local::ShowOfShard { what, shard } => show::of_shard::run(s, what, shard, run).await,
+        Local::ShowOfShard { what, shard } => show::from_shard::run(s, what, shard, run).await,
         Local::GetDiagnostics(request) => get_diagnostics::run(s, request, run).await,
         Local::ShowDiagnostics(request) => show::diagnostics::run(s, *request, run).await,
     }

@@ -3,14 +3,14 @@
 
 mod audit_log;
 pub(crate) mod durations;
-mod log_file;
+mod slow_log_file;
 pub(crate) mod recorder;
 mod traces;
 
 pub use traces::Traces;
 
 use self::audit_log::AuditLog;
-use self::log_file::LogFile;
+use self::slow_log_file::LogFile;
 use crate::registry::{Registry, SessionInfo};
 use crate::start_error::StartError;
 use stats::audit::{AuditEntry, AuditEvent};

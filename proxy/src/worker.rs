@@ -1,36 +1,36 @@
 //! A worker: the state shared by the sessions of one thread. No other thread ever accesses it.
 
-mod answers;
+mod request_handler;
 pub(crate) mod batching;
 pub(crate) mod exact_definitions;
-pub(crate) mod in_use;
-mod keep_images;
-mod kept_tables;
+pub(crate) mod epoch_tracker;
+mod undo_setup;
+mod undo_table_cache;
 pub(crate) mod lock_waits;
-mod open_pipeline;
+mod pipeline_selection;
 mod pipelines;
 mod pools;
 mod scheduling;
-pub(crate) mod texts;
-mod user_shares;
+pub(crate) mod text_caches;
+mod user_quotas;
 
 use self::exact_definitions::ExactDefinitions;
-use self::in_use::EpochTracker;
-use self::kept_tables::UndoTableCache;
+use self::epoch_tracker::EpochTracker;
+use self::undo_table_cache::UndoTableCache;
 use self::lock_waits::LockWaits;
 use self::pipelines::Pipelines;
-use self::texts::{Assigned, TextCaches};
-use crate::moving::ReshardedTables;
-use crate::plans::CachedPlan;
+use self::text_caches::{Assigned, TextCaches};
+use crate::resharded_tables::ReshardedTables;
+use crate::cached_plan::CachedPlan;
 use crate::process_state::Shared;
-use crate::readers::ReadersByDatabase;
+use crate::reader_accounts::ReadersByDatabase;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId, TableName};
 use router::PlanCache;
 use router::args::text_keys::TextKeyCache;
 use shard::settings::Interner;
-use shard::verbs::collation::Pad;
+use shard::commands::collation::Pad;
 use shard::{Settings, ShardError, ShardPool};
 use sql::{Flavor, LexMode, Lexed};
 use stats::DigestId;
@@ -60,7 +60,7 @@ pub(crate) struct Worker {
     pools_version: Cell<u64>,
     pipelines: Pipelines,
     pub readers: ReadersByDatabase,
-    pub user_shares: user_shares::UserShares,
+    pub user_shares: user_quotas::UserShares,
     /// Controls the thread's scheduling policy.
     pub batching: batching::Batching,
     /// The plan cache, keyed by digest.
@@ -120,7 +120,7 @@ impl Worker {
             pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
             readers: ReadersByDatabase::default(),
-            user_shares: user_shares::UserShares::new(shared.pool.connections_per_user_percent),
+            user_shares: user_quotas::UserShares::new(shared.pool.connections_per_user_percent),
             batching: batching::Batching::new(
                 shared.config.batch_from_statements,
                 (index, shared.workers),

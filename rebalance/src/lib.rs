@@ -7,68 +7,26 @@
 //! tables in, and commits the new placement to the catalog. During the rollback window the roles are
 //! reversed: the old tables are the shadow tables, and are dropped when the window ends.
 //!
-//! [`advice`] and [`moves`] are pure functions: what to move, and which shards that affects. [`machine`],
-//! also pure, decides a job's next step. [`driver`] runs the jobs.
+//! [`planning::balancing`] and [`model::affected_shards`] are pure functions: what to move, and which shards that affects. [`state_machine`],
+//! also pure, decides a job's next step. [`job::handler`] runs the jobs.
 
-pub mod across;
-pub mod advice;
-mod arrival;
-mod attempt;
-mod cascade;
-mod changing;
-mod checks;
-mod cleanup;
 mod clock;
-mod committed;
-mod conns;
 mod context;
-mod copy;
-mod copy_plan;
-mod counters;
-mod cutover;
-mod differences;
-mod drain;
-pub mod driver;
-pub mod examine;
-mod fence;
-mod fingerprint;
-mod follow;
-mod foreign;
-mod foreign_key_rules;
-mod images;
-mod job;
-mod keepers;
-mod key;
-mod leave;
-mod local_objects;
-mod locks;
-mod logged;
-pub mod machine;
-pub mod moves;
-mod names;
-pub mod one_key;
-mod pace;
-mod place;
-mod prepare;
-mod privileges;
+pub mod state_machine;
 mod progress;
-mod rate_limit;
-pub mod rehearse;
-mod replicas;
-mod revert;
-mod settings;
-pub mod sizes;
-mod store;
-mod table;
-mod table_definition;
-mod throttle;
-mod triggers;
 mod verify;
-mod work;
-mod write;
+pub(crate) mod backfill;
+pub(crate) mod catch_up;
+pub(crate) mod cutover;
+pub mod ddl;
+pub mod job;
+pub mod model;
+pub mod planning;
+pub mod preflight;
+pub(crate) mod server;
 
-pub use job::STAGE_NO_ROLLBACK;
-pub use names::MOVE_DATABASE;
+pub use job::execution::STAGE_NO_ROLLBACK;
+pub use model::table_names::MOVE_DATABASE;
 
 use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;

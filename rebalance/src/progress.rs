@@ -3,9 +3,9 @@
 
 use crate::ReshardError;
 use crate::clock::now_ms;
-use crate::copy::{SharedState, StreamStates};
-use crate::follow::ChangeQueue;
-use crate::names::Layout;
+use crate::backfill::copy_stream::{SharedState, StreamStates};
+use crate::catch_up::binlog_reader::ChangeQueue;
+use crate::model::table_names::Layout;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};
 use meta_client::MetaService;

@@ -1,8 +1,8 @@
 //! Finds `mysql.user` and `mysql.db` in a query. They are served from the catalog's users, because the
 //! accounts on a shard belong to the proxies.
 
-use crate::names::is_table_position;
-use crate::traits::is_word;
+use crate::table_references::is_table_position;
+use crate::statement_flags::is_word;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;

@@ -1,10 +1,10 @@
 //! Routing values: where they occur in a statement, and how they are converted to keys for one execution.
 
 mod param;
-mod strings;
+mod string_encoding;
 pub mod text_keys;
 
-use self::strings::has_four_bytes;
+use self::string_encoding::has_four_bytes;
 use self::text_keys::TextKeyCache;
 use catalog::temporal::DateTime;
 use catalog::text::Repertoire;
@@ -13,7 +13,7 @@ use sql::LexMode;
 use sql::lexer::{Token, TokenKind};
 use sql::literal::unescape;
 
-pub use strings::StringEncoding;
+pub use string_encoding::StringEncoding;
 
 /// The location of a value in a statement. It is the same for all statements with one digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

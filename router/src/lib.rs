@@ -5,44 +5,44 @@
 //! says why and what to do.
 
 pub mod account_tables;
-mod amounts;
+mod commutative_update;
 pub mod analyze;
 pub mod args;
 pub mod cache;
 pub mod functions;
 pub mod listing;
-pub mod lock_holder;
-pub mod mentions;
-pub mod names;
-mod offset;
-pub mod own_triggers;
+pub mod is_used_lock;
+pub mod identifier_set;
+pub mod table_references;
+mod limit_offset;
+pub mod undo_trigger_filter;
 pub mod parameter_types;
-pub mod place;
+pub mod row_key;
 pub mod plan;
 pub mod privileges;
-pub mod reads;
+pub mod read_dependencies;
 pub mod routine;
-pub mod sizes;
+pub mod table_sizes;
 pub mod stored_code;
 pub mod stored_function;
 pub mod stored_locks;
-pub mod traits;
+pub mod statement_flags;
 pub mod views;
 pub mod virtual_tables;
 
-pub use amounts::is_commutative_update;
+pub use commutative_update::is_commutative_update;
 pub use analyze::scope;
 pub use args::{Args, ValueSource};
 pub use cache::PlanCache;
-pub use mentions::IdentifierSet;
-pub use offset::Offset;
+pub use identifier_set::IdentifierSet;
+pub use limit_offset::Offset;
 pub use plan::{
     Access, QueryPlan, InsertPlan, ListPlan, Local, Operator, Plan, PlanContext, PlannedStatement, RouteContext,
     RowIds, SessionFacts, Shards, Target,
 };
 pub use privileges::{RequiredPrivilege, RequiredPrivileges};
-pub use reads::ReadDependencies;
-pub use traits::StatementFlags;
+pub use read_dependencies::ReadDependencies;
+pub use statement_flags::StatementFlags;
 
 /// The reason why a statement is not executed: an entry of the error catalog.
 pub type Refusal = errors::ClientError;

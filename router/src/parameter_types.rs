@@ -2,7 +2,7 @@
 //! expression it is compared with and converts the value to that type, but compares literals by other rules.
 //! A value is therefore inlined only where both have the same meaning (decision 54).
 
-use crate::traits::is_word;
+use crate::statement_flags::is_word;
 use crate::{Local, Plan};
 use sql::ddl::Ddl;
 use sql::parameters::ParameterValue;

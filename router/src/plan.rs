@@ -4,43 +4,24 @@
 //! shards depend on the values of an execution, [`QueryPlan::route`] and [`InsertPlan::route`] bind the
 //! values and turn the plan into an [`Operator`].
 
-mod by_proxy;
 pub mod ddl;
-mod do_statement;
 pub mod explain;
-pub mod filter;
-mod forward;
-pub mod gather;
-pub mod insert;
-pub mod key_literals;
-mod keyed;
-mod lock_clause;
-pub mod locks_by_key;
-pub mod merge;
-pub mod named_rows;
-mod never;
-pub mod partitions;
-mod reference_locks;
-mod rows;
-mod sequences;
-mod server;
-mod set;
-pub mod shared_subqueries;
-mod show;
-pub mod staged;
-mod temporary;
-mod through_view;
-mod unused_views;
+mod query_plan;
+pub mod dml;
+pub mod locking;
+pub mod routing;
+pub mod select;
+pub(crate) mod utility;
 
 use self::ddl::DdlPlan;
 use crate::Refusal;
 use crate::account_tables;
 use crate::analyze::scope::internal_database_in;
-use crate::names::{ReferencedTables, referenced_tables};
+use crate::table_references::{ReferencedTables, referenced_tables};
 use crate::privileges::{self, RequiredPrivileges};
 use crate::stored_function::StoredCalls;
-use crate::traits::{StatementFlags, is_word};
-use crate::{own_triggers, stored_code, virtual_tables};
+use crate::statement_flags::{StatementFlags, is_word};
+use crate::{undo_trigger_filter, stored_code, virtual_tables};
 use catalog::definition::ROW_ID;
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
 use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
@@ -49,13 +30,11 @@ use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
 use std::sync::Arc;
 
-pub use by_proxy::Local;
-pub use forward::{
-    Access, QueryPlan, KeyedTable, Operator, Pin, RouteContext, SessionFacts, Shards, Target,
-};
-pub use insert::{InsertPlan, InsertRoute, RowIds};
-pub use show::shard_of_table;
-pub use temporary::TemporaryPlan;
+pub use utility::local::Local;
+pub use query_plan::{Access, QueryPlan, KeyedTable, Operator, Pin, RouteContext, SessionFacts, Shards, Target};
+pub use dml::insert::{InsertPlan, InsertRoute, RowIds};
+pub use utility::show::shard_of_table;
+pub use routing::temporary_tables::TemporaryPlan;
 
 /// User variables reserved for the proxy.
 const RESERVED_VARIABLES: [&str; 3] = [
@@ -133,7 +112,7 @@ pub struct PlannedStatement {
     /// What the statement requires of its session and connection.
     pub flags: StatementFlags,
     /// Explicit AUTO_INCREMENT values, where they can decide what [`StatementFlags::gives_id`] leaves open.
-    pub given_ids: insert::ExplicitIds,
+    pub given_ids: dml::insert::ExplicitIds,
     /// The privileges that the user needs.
     pub privileges: RequiredPrivileges,
     /// The catalog tables that the statement references.
@@ -180,7 +159,7 @@ impl PlannedStatement {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
         let all = referenced_tables(ctx.catalog, ctx.database, text, tokens);
-        let used = unused_views::without(ctx, (text, tokens), &statement, &all);
+        let used = routing::unused_views::without(ctx, (text, tokens), &statement, &all);
         let names = used.as_ref().unwrap_or(&all);
         let flags = statement_flags(ctx, (text, tokens), &statement, names, calls);
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, flags);
@@ -205,7 +184,7 @@ impl PlannedStatement {
         };
         let is_for_ids_alone =
             flags.gives_id && !flags.stored_code && !StatementFlags::of(text, tokens).last_insert_id;
-        let given_ids = is_for_ids_alone.then(|| insert::ExplicitIds::of(&statement, names));
+        let given_ids = is_for_ids_alone.then(|| dml::insert::ExplicitIds::of(&statement, names));
         let view = crate::views::changed_through(planner, &statement);
         let only_reads = matches!(
             (&statement, &view),
@@ -247,13 +226,13 @@ fn statement_flags(
     flags.stored_calls = calls;
     flags.clock |= calls != StoredCalls::Unknown;
     flags.non_deterministic |= calls == StoredCalls::GatherOnly;
-    flags.last_value |= ctx.mode.oracle_grammar && crate::traits::has_currval(text, tokens);
+    flags.last_value |= ctx.mode.oracle_grammar && crate::statement_flags::has_currval(text, tokens);
     if ctx.in_virtual_database {
         // DATABASE() would return a different value on the shard connection.
         flags.session_values |= virtual_tables::reads_current_database(text, tokens);
     }
     if names.information_schema {
-        let triggers = own_triggers::replaced(ctx.database, text, tokens);
+        let triggers = undo_trigger_filter::replaced(ctx.database, text, tokens);
         flags.session_values |= !triggers.is_empty();
     }
     flags.stored_code = stored_code::may_run(ctx, (text, tokens), statement, names, calls);
@@ -265,7 +244,7 @@ fn statement_flags(
     // Functions called by a view are not visible here.
     let has_view = names.tables.iter().any(|t| t.is_view());
     flags.changes_nothing = reads && !flags.stored_code && !flags.analyzes_dml && !has_view;
-    flags.gives_id = insert::gives_id(statement, names);
+    flags.gives_id = dml::insert::gives_id(statement, names);
     // Stored code may read LAST_INSERT_ID().
     flags.last_insert_id |= flags.stored_code || flags.gives_id;
     let opens_nothing = matches!(
@@ -361,7 +340,7 @@ impl Planner<'_> {
             return Err(NameError::AmbiguousNameCase { name }.into());
         }
         let start = sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode);
-        own_triggers::check(self.ctx.database, start, statement)?;
+        undo_trigger_filter::check(self.ctx.database, start, statement)?;
         match internal_database_in(self.text, self.tokens) {
             Some(own) => Err(Refusal::unknown_database(own)),
             None => Ok(()),
@@ -372,12 +351,12 @@ impl Planner<'_> {
         if *statement == Statement::Query {
             let accounts = account_tables::find(self.ctx.database, self.text, self.tokens);
             if !accounts.is_empty() {
-                return Ok(by_proxy::account_tables(accounts));
+                return Ok(utility::local::account_tables(accounts));
             }
             let scope = (self.ctx.catalog, self.ctx.in_virtual_database);
             let known = virtual_tables::find(scope, self.text, self.tokens);
             if !known.is_empty() {
-                return Ok(by_proxy::virtual_tables(known));
+                return Ok(utility::local::virtual_tables(known));
             }
         }
         self.check_variables()?;
@@ -411,12 +390,12 @@ impl Planner<'_> {
             Statement::LockTables => self.lock_tables(statement),
             Statement::Handler => self.rows(statement).map(|p| pinned(p, Pin::Handler)),
             Statement::Show(show) => self.show(show),
-            Statement::ServerAdmin(what) => Err(server::administration(what)),
+            Statement::ServerAdmin(what) => Err(utility::server_admin::administration(what)),
             Statement::Ddl(ddl) => Ok(Plan::Ddl(Box::new(self.ddl(ddl)?))),
             Statement::Set(set) => self.set(set),
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
             Statement::BadClause(e) => Err(Refusal::syntax(e)),
-            _ => Ok(by_proxy::of(statement)),
+            _ => Ok(utility::local::of(statement)),
         }
     }
 
@@ -466,12 +445,12 @@ impl Planner<'_> {
 
     /// Plans LOCK TABLES: each shard locks the tables that it has.
     fn lock_tables(self, statement: &Statement) -> Result<Plan, Refusal> {
-        match sql::lock::parse(sql::cursor::Cursor::new(
+        match sql::lock_tables::parse(sql::cursor::Cursor::new(
             self.text,
             self.tokens,
             self.ctx.mode,
         )) {
-            Some(lock) => Ok(by_proxy::lock_tables(lock)),
+            Some(lock) => Ok(utility::local::lock_tables(lock)),
             // Let a server report the syntax error.
             None => self.rows(statement).map(|p| pinned(p, Pin::LockedTables)),
         }

@@ -1,6 +1,6 @@
 //! Derives the privileges that a statement requires from its kind and its identifiers.
 //!
-//! Like [`crate::names`], this is conservative: it may require too much but never too little. Every
+//! Like [`crate::table_references`], this is conservative: it may require too much but never too little. Every
 //! identifier that could be a database or table is treated as one.
 
 mod options;
@@ -8,9 +8,9 @@ mod targets;
 
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::{stored_call, stored_calls};
-use crate::names::ReferencedTables;
+use crate::table_references::ReferencedTables;
 use crate::plan::PlanContext;
-use crate::traits::{StatementFlags, is_word};
+use crate::statement_flags::{StatementFlags, is_word};
 use crate::virtual_tables::is_own;
 use catalog::SameName;
 use catalog::{Privilege, User};

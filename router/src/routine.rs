@@ -1,7 +1,7 @@
 //! Token-level checks of routines, triggers, events and compound statements. They run inside one server,
 //! which restricts what they may contain.
 
-use crate::traits::is_word;
+use crate::statement_flags::is_word;
 use errors::DdlError;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};

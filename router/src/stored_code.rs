@@ -4,7 +4,7 @@
 //! Functions called by views count too; view definitions are in the catalog.
 
 use crate::analyze::unknown_call::{stored_call, unknown_call};
-use crate::names::{ReferencedTables, has_column_list, referenced_tables};
+use crate::table_references::{ReferencedTables, has_column_list, referenced_tables};
 use crate::plan::PlanContext;
 use crate::stored_function::StoredCalls;
 use catalog::TableId;
@@ -50,7 +50,7 @@ pub(crate) fn may_run(
             if is_compound(text, tokens)
                 || [&b"CALL"[..], b"EXECUTE", b"TRANSACTION", b"DIAGNOSTICS"]
                     .iter()
-                    .any(|w| tokens.iter().any(|t| crate::traits::is_word(text, *t, w))) =>
+                    .any(|w| tokens.iter().any(|t| crate::statement_flags::is_word(text, *t, w))) =>
         {
             return true;
         }
@@ -90,12 +90,12 @@ pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
         .get(1)
         .is_some_and(|t| t.kind == TokenKind::Op(Op::Colon));
     let first = tokens.get(if has_label { 2 } else { 0 });
-    first.is_some_and(|t| words.iter().any(|w| crate::traits::is_word(text, *t, w)))
+    first.is_some_and(|t| words.iter().any(|w| crate::statement_flags::is_word(text, *t, w)))
 }
 
 /// True if the statement may have a row source other than DUAL.
 pub(crate) fn has_from(text: &[u8], tokens: &[Token]) -> bool {
-    let word = |t: &Token, w| crate::traits::is_word(text, *t, w);
+    let word = |t: &Token, w| crate::statement_flags::is_word(text, *t, w);
     let mut pairs = tokens.iter().zip(tokens.iter().skip(1));
     pairs.any(|(t, next)| word(t, b"FROM") && !word(next, b"DUAL") || word(t, b"TABLE"))
 }
@@ -105,7 +105,7 @@ pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
     let changes = |t: &Token| {
         [&b"INSERT"[..], b"REPLACE", b"UPDATE"]
             .iter()
-            .any(|w| crate::traits::is_word(text, *t, w))
+            .any(|w| crate::statement_flags::is_word(text, *t, w))
     };
     let is_call = tokens
         .get(1)

@@ -5,7 +5,7 @@
 
 use crate::analyze::unknown_call::stored_calls;
 use crate::functions;
-use crate::traits::{StatementFlags, is_word};
+use crate::statement_flags::{StatementFlags, is_word};
 use catalog::{SameName, TableName};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};

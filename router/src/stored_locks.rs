@@ -1,8 +1,8 @@
 //! Refuses FOR UPDATE on reference tables inside a routine, trigger, event or view. Such code runs inside one
 //! server and would lock the rows on that shard only.
 
-use crate::names::{referenced_tables, is_table_position};
-use crate::traits::is_word;
+use crate::table_references::{referenced_tables, is_table_position};
+use crate::statement_flags::is_word;
 use crate::views::reads_reference_table;
 use catalog::Catalog;
 use errors::{DdlError, ReadError};

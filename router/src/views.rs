@@ -6,10 +6,10 @@
 //! sharding key) is defined on one shard only, and is computed by a gather whenever a statement references
 //! it.
 
-mod lost;
+mod type_loss;
 pub(crate) mod updatable;
 
-pub(crate) use lost::TypeLoss;
+pub(crate) use type_loss::TypeLoss;
 
 use self::updatable::UpdatableView;
 use crate::Refusal;
@@ -17,7 +17,7 @@ use crate::analyze::block::{Body, ItemKind, Binding};
 use crate::analyze::calls::Call;
 use crate::analyze::dml::changed_instances;
 use crate::analyze::{Analysis, merging_clause};
-use crate::names::{CommonPlacement, ReferencedTables, referenced_tables};
+use crate::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use crate::plan::{Plan, PlanContext, PlannedStatement, Planner, Target};
 use catalog::SameName;
 use catalog::{Catalog, KeyColumn, Placement, Sharding, Table, TableDefinition, TableName};

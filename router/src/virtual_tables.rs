@@ -2,7 +2,7 @@
 //! state.
 
 use crate::account_tables::{NameRole, find_names};
-use crate::traits::is_word;
+use crate::statement_flags::is_word;
 use catalog::Catalog;
 use catalog::user::VIRTUAL_DATABASE;
 use sql::lexer::Token;

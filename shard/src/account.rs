@@ -5,21 +5,21 @@
 //! internal account, plus one account per distinct privilege set of the users. Each holds exactly those
 //! privileges, so the server rejects whatever the proxy's own checks miss.
 
-mod book;
+mod registry;
 mod definer;
-mod ending;
+mod fencing;
 mod half_open;
 mod name;
-mod own_variables;
+mod user_variables_view;
 mod privileges;
-mod system;
+mod system_tables;
 
-pub use book::{AccountRegistry, AccountsOnShard, Credentials};
+pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use definer::Definer;
-pub use ending::kill_other_sessions;
+pub use fencing::kill_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
-pub use system::{lock_name, prepare_system};
+pub use system_tables::{lock_name, prepare_system};
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;

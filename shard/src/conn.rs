@@ -1,31 +1,31 @@
 //! A server connection used by one caller at a time: its send queue, pending responses and session state.
 
-mod answer;
+mod response;
 mod class;
-mod planned;
+mod prefix_queue;
 mod prefix;
 mod requests;
-mod waiting;
+mod liveness;
 
-pub use answer::{ServerResponse, TextRow};
+pub use response::{ServerResponse, TextRow};
 pub use class::ConnClass;
 
-use crate::calls::{CallTimer, ShardCalls};
+use crate::call_timing::{CallTimer, ShardCalls};
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
 use crate::login::{Challenge, LoggedIn, Login};
 use crate::net::NetStream;
 use crate::prepared::PreparedStatements;
-use crate::scratch::with_scratch;
+use crate::read_buffer::with_scratch;
 use crate::settings::Settings;
 use crate::term::PrimaryTerm;
-use crate::threads::OpenThread;
+use crate::open_threads::OpenThread;
 use crate::timeouts::Timeouts;
-use crate::tracked;
-use crate::verbs::transaction::TransactionKind;
+use crate::tracked_variables;
+use crate::commands::transaction::TransactionKind;
 use errors::AvailabilityError;
-use planned::PrefixQueue;
-pub(crate) use planned::{Effect, Section};
+use prefix_queue::PrefixQueue;
+pub(crate) use prefix_queue::{Effect, Section};
 use prefix::PendingPrefixes;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -131,13 +131,13 @@ impl ServerConn {
         conn.term = login.term.clone();
         conn.has_roles = login.accounts.is_some();
         let (host, port, version) = (&login.host, login.port, conn.version.clone());
-        if conn.tracks_all_variables && tracked::list_of(host, port, &version).is_none() {
+        if conn.tracks_all_variables && tracked_variables::list_of(host, port, &version).is_none() {
             let list = conn
                 .run_internal("SELECT @@session_track_system_variables")
                 .await?;
             let rows = list.text_rows().map_err(|e| conn.broken(e))?;
             if let Some(list) = rows.first().and_then(|r| r.first()) {
-                tracked::put((host, port, &version), list);
+                tracked_variables::put((host, port, &version), list);
             }
         }
         Ok(conn)
@@ -266,7 +266,7 @@ impl ServerConn {
     pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ShardError>> {
         while self.out_at < self.out.len() {
             if self.term.has_ended() {
-                return Poll::Ready(Err(self.aborted(waiting::WaitAborted::replaced())));
+                return Poll::Ready(Err(self.aborted(liveness::WaitAborted::replaced())));
             }
             match self.stream.poll_write(cx, &self.out[self.out_at..]) {
                 Poll::Ready(Ok(n)) if n > 0 => self.out_at += n,

@@ -7,7 +7,7 @@
 use crate::conn::{ConnClass, ServerConn};
 use crate::defaults::ServerDefaults;
 use crate::error::ShardError;
-use crate::kind::ServerKind;
+use crate::server_kind::ServerKind;
 use crate::login::Login;
 use crate::term::REPLACED;
 use sql::Flavor;

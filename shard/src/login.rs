@@ -5,9 +5,9 @@ use crate::conn::ConnClass;
 use crate::error::ShardError;
 use crate::net::NetStream;
 use crate::term::{PrimaryTerm, REPLACED};
-use crate::threads::OpenThread;
+use crate::open_threads::OpenThread;
 use crate::timeouts::Timeouts;
-use crate::tracked;
+use crate::tracked_variables;
 use errors::AvailabilityError;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
@@ -339,11 +339,11 @@ impl Login {
         version: &str,
         capabilities: u64,
     ) -> Result<bool, ShardError> {
-        let known = tracked::list_of(&self.host, self.port, version);
+        let known = tracked_variables::list_of(&self.host, self.port, version);
         let first = first_settings(version, capabilities, known.as_deref());
         let mut refused = self.set(wire, &first).await?;
         if known.is_some() && refused.as_ref().is_some_and(|e| e.code == UNKNOWN_VARIABLE) {
-            tracked::forget(&self.host, self.port, version);
+            tracked_variables::forget(&self.host, self.port, version);
             let first = first_settings(version, capabilities, None);
             refused = self.set(wire, &first).await?;
         }

@@ -11,7 +11,7 @@ mod slot;
 pub use slot::{ReplySlot, SlotEnd, SlotEvent};
 
 use crate::error::ShardError;
-use crate::pace::LatencyBaseline;
+use crate::latency_baseline::LatencyBaseline;
 use crate::pool::ShardPool;
 use crate::prepared::{PreparedStatements, StatementKey};
 use crate::profile::Profile;

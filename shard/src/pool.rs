@@ -4,7 +4,7 @@
 
 mod lease;
 mod slots;
-mod turns;
+mod fairness;
 
 pub use lease::Lease;
 
@@ -12,7 +12,7 @@ use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::health::{HealthStatus, InstanceHealth};
 use crate::login::Login;
-use crate::pace::LatencyBaseline;
+use crate::latency_baseline::LatencyBaseline;
 use crate::pipeline::Pipeline;
 use crate::profile::Profile;
 use crate::settings::Settings;

@@ -309,7 +309,7 @@ fn is_free(port: u16) -> bool {
 
 /// Returns a port that is neither in use nor assigned to a shard or node under this directory.
 pub(crate) fn free_port(dir: &Path) -> Result<u16, String> {
-    let nodes = (1..=super::nodes::known(dir)).map(|n| super::nodes::node_dir(dir, n));
+    let nodes = (1..=super::meta_nodes::known(dir)).map(|n| super::meta_nodes::node_dir(dir, n));
     let taken: Vec<u16> = shard_dirs(dir)
         .into_iter()
         .chain(nodes)

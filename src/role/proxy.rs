@@ -2,12 +2,12 @@
 
 use crate::cli::ProxyArgs;
 use crate::config::{AdminConfig, Config};
-use crate::role::{Signals, mover};
+use crate::role::{Signals, reshard_worker};
 use crate::status::ProxyStatus;
 use ::proxy::users::Users;
 use ::proxy::{LogLevels, ObservabilityOptions, ProxyParts, Proxy, Shared, ReshardStarter, Traces};
 use admin::{AdminPort, ApiAccess, Tokens};
-use admin_types::order::{AdminCommand, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
 use catalog::TableName;
 use control::proxies::Proxies;
@@ -17,14 +17,14 @@ use meta::Service;
 use meta_client::{BoxFuture, MetaError, MetaService, Registered, token};
 use peers::port::reachable;
 use peers::{LocalPeer, OwnPort, Peers};
-use rebalance::driver::ReshardScheduler;
+use rebalance::job::handler::ReshardScheduler;
 use shard::ShardDirectory;
 use stats::config::TracingConfig;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use txn::driver::RecoveryService;
+use txn::recovery_service::RecoveryService;
 
 /// How long sessions may take to close once they are killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -170,7 +170,7 @@ async fn join(
 /// address, so that process must have exited; a killed one may take a moment.
 async fn free_address(config: &Config) -> Result<SocketAddr, String> {
     let (address, setting) = match config.is_reshard_worker {
-        true => (mover::address(config.admin.listen), "admin.listen"),
+        true => (reshard_worker::address(config.admin.listen), "admin.listen"),
         false => (config.proxy.listen, "proxy.listen"),
     };
     let until = Instant::now() + ADDRESS_RELEASE_TIMEOUT;

@@ -6,27 +6,27 @@
 pub mod audit;
 pub mod config;
 mod digest;
-mod figures;
+mod totals;
 mod histogram;
 mod load;
-mod moment;
+mod timestamp;
 mod partitions;
 mod sketch;
-mod slow;
+mod slow_statement;
 pub mod slow_log;
-mod table;
+mod digest_table;
 pub mod trace;
-mod view;
+mod digest_report;
 
 pub use digest::{Digest, DigestId, DISPLAY_BYTES_MAX, truncate_for_display};
-pub use figures::{StatementTotals, Measurement};
+pub use totals::{StatementTotals, Measurement};
 pub use histogram::{Buckets, Histogram, SharedHistogram};
 pub use load::{
     LoadHistory, LoadSecond, LoadTotals, SECONDS_MAX, TOTAL_BITS, WorkerTotals, merge_seconds,
 };
-pub use moment::UtcTimestamp;
+pub use timestamp::UtcTimestamp;
 pub use partitions::{PartitionKey, PartitionLoad, PartitionTable, merge_partitions};
-pub use slow::{ShardTime, SlowRing, SlowStatement};
-pub use table::DigestTable;
+pub use slow_statement::{ShardTime, SlowRing, SlowStatement};
+pub use digest_table::DigestTable;
 pub use trace::TracedStatement;
-pub use view::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
+pub use digest_report::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};

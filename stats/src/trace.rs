@@ -1,7 +1,7 @@
 //! Distributed tracing: reads the trace context that an application sends, and encodes statements as OTLP
 //! spans.
 
-use crate::slow::ShardTime;
+use crate::slow_statement::ShardTime;
 use serde_json::{Value, json};
 use std::fmt;
 

@@ -1,26 +1,27 @@
 //! Tests with real MySQL servers as shards. `make test-mysql` installs the servers, selects one through
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
-mod compared;
-mod documents;
+mod verification;
+mod json;
 mod dump;
-mod guests;
+mod external_servers;
 mod hints;
 mod locks;
-mod moves;
+mod resharding;
 mod name_case;
-mod on_copies;
-mod options;
+mod staged_writes;
+mod server_options;
 mod parameters;
 mod recovery;
 mod smoke;
-mod variables;
+mod user_variables;
 
-use crate::cluster::{connect, connect_as};
-use crate::compare::{self, Pair};
-use crate::configured::{ProxyProcess, Server};
-use crate::logins::{PASSWORD, users};
-use crate::ports::free_port;
+use crate::harness::cluster::{connect, connect_as};
+use crate::query::compare;
+use crate::query::compare::Pair;
+use crate::harness::configured::{ProxyProcess, Server};
+use crate::security::logins::{PASSWORD, users};
+use crate::harness::ports::free_port;
 use mysql_async::prelude::Queryable;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -105,12 +106,12 @@ fn shard(server: &MySql) -> Server {
 
 #[tokio::test]
 async fn single_shard_results_match_a_single_mysql_server() {
-    let dir = crate::folder::TestDir::new("mysql");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
-    crate::definitions::check(servers[2].port, "sw", SHARD_PASSWORD).await;
+    crate::schema_change::definitions::check(servers[2].port, "sw", SHARD_PASSWORD).await;
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-proxy", &shards, &users());
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
@@ -125,19 +126,19 @@ async fn single_shard_results_match_a_single_mysql_server() {
     let own: Option<String> = shard.query_first(own).await.unwrap();
     assert_eq!(own.as_deref(), Some("shardwright_1"));
     drop(pair);
-    for seed in crate::random::seeds().take(4) {
+    for seed in crate::query::random::seeds().take(4) {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-        crate::random::compare(seed, ours, connect(servers[2].port).await).await;
+        crate::query::random::compare(seed, ours, connect(servers[2].port).await).await;
     }
-    for driver in crate::clients::DRIVERS {
-        crate::clients::run(driver, proxy.port, "sha2", PASSWORD);
+    for driver in crate::client_protocol::clients::DRIVERS {
+        crate::client_protocol::clients::run(driver, proxy.port, "sha2", PASSWORD);
     }
     shard_of_another_flavor_is_not_used(&servers[2]).await;
 }
 
 #[tokio::test]
 async fn mysql_connections_are_reused_across_accounts() {
-    let dir = crate::folder::TestDir::new("mysql-accounts");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-accounts");
     let server = MySql::start(&dir, &[]).await;
     let small_pool = [
         ("SHARDWRIGHT_PROXY__WORKERS", "1"),
@@ -145,30 +146,30 @@ async fn mysql_connections_are_reused_across_accounts() {
     ];
     let proxy = ProxyProcess::start_with_env("mysql-turns", &[shard(&server)], &users(), &small_pool);
     let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
-    let mut sessions = crate::many_users::users(&mut root, proxy.port).await;
-    crate::many_users::check_connection_reuse(&mut sessions, &mut connect(server.port).await).await;
+    let mut sessions = crate::security::shared_accounts::users(&mut root, proxy.port).await;
+    crate::security::shared_accounts::check_connection_reuse(&mut sessions, &mut connect(server.port).await).await;
 }
 
 /// Cross-shard statements return the same results as a single MySQL server.
 #[tokio::test]
 async fn cross_shard_results_match_a_single_mysql_server() {
-    let dir = crate::folder::TestDir::new("mysql-together");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-together");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-together-proxy", &shards, &users());
-    let partial_results = crate::reduction::partial_results::corpus();
+    let partial_results = crate::query::pushdown::partial_results::corpus();
     for (name, corpus, at_least) in [
         ("partial", &*partial_results, 700),
         ("merged", compare::MERGE, 1_000),
         ("by_key", compare::BY_KEY, 500),
         ("several", compare::GATHER, 700),
         ("writes", compare::WRITES, 150),
-        ("through_views", crate::views::THROUGH_VIEWS, 150),
+        ("through_views", crate::schema_change::views::THROUGH_VIEWS, 150),
         ("ctes", include_str!("../compare/changes_with.sql"), 50),
-        ("by_id", crate::locked_by_id::CORPUS, 100),
+        ("by_id", crate::locking::by_id::CORPUS, 100),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
@@ -192,25 +193,25 @@ async fn cross_shard_results_match_a_single_mysql_server() {
     }
     assert_eq!(errors[0], errors[1]);
     let sql = "WITH c AS (SELECT RAND() FROM several.u) SELECT COUNT(*) FROM c a JOIN c b";
-    let (code, text) = crate::cluster::error_of(&mut ours, sql).await;
+    let (code, text) = crate::harness::cluster::error_of(&mut ours, sql).await;
     assert!(code == 1235 && text.contains("used twice"), "{text}");
-    crate::schemas::on_mysql(ours, connect(servers[2].port).await).await;
+    crate::query::schemas::on_mysql(ours, connect(servers[2].port).await).await;
 }
 
 #[tokio::test]
 async fn mysql_gather_copies_only_the_needed_rows() {
-    let dir = crate::folder::TestDir::new("mysql-reduction");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-reduction");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let config = users() + crate::reduction::LIMITS;
+    let config = users() + crate::query::pushdown::LIMITS;
     let proxy = ProxyProcess::start("mysql-reduction-proxy", &shards, &config);
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
-    crate::reduction::copies_less_than_a_table(ours().await).await;
-    for seed in crate::random::seeds().take(3) {
-        crate::reduction::random::compare(seed, ours().await, connect(servers[2].port).await).await;
+    crate::query::pushdown::copies_less_than_a_table(ours().await).await;
+    for seed in crate::query::random::seeds().take(3) {
+        crate::query::pushdown::random::compare(seed, ours().await, connect(servers[2].port).await).await;
     }
     let theirs = connect(servers[2].port).await;
     let mut pair = Pair::between(ours().await, theirs, "ahead")
@@ -218,7 +219,7 @@ async fn mysql_gather_copies_only_the_needed_rows() {
         .in_any_order();
     // MySQL sorts small temporary tables where it would read the original table by its index. Only the number
     // of warnings is compared.
-    let corpus = crate::reduction::sent_ahead::corpus();
+    let corpus = crate::query::pushdown::predicates::corpus();
     for line in corpus
         .lines()
         .filter(|l| !l.contains("/* MariaDB */") && *l != "SHOW WARNINGS")
@@ -230,42 +231,42 @@ async fn mysql_gather_copies_only_the_needed_rows() {
     c.query_drop("CREATE DATABASE sized; USE sized")
         .await
         .unwrap();
-    crate::sizes::check_sizes_are_summed(&mut c).await;
-    crate::ids::check_upsert_ids(&mut c).await;
+    crate::operation::table_sizes::check_sizes_are_summed(&mut c).await;
+    crate::query::auto_increment::check_upsert_ids(&mut c).await;
     let mut workers = [c, ours().await, ours().await, ours().await];
     for c in &mut workers {
         c.query_drop("USE sized").await.unwrap();
     }
-    crate::locks::workers_take_one_job_each(&mut workers).await;
+    crate::locking::lock_tables::workers_take_one_job_each(&mut workers).await;
 }
 
 #[tokio::test]
 async fn mysql_folded_aggregates_match_a_single_server() {
-    use crate::reduction::folded;
-    let dir = crate::folder::TestDir::new("mysql-folded");
+    use crate::query::pushdown::folded_aggregates;
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-folded");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = ProxyProcess::start("mysql-folded-proxy", &shards, &(users() + folded::LIMITS));
+    let proxy = ProxyProcess::start("mysql-folded-proxy", &shards, &(users() + folded_aggregates::LIMITS));
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = Pair::between(ours, connect(servers[2].port).await, "folded").await;
-    folded::agrees(pair.in_any_order(), false).await;
+    folded_aggregates::agrees(pair.in_any_order(), false).await;
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = Pair::between(ours, connect(servers[2].port).await, "unfolded").await;
     let mut pair = pair.in_any_order();
-    pair.corpus(folded::LOOKALIKES).await;
+    pair.corpus(folded_aggregates::LOOKALIKES).await;
     pair.check(300);
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = Pair::between(ours, connect(servers[2].port).await, "regrouped").await;
     let mut pair = pair.in_any_order();
-    pair.corpus(crate::merge::REGROUPED).await;
+    pair.corpus(crate::query::merge::REGROUPED).await;
     pair.check(200);
 }
 
 async fn shard_of_another_flavor_is_not_used(other: &MySql) {
-    let mut shards = crate::configured::servers_of(crate::cluster::plain(), 1);
+    let mut shards = crate::harness::configured::servers_of(crate::harness::cluster::plain(), 1);
     shards.push(shard(other));
     let proxy = ProxyProcess::start("mixed-kinds", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
@@ -278,7 +279,7 @@ async fn shard_of_another_flavor_is_not_used(other: &MySql) {
 
 #[tokio::test]
 async fn deadlocks_across_mysql_shards_are_detected() {
-    let dir = crate::folder::TestDir::new("mysql-deadlocks");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-deadlocks");
     let options = ["--performance-schema=ON"];
     let servers = [
         MySql::start(&dir, &options).await,
@@ -358,7 +359,7 @@ async fn cutover_is_checked_and_blocks_no_readers(
 
 #[tokio::test]
 async fn rows_move_between_mysql_servers() {
-    let dir = crate::folder::TestDir::new("mysql-reshard");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-reshard");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards: Vec<Server> = servers.iter().map(shard).collect();
     let token = dir.join("token");
@@ -380,10 +381,10 @@ async fn rows_move_between_mysql_servers() {
     }
     let ctl = |args: &[&str]| {
         let all = [&["reshard"], args, &["--token-file", &token]].concat();
-        crate::shardctl::ctl_at(proxy.admin, &all)
+        crate::operation::shardctl::ctl_at(proxy.admin, &all)
     };
     cutover_is_checked_and_blocks_no_readers(&mut c, &servers[0], ctl).await;
-    compared::verification_detects_hidden_differences(&mut c, ctl).await;
+    verification::verification_detects_hidden_differences(&mut c, ctl).await;
     let writer = async {
         let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
         for n in 3_001..=4_000 {
@@ -403,7 +404,7 @@ async fn rows_move_between_mysql_servers() {
             "--token-file",
             &file,
         ];
-        crate::shardctl::ctl_at(admin, &args)
+        crate::operation::shardctl::ctl_at(admin, &args)
     });
     let ((), moved) = tokio::join!(writer, moved);
     let (code, text) = moved.unwrap();
@@ -420,5 +421,5 @@ async fn rows_move_between_mysql_servers() {
         let (code, text) = ctl(&[&["start"], args].concat());
         assert_eq!(code, 0, "{text}");
     };
-    crate::reshard::unshown::check_recreated_tables(&mut c, start).await;
+    crate::reshard::exact_definitions::check_recreated_tables(&mut c, start).await;
 }

@@ -1,39 +1,39 @@
 //! Resharding under concurrent reads and writes: no row is lost, duplicated or changed, and the move is
 //! transparent to clients.
 
-mod advice;
-mod checks;
-mod claims;
-mod counters;
-mod family;
+mod balancing;
+mod verification;
+mod table_claims;
+mod auto_increment;
+mod foreign_keys;
 mod faults;
-mod forgotten;
-mod growth;
-mod hours;
-mod inexact;
-mod keys;
-mod late;
-mod leaving;
-mod ledger;
-mod load;
-mod mover;
-pub mod namesakes;
-mod newcomer;
-mod one_key;
-mod orders;
+mod idle_transaction;
+mod scale_out;
+mod time_window;
+mod row_differences;
+mod primary_keys;
+mod replica_lag;
+mod shard_removal;
+mod ledger_workload;
+mod bank_workload;
+mod worker;
+pub mod constraint_names;
+mod server_import;
+mod key_isolation;
+mod admin_commands;
 mod prerequisites;
 mod status;
-mod trapped;
-pub mod undisturbed;
-mod unlogged;
-pub mod unshown;
+mod cutover_faults;
+pub mod backfill_locks;
+mod unlogged_changes;
+pub mod exact_definitions;
 
-use crate::cluster::{Cluster, connect, error_of, try_connect};
-use crate::configured::servers_of;
-use crate::peers::{MultiProxy, signal};
-use crate::shardctl::{ctl_ok, json, refused};
-use crate::wait::eventually;
-use load::Load;
+use crate::harness::cluster::{Cluster, connect, error_of, try_connect};
+use crate::harness::configured::servers_of;
+use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::shardctl::{ctl_ok, json, refused};
+use crate::harness::wait::eventually;
+use bank_workload::Load;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -42,7 +42,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time limit for a resharding job to reach an expected state.
-const JOB_TIMEOUT: Duration = crate::wait::DEADLINE;
+const JOB_TIMEOUT: Duration = crate::harness::wait::DEADLINE;
 
 async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
@@ -80,7 +80,7 @@ fn finish(cluster: &Cluster) {
     for job in jobs(cluster) {
         let job = job["job"].to_string();
         // The exit code is ignored: a job that was already finishing may be gone by now.
-        crate::shardctl::ctl_at(cluster.admin, &["reshard", "finish", &job, "--yes"]);
+        crate::operation::shardctl::ctl_at(cluster.admin, &["reshard", "finish", &job, "--yes"]);
     }
     wait(cluster, "all jobs are removed", |jobs| jobs.is_empty());
 }
@@ -110,10 +110,10 @@ async fn rows_move_and_roll_back_under_load() {
         ],
     )
     .await;
-    let accounts = crate::tier::by_tier(6_000, 20_000);
+    let accounts = crate::harness::tier::by_tier(6_000, 20_000);
     let load = Load::start(&cluster, accounts).await;
     let grow = ["quickstart", "--add-shards", "1", "--admin-port"];
-    let grown = std::process::Command::new(crate::binaries::SHARDWRIGHT)
+    let grown = std::process::Command::new(crate::harness::binaries::SHARDWRIGHT)
         .args(grow)
         .arg(cluster.admin.to_string())
         .args(["--shard-option", "innodb-log-file-size=16M", "--dir"])

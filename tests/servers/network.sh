@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Network namespaces for tests/it/atomic/network.rs. They are unnamed, so they disappear with their processes.
+# Network namespaces for tests/it/distributed_txn/atomic/network.rs. They are unnamed, so they disappear with their processes.
 #
 #   network.sh check              succeeds if this machine supports the commands below; otherwise prints why
 #   network.sh apart COMMAND...   runs a command in a new network namespace

@@ -4,7 +4,7 @@
 // A test crate exports nothing; `pub` here marks items that its other files use.
 #![allow(unreachable_pub)]
 
-mod circles;
+mod cycles;
 mod error_packets;
 mod layers;
 mod names;

@@ -1,4 +1,4 @@
-//! The proxy and the binary build no SQL for servers. It belongs in the server commands (`shard/src/verbs/`),
+//! The proxy and the binary build no SQL for servers. It belongs in the server commands (`shard/src/commands/`),
 //! in `shard/schema/` for definitions, or in `router/` if it follows from a plan.
 
 use crate::source::{Source, sources, strings};
@@ -16,22 +16,22 @@ const SENDERS: [&str; 3] = [".run(", ".query(", ".prepare("];
 const ALLOWED: [(&str, &str); 17] = [
     // Planned and admitted as the client's own statement, or as part of it.
     ("proxy/src/command.rs", "SHOW PROCESSLIST"),
-    ("proxy/src/exec/beside_temporary.rs", "SELECT {nothing}"),
-    ("proxy/src/exec/set/from_several.rs", "SELECT * "),
+    ("proxy/src/exec/dispatch/temporary_join.rs", "SELECT {nothing}"),
+    ("proxy/src/exec/set/cross_shard.rs", "SELECT * "),
     // Planned only to find its requirements, and never sent.
-    ("proxy/src/exec/set/on_server.rs", "SELECT "),
+    ("proxy/src/exec/set/read_back.rs", "SELECT "),
     ("proxy/src/statement/set_statement.rs", "SET SESSION {text}"),
     // Statement names in errors, logs and session lists.
-    ("proxy/src/ddl/account.rs", "ALTER USER"),
-    ("proxy/src/ddl/account.rs", "CREATE USER"),
-    ("proxy/src/ddl/account.rs", "DROP USER"),
-    ("proxy/src/ddl/create.rs", "CREATE TABLE ... SELECT"),
+    ("proxy/src/ddl/admin/account.rs", "ALTER USER"),
+    ("proxy/src/ddl/admin/account.rs", "CREATE USER"),
+    ("proxy/src/ddl/admin/account.rs", "DROP USER"),
+    ("proxy/src/ddl/table/create.rs", "CREATE TABLE ... SELECT"),
     ("proxy/src", "KILL QUERY did not"),
     ("proxy/src/session/branch.rs", "LOCK TABLES"),
     ("proxy/src/session/branch.rs", "SHOW STATUS"),
-    ("proxy/src/statement/dynamic.rs", "DEALLOCATE PREPARE"),
+    ("proxy/src/statement/dynamic_sql.rs", "DEALLOCATE PREPARE"),
     // Values in result rows sent to clients.
-    ("proxy/src/show/advice.rs", "ALTER TABLE {table} RESHARD"),
+    ("proxy/src/show/sharding_advice.rs", "ALTER TABLE {table} RESHARD"),
     ("proxy/src/show/grants.rs", "GRANT "),
     // The quickstart is a client: its demo data, time zones, and printed examples.
     ("src/quickstart", ""),

@@ -9,41 +9,41 @@
 //! Most of the module does no I/O: [`UndoTable`] generates the DDL, and [`Compensation`] returns the next
 //! statement and consumes its response. [`setup`] and [`driver`] do the I/O.
 
-mod all_clear;
-mod assigned;
-mod bulk;
+mod lock_bypass;
+mod user_triggers;
+mod bulk_insert;
 mod column;
 mod compensation;
 pub mod driver;
 mod entry;
-pub mod finish;
-mod generated;
-mod guard;
-mod imaged;
-mod lineage;
-mod links;
-pub mod marks;
+pub mod purge_queue;
+mod generated_columns;
+mod global_row_lock;
+mod logged_tables;
+mod cascade_graph;
+mod foreign_key_locks;
+pub mod lock_records;
 mod name;
-pub mod needed;
-mod obstacle;
-mod overlap;
+pub mod retention;
+mod restrictions;
+mod key_overlap;
 pub mod recovery;
-mod related;
+mod foreign_key_triggers;
 pub mod setup;
-mod skipped;
+mod update_ignore;
 mod statements;
-mod surroundings;
+mod table_metadata;
 mod table;
 mod triggers;
-mod unchecked;
-mod walk;
+mod constraint_checks;
+mod cascade_locks;
 
 pub use compensation::{Compensation, ConflictPolicy, UndoResponse, UndoStep, UndoOutcome};
-pub use guard::is_killed_by_lock_check;
-pub use imaged::LoggedTables;
+pub use global_row_lock::is_killed_by_lock_check;
+pub use logged_tables::LoggedTables;
 pub use name::is_undo_trigger;
-pub use obstacle::NotUndoable;
-pub use related::IsStable;
+pub use restrictions::NotUndoable;
+pub use foreign_key_triggers::IsStable;
 pub use table::{Cascade, UndoMetadata, UndoTable};
 
 /// Session settings for connections that create undo tables and triggers or apply the undo log. Every value

@@ -3,8 +3,8 @@
 //! recreated, and the accounts of departed proxies are removed.
 
 mod half_open;
-mod keep;
+mod maintenance;
 mod own_accounts;
 
-pub use keep::start;
+pub use maintenance::start;
 pub use own_accounts::OwnAccounts;

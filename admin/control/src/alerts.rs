@@ -2,19 +2,19 @@
 //! that persist are sent to a webhook and by e-mail. All proxies evaluate; the earliest registered proxy that
 //! responds sends the notifications.
 
-mod board;
+mod config;
 mod inspections;
-mod look;
+mod evaluator;
 mod outbox;
 mod receivers;
 
-pub use board::AlertsConfig;
+pub use config::AlertsConfig;
 pub use receivers::EmailConfig;
 
 use crate::Cluster;
 use crate::clock::now_ms;
 use admin_types::alert::AlertEvent;
-use look::Evaluator;
+use evaluator::Evaluator;
 use outbox::Outbox;
 use receivers::Receiver;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 
 use crate::connection::connect;
 use crate::shard_tables::{ShardTables, holders};
-use crate::{Cluster, refresh};
+use crate::{Cluster, table_refresh};
 use admin_types::report::{Finding, Severity};
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, SameName, ShardId, Table, TableDefinition, TableName};
@@ -56,9 +56,9 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
             // A schema change may have started and been reverted in the meantime.
             found.retain(|f| before.contains(f));
         } else if catalog.jobs.is_empty() {
-            let (completed, refused) = refresh::complete_definitions(&catalog, &shards);
+            let (completed, refused) = table_refresh::complete_definitions(&catalog, &shards);
             found.extend(refused);
-            refresh::submit_definitions(cluster, catalog.epoch, completed).await;
+            table_refresh::submit_definitions(cluster, catalog.epoch, completed).await;
         }
         for f in found.iter().filter(|f| !known.contains(f)) {
             tracing::warn!(table = f.subject, drift = f.text, "{}", f.advice);

@@ -4,7 +4,7 @@
 //! Layer 2. The admin API (and, later, job drivers) call into this crate, which sees the proxy of its process
 //! only as a [`LocalProxy`]. Shard connections stay on the thread that runs these tasks.
 
-mod account;
+mod shard_config;
 pub mod accounts;
 mod alert_state;
 pub mod alerts;
@@ -15,20 +15,20 @@ mod definers;
 mod drift;
 mod gauges;
 mod grants;
-mod guests;
+mod external_servers;
 mod health;
 mod import;
-mod inspect;
-mod machine;
+mod inspection;
+mod host_checks;
 mod name_case;
-mod orders;
-mod owner;
-mod prepare;
+mod controller;
+mod ownership;
+mod provisioning;
 mod probe;
 mod promotion;
 pub mod proxies;
 mod random;
-mod refresh;
+mod table_refresh;
 mod refusal;
 mod reshard;
 mod shard_tables;
@@ -37,12 +37,12 @@ mod statistics;
 pub mod traces;
 mod traffic;
 mod transactions;
-mod visits;
+mod shard_tasks;
 
-pub use account::ShardConfig;
+pub use shard_config::ShardConfig;
 pub use accounts::OwnAccounts;
 pub use alert_state::Alerts;
 pub use cluster::{Cluster, LocalProxy};
 pub use gauges::ClusterGauges;
-pub use orders::Controller;
+pub use controller::Controller;
 pub use reshard::advice::advise;

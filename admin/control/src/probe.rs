@@ -1,7 +1,7 @@
 //! Inspects one server: its version, relevant settings and clock skew.
 
 use crate::connection::{PROBE_TIMEOUT, connect};
-use crate::{Cluster, ShardConfig, machine, owner, prepare, promotion};
+use crate::{Cluster, ShardConfig, host_checks, ownership, provisioning, promotion};
 use admin_types::report::{Finding, Severity};
 use shard::{Login, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
@@ -100,17 +100,17 @@ pub(crate) async fn probe(
         }
     }
     if let Some(known) = catalog.shard_named(&account.name) {
-        let identity = owner::inspect_identity(&subject, &login, (&catalog, known.id)).await;
+        let identity = ownership::inspect_identity(&subject, &login, (&catalog, known.id)).await;
         out.extend(identity.ok().flatten());
         if known.primary().address() != (&*login.host, login.port) {
             out.extend(promotion::inspect(cluster, &subject, &login).await);
         }
     } else {
         if !as_external {
-            let leftovers = prepare::check_empty(&subject, &login, &catalog).await;
+            let leftovers = provisioning::check_empty(&subject, &login, &catalog).await;
             out.extend(leftovers.ok().flatten());
         }
-        let owner = owner::inspect(&subject, &login, &catalog).await;
+        let owner = ownership::inspect(&subject, &login, &catalog).await;
         out.extend(owner.ok().flatten());
     }
     out
@@ -171,7 +171,7 @@ async fn run_checks(subject: &str, login: &Login) -> Result<Vec<Finding>, ShardE
         let advice = "NOW() differs between shards: synchronize the clocks (NTP)";
         out.push(Finding::new(Severity::Warning, subject, text, advice));
     }
-    out.extend(machine::inspect(subject, &mut conn).await?);
+    out.extend(host_checks::inspect(subject, &mut conn).await?);
     Ok(out)
 }
 

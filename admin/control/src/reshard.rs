@@ -1,29 +1,29 @@
 //! Plans and starts resharding jobs: turns an admin request into tables and their new placements.
 
-mod across;
+mod cross_engine;
 pub(crate) mod advice;
 mod forecast;
-mod part;
-mod referred;
+mod partition_move;
+mod referenced_tables;
 mod table_groups;
 mod views;
-mod weighed;
+mod partition_weights;
 
 use crate::Cluster;
 use crate::refusal::refused;
-use across::CrossEngineTables;
+use cross_engine::CrossEngineTables;
 use admin_types::reshard::{ExternalServerOptions, ReshardOperation, TableRule};
 use catalog::reshard::{Goal, NewReshard, ReshardLimits, TableMove};
 use catalog::{
     Catalog, Change, ChangeResult, Command, Function, JobId, Placement, ShardId, State, Table,
 };
 use meta_client::MetaError;
-use part::{key_values, with_partition_on};
-use rebalance::advice::{PartitionWeights, spread};
-use rebalance::examine::{PreflightReport, run_preflight};
-use rebalance::one_key::{with_key_on, with_slots_on};
-use rebalance::rehearse::{DryRunReport, dry_run_cutover};
-use referred::with_referred;
+use partition_move::{key_values, with_partition_on};
+use rebalance::planning::balancing::{PartitionWeights, spread};
+use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
+use rebalance::planning::key_isolation::{with_key_on, with_slots_on};
+use rebalance::preflight::cutover_dry_run::{DryRunReport, dry_run_cutover};
+use referenced_tables::with_referred;
 use schema::{key, rule};
 use sql::Flavor;
 use sql::shard_by::{Rule, ShardBy};
@@ -31,7 +31,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use table_groups::{enabled_shards, groups, moves_for_function, names, table_named};
 use views::with_views;
-use weighed::{WeightedGroup, plan_spread, size_notes, weigh_groups};
+use partition_weights::{WeightedGroup, plan_spread, size_notes, weigh_groups};
 
 /// A resharding request.
 pub(crate) struct ReshardParams {
@@ -148,7 +148,7 @@ fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
 }
 
 fn estimate_notes(found: &PreflightReport) -> Vec<String> {
-    let one = |e: &rebalance::examine::TableEstimate| {
+    let one = |e: &rebalance::preflight::job_checks::TableEstimate| {
         let (mib, on) = (e.bytes >> 20, e.shards.join(", "));
         format!(
             "{}: about {} rows, {mib} MiB, to be copied to {on}",

@@ -2,8 +2,8 @@
 //! catalog changes.
 
 use crate::accounts::OwnAccounts;
-use crate::{Cluster, Controller, ShardConfig, guests, name_case, owner, prepare};
-use admin_types::order::{AdminCommand, CommandRequest};
+use crate::{Cluster, Controller, ShardConfig, external_servers, name_case, ownership, provisioning};
+use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::Catalog;
 use meta::Service;
 use meta_client::MetaService;
@@ -95,7 +95,7 @@ pub async fn open(
     own: &OwnAccounts,
 ) -> Result<(ShardDirectory, Vec<ShardConfig>), String> {
     let (meta, mut deferred) = (service.handle(), Vec::new());
-    owner::name_cluster(&*meta).await?;
+    ownership::name_cluster(&*meta).await?;
     let mut shards = HashMap::new();
     for s in configured {
         let current = meta.watch().borrow().clone();
@@ -104,7 +104,7 @@ pub async fn open(
         }
         if !s.manager_user.is_empty() && current.shard_named(&s.name).is_none() {
             // Check before anything is created on the server or published in the catalog.
-            owner::refuse_foreign(&s.privileged_login(timing.timeouts)?, &current).await?;
+            ownership::refuse_foreign(&s.privileged_login(timing.timeouts)?, &current).await?;
         }
         if waits_to_join(&current, &s.name) {
             deferred.push(s.clone());
@@ -129,7 +129,7 @@ pub async fn open(
                 let put = catalog::Command::PutShard { name, host, port };
                 if !current.databases.is_empty() && current.shard_named(&s.name).is_none() {
                     let login = s.privileged_login(timing.timeouts)?;
-                    prepare::copy_schema(&login, &current, &shards).await?;
+                    provisioning::copy_schema(&login, &current, &shards).await?;
                 }
                 meta.propose(put, None).await.map_err(|e| e.to_string())?
             }
@@ -140,7 +140,7 @@ pub async fn open(
         };
         let handle = handle(s, shard, timing.timeouts, own)?;
         if let Some(manager) = &handle.manager {
-            owner::refuse_foreign(manager, &catalog).await?;
+            ownership::refuse_foreign(manager, &catalog).await?;
         }
         prepare_account(&handle, own, service).await;
         shards.insert(s.name.clone(), handle);
@@ -261,7 +261,7 @@ impl CatalogWatcher {
             }
             self.release_removed(&catalog);
             let timing = (self.timing.timeouts, self.timing.health);
-            guests::sync_handles((&self.cluster, &catalog), |name| self.account(name), timing);
+            external_servers::sync_handles((&self.cluster, &catalog), |name| self.account(name), timing);
             loop {
                 let reached = self.cluster.proxy.epoch();
                 let case = self.cluster.shards.kind.name_case();
@@ -355,7 +355,7 @@ impl CatalogWatcher {
             Ok(handle) => {
                 if let Some(manager) = &handle.manager
                     && let Err(error) =
-                        owner::refuse_foreign(manager, &self.cluster.catalog()).await
+                        ownership::refuse_foreign(manager, &self.cluster.catalog()).await
                 {
                     tracing::error!(shard = s.name, error, "refusing to use the shard at this address");
                     return;

@@ -6,8 +6,9 @@ use catalog::{ChangeResult, Catalog, Change, Rejected};
 use meta_client::MetaError;
 use txn::Gid;
 use txn::recovery::Decision;
-use txn::resolve::validate;
-use txn::unfinished::{self, ShardConnections, InDoubtBranch};
+use txn::manual_resolution::validate;
+use txn::in_doubt;
+use txn::in_doubt::{ShardConnections, InDoubtBranch};
 
 /// A request to resolve an in-doubt transaction.
 pub(crate) struct ResolveParams {
@@ -32,7 +33,7 @@ fn gid(text: &str) -> Result<Gid, MetaError> {
 /// Lists the in-doubt branches on all shards.
 pub(crate) async fn list(cluster: &Cluster) -> TransactionList {
     let catalog = cluster.catalog();
-    let found = unfinished::list(&mut ShardConnections::new(&cluster.shards, &catalog)).await;
+    let found = in_doubt::list(&mut ShardConnections::new(&cluster.shards, &catalog)).await;
     let unreachable = found.unreachable.into_iter().map(|(shard, error)| UnreachableShard {
         shard: catalog.shard_name(shard).to_string(),
         error,
@@ -49,7 +50,7 @@ fn view(catalog: &Catalog, waiting: &InDoubtBranch) -> InDoubtBranchView {
         transaction: xid.gid.to_string(),
         coordinator: catalog.shard_name(xid.gid.coordinator()).to_string(),
         shard: catalog.shard_name(xid.shard).to_string(),
-        age_ms: unfinished::age(xid.gid).as_millis() as u64,
+        age_ms: in_doubt::age(xid.gid).as_millis() as u64,
         decision: waiting.text(),
     }
 }
@@ -58,8 +59,8 @@ fn view(catalog: &Catalog, waiting: &InDoubtBranch) -> InDoubtBranchView {
 pub(crate) async fn show(cluster: &Cluster, name: &str) -> Result<TransactionView, MetaError> {
     let (gid, catalog) = (gid(name)?, cluster.catalog());
     let mut servers = ShardConnections::new(&cluster.shards, &catalog);
-    let record = unfinished::coordinator_state(&mut servers, gid).await;
-    let (status, description) = unfinished::status(gid, &record, cluster.decision_retention);
+    let record = in_doubt::coordinator_state(&mut servers, gid).await;
+    let (status, description) = in_doubt::status(gid, &record, cluster.decision_retention);
     Ok(TransactionView {
         transaction: gid.to_string(),
         coordinator: catalog.shard_name(gid.coordinator()).to_string(),

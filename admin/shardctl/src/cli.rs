@@ -1,6 +1,6 @@
 //! Command-line arguments of `shardctl`.
 
-use crate::noun::*;
+use crate::subcommands::*;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 

@@ -4,7 +4,7 @@ use crate::CliError;
 use crate::cli::{Cli, Format, ChangeOptions};
 use crate::output;
 use crate::summary::Summary;
-use admin_types::order::{AdminCommand, CommandResponse, CommandRequest};
+use admin_types::command::{AdminCommand, CommandResponse, CommandRequest};
 use catalog::ChangeResult;
 use meta_client::http::{Http, HttpError};
 use meta_client::{ClusterView, MetaError};

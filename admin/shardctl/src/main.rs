@@ -5,7 +5,7 @@
 
 mod cli;
 mod client;
-mod noun;
+mod subcommands;
 mod output;
 mod password;
 mod summary;
@@ -89,23 +89,23 @@ fn man_pages(dir: &std::path::Path) -> Result<u8, CliError> {
 async fn run(cli: &Cli) -> Result<u8, CliError> {
     let client = Client::new(cli)?;
     match &cli.command {
-        Command::Cluster { verb } => noun::cluster::run(&client, verb).await,
-        Command::Shard { verb } => noun::shard::run(&client, verb).await,
-        Command::Database { verb } => noun::database::run(&client, verb).await,
-        Command::Table { verb } => noun::table::run(&client, verb).await,
-        Command::Rule { verb } => noun::rule::run(&client, verb).await,
-        Command::Reshard { verb } => noun::reshard::run(&client, verb).await,
-        Command::Proxy { verb } => noun::proxy::run(&client, verb).await,
-        Command::User { verb } => noun::user::run(&client, verb).await,
-        Command::Session { verb } => noun::session::run(&client, verb).await,
-        Command::Txn { verb } => noun::txn::run(&client, verb).await,
-        Command::Alert { verb } => noun::alert::run(&client, verb).await,
-        Command::Traffic { verb } => noun::traffic::run(&client, verb).await,
-        Command::Sequence { verb } => noun::sequence::run(&client, verb).await,
-        Command::Settings { verb } => noun::settings::run(&client, verb).await,
-        Command::Audit { limit, verb } => noun::audit::run(&client, *limit, verb.as_ref()).await,
-        Command::Inspect { markdown } => noun::inspect::run(&client, *markdown).await,
-        Command::Version => noun::version::run(&client).await,
+        Command::Cluster { verb } => subcommands::cluster::run(&client, verb).await,
+        Command::Shard { verb } => subcommands::shard::run(&client, verb).await,
+        Command::Database { verb } => subcommands::database::run(&client, verb).await,
+        Command::Table { verb } => subcommands::table::run(&client, verb).await,
+        Command::Rule { verb } => subcommands::rule::run(&client, verb).await,
+        Command::Reshard { verb } => subcommands::reshard::run(&client, verb).await,
+        Command::Proxy { verb } => subcommands::proxy::run(&client, verb).await,
+        Command::User { verb } => subcommands::user::run(&client, verb).await,
+        Command::Session { verb } => subcommands::session::run(&client, verb).await,
+        Command::Txn { verb } => subcommands::txn::run(&client, verb).await,
+        Command::Alert { verb } => subcommands::alert::run(&client, verb).await,
+        Command::Traffic { verb } => subcommands::traffic::run(&client, verb).await,
+        Command::Sequence { verb } => subcommands::sequence::run(&client, verb).await,
+        Command::Settings { verb } => subcommands::settings::run(&client, verb).await,
+        Command::Audit { limit, verb } => subcommands::audit::run(&client, *limit, verb.as_ref()).await,
+        Command::Inspect { markdown } => subcommands::inspect::run(&client, *markdown).await,
+        Command::Version => subcommands::version::run(&client).await,
         Command::Completions { .. } | Command::Man { .. } => Ok(0),
     }
 }

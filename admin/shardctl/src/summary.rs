@@ -1,7 +1,7 @@
 //! Describes what an admin command did, or would do in a dry run.
 
 use admin_types::alert::SilenceCommand;
-use admin_types::order::AdminCommand;
+use admin_types::command::AdminCommand;
 use admin_types::traffic::TrafficCommand;
 use admin_types::user::UserCommand;
 use catalog::reshard::Goal;

@@ -1,9 +1,9 @@
 //! Authentication and authorization for the admin API.
 
 use super::{App, ApiError, api_error};
-use crate::host::is_local;
+use crate::host_check::is_local;
 use crate::role::{AccessRole, Tokens};
-use crate::wrong_token;
+use crate::auth_failures;
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -59,7 +59,7 @@ pub(super) async fn authorize(
             }
             None => {
                 if authorization.is_some() {
-                    wrong_token::record_failure("API").await;
+                    auth_failures::record_failure("API").await;
                 }
                 Some(api_error(MetaError::Unauthorized))
             }

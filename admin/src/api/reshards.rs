@@ -6,7 +6,7 @@ use admin_types::reshard::{ReshardAdvice, ReshardView};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
-use catalog::past::ReshardRecord;
+use catalog::job_history::ReshardRecord;
 use catalog::{JobId, Reshard, State as MetaState};
 use std::time::Duration;
 

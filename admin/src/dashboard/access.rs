@@ -6,9 +6,9 @@
 
 use super::Dashboard;
 use crate::api::ApiAccess;
-use crate::host::is_local;
+use crate::host_check::is_local;
 use crate::role::AccessRole;
-use crate::wrong_token;
+use crate::auth_failures;
 use aws_lc_rs::{constant_time, rand};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Form, Request, State};
@@ -192,7 +192,7 @@ pub(super) async fn log_in(
     };
     let role = tokens.role_of(login.token.trim());
     let Some(role) = role.filter(|_| is_same_origin(&headers)) else {
-        wrong_token::record_failure("dashboard").await;
+        auth_failures::record_failure("dashboard").await;
         return (StatusCode::UNAUTHORIZED, dashboard.login(true)).into_response();
     };
     let Some(id) = dashboard.logins.add(role) else {

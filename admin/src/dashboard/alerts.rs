@@ -2,9 +2,9 @@
 
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, live, shown};
+use super::{Dashboard, live, formatting};
 use admin_types::alert::{AlertEvent, SilenceCommand, SilenceView};
-use admin_types::order::{AdminCommand, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
@@ -39,12 +39,12 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
 fn page(dashboard: &Dashboard, notice: Option<Result<String, String>>) -> Response {
     let (alerts, now_ms) = (dashboard.controller.alerts(), live::now_ms());
     let row = |alert: AlertEvent| AlertRow {
-        since: shown::ago(alert.since_ms, now_ms),
-        until: alert.until_ms.map(|until| shown::ago(until, now_ms)),
+        since: formatting::ago(alert.since_ms, now_ms),
+        until: alert.until_ms.map(|until| formatting::ago(until, now_ms)),
         alert,
     };
     let silence = |silence: SilenceView| SilenceRow {
-        left: shown::span(silence.until_ms.saturating_sub(now_ms) / 1_000),
+        left: formatting::span(silence.until_ms.saturating_sub(now_ms) / 1_000),
         silence,
     };
     html(&Alerts {

@@ -1,7 +1,7 @@
 //! The Audit page: cluster changes and who made them, newest first.
 
 use super::page::{Layout, html};
-use super::{Dashboard, shown};
+use super::{Dashboard, formatting};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
@@ -34,7 +34,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     };
     let newest = records.into_iter().rev().take(ROWS_MAX);
     let changes = newest.map(|r| ChangeRow {
-        at: shown::timestamp(r.at_ms),
+        at: formatting::timestamp(r.at_ms),
         who: r.who,
         what: r.what,
         epoch: r.epoch,

@@ -1,6 +1,6 @@
 //! Renders SVG line charts. Text colours come from the page, so one chart suits both themes.
 
-use super::shown;
+use super::formatting;
 use charts_rs::{Align, Box, Color, LegendCategory, LineChart, Series, Symbol};
 use stats::LoadSecond;
 
@@ -59,7 +59,7 @@ fn draw(lines: Vec<(&str, Vec<f32>)>, colors: &[(u8, u8, u8)], times: Vec<String
 
 fn times(seconds: &[LoadSecond]) -> Vec<String> {
     let last = steps(seconds).filter_map(|s| s.last());
-    last.map(|s| shown::time_of_day(s.at_s * 1_000)).collect()
+    last.map(|s| formatting::time_of_day(s.at_s * 1_000)).collect()
 }
 
 /// Renders the QPS chart.

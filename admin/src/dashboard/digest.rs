@@ -3,7 +3,7 @@
 
 use super::hints::{Hint, hints};
 use super::page::{Layout, html};
-use super::{Dashboard, live, shown, statements};
+use super::{Dashboard, live, formatting, statements};
 use admin_types::statistics::SlowView;
 use askama::Template;
 use axum::extract::{Path, State};
@@ -103,7 +103,7 @@ pub(super) async fn show(
             ("min", f.min_us),
             ("max", f.max_us),
         ]
-        .map(|(name, us)| (name, shown::duration(us)))
+        .map(|(name, us)| (name, formatting::duration(us)))
         .into(),
         shares: shares(f),
         shards: by_shard(d),
@@ -118,24 +118,24 @@ fn facts(d: &DigestView) -> Vec<(&'static str, String)> {
     let users: Vec<_> = d.users.iter().map(String::as_str).collect();
     let n = f.count.max(1);
     vec![
-        ("Executions", shown::count(f.count)),
-        ("Total time", shown::duration(f.total_us)),
-        ("Errors", shown::count(f.errors)),
-        ("Avg rows sent", shown::average(f.rows_sent, n)),
-        ("Avg rows changed", shown::average(f.rows_changed, n)),
-        ("Avg bytes", shown::bytes(f.bytes / n)),
+        ("Executions", formatting::count(f.count)),
+        ("Total time", formatting::duration(f.total_us)),
+        ("Errors", formatting::count(f.errors)),
+        ("Avg rows sent", formatting::average(f.rows_sent, n)),
+        ("Avg rows changed", formatting::average(f.rows_changed, n)),
+        ("Avg bytes", formatting::bytes(f.bytes / n)),
         ("Avg shards", statements::shards(f.shards, f.count)),
         ("Users", users.join(", ")),
-        ("First seen", shown::ago(f.first_ms, now_ms)),
-        ("Last seen", shown::ago(f.last_ms, now_ms)),
+        ("First seen", formatting::ago(f.first_ms, now_ms)),
+        ("Last seen", formatting::ago(f.last_ms, now_ms)),
     ]
 }
 
 fn shares(f: &StatementTotals) -> Vec<Share> {
     let share = |name, us| Share {
         name,
-        percent: shown::percent(us, f.total_us),
-        time: shown::duration(us / f.count.max(1)),
+        percent: formatting::percent(us, f.total_us),
+        time: formatting::duration(us / f.count.max(1)),
     };
     vec![
         share("connection wait", f.wait_us),
@@ -152,16 +152,16 @@ fn by_shard(d: &DigestView) -> Vec<(String, u64, String)> {
     let row = |(name, t): (&String, &ShardTotals)| {
         let summary = format!(
             "{}, {}",
-            shown::count(t.count),
-            shown::duration(t.mean_us())
+            formatting::count(t.count),
+            formatting::duration(t.mean_us())
         );
-        (name.clone(), shown::percent(t.count, all), summary)
+        (name.clone(), formatting::percent(t.count, all), summary)
     };
     let mut rows: Vec<_> = d.shards.iter().map(row).collect();
     if d.more_shards > 0 {
         let (percent, count) = (
-            shown::percent(d.more_shards, all),
-            shown::count(d.more_shards),
+            formatting::percent(d.more_shards, all),
+            formatting::count(d.more_shards),
         );
         rows.push(("others".to_string(), percent, count));
     }
@@ -178,7 +178,7 @@ fn breakdown(s: &SlowStatement) -> String {
     ];
     let parts = parts.iter().filter(|(us, _)| *us > 0);
     let parts: Vec<_> = parts
-        .map(|(us, what)| format!("{} {what}", shown::duration(*us)))
+        .map(|(us, what)| format!("{} {what}", formatting::duration(*us)))
         .collect();
     parts.join(", ")
 }
@@ -186,12 +186,12 @@ fn breakdown(s: &SlowStatement) -> String {
 fn row(s: SlowView) -> Slow {
     let (proxy, s) = (s.proxy, s.statement);
     let wait = |t: &ShardTime| {
-        let percent = shown::percent(t.waited_us, s.total_us);
-        (t.to_string(), percent, shown::duration(t.waited_us))
+        let percent = formatting::percent(t.waited_us, s.total_us);
+        (t.to_string(), percent, formatting::duration(t.waited_us))
     };
     Slow {
-        at: shown::timestamp(s.at_ms),
-        time: shown::duration(s.total_us),
+        at: formatting::timestamp(s.at_ms),
+        time: formatting::duration(s.total_us),
         breakdown: breakdown(&s),
         waits: match s.waits.len() {
             0 | 1 => Vec::new(),
@@ -202,7 +202,7 @@ fn row(s: SlowView) -> Slow {
         proxy,
         session: s.session,
         shards: s.shards.join(", "),
-        rows: shown::count(s.rows_sent + s.rows_changed),
+        rows: formatting::count(s.rows_sent + s.rows_changed),
         error: s.error,
         text: s.text,
         plan: s.plan,

@@ -1,6 +1,6 @@
 //! Tuning hints for a digest, derived from its statistics and the plan of its latest slow execution.
 
-use super::shown;
+use super::formatting;
 use catalog::{Catalog, Placement};
 use stats::{DigestView, SlowStatement};
 
@@ -41,21 +41,21 @@ pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Cata
         out.push(cross_shard_hint(d, plan, kind, catalog));
     }
     out.extend(slow_shard(d));
-    if shown::percent(f.wait_us, f.total_us) >= SHARE {
+    if formatting::percent(f.wait_us, f.total_us) >= SHARE {
         out.push(hint(
             format!(
                 "{} % of the time is spent waiting for a server connection",
-                shown::percent(f.wait_us, f.total_us)
+                formatting::percent(f.wait_us, f.total_us)
             ),
             "Check the Running page for long transactions that hold connections. If there are none, raise \
              max_connections on the shards.",
         ));
     }
-    if shown::percent(f.client_us, f.total_us) >= SHARE {
+    if formatting::percent(f.client_us, f.total_us) >= SHARE {
         out.push(hint(
             format!(
                 "{} % of the time is spent waiting for the client to read the result",
-                shown::percent(f.client_us, f.total_us)
+                formatting::percent(f.client_us, f.total_us)
             ),
             "The application reads slowly, or fetches more rows than it uses.",
         ));
@@ -63,14 +63,14 @@ pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Cata
     let (mean, rows) = (f.mean_us(), f.rows_sent / f.count.max(1));
     if rows >= MANY_ROWS {
         out.push(hint(
-            format!("The result has {} rows on average", shown::count(rows)),
+            format!("The result has {} rows on average", formatting::count(rows)),
             "Paginate (WHERE key > last ORDER BY key LIMIT n), or aggregate in SQL.",
         ));
     } else if mean >= LONG_US && rows < FEW_ROWS && f.shards > 0 {
         let shard = d.shards.iter().max_by_key(|(_, t)| t.waited_us);
         let shard = shard.map_or("a shard", |(name, _)| name.as_str());
         out.push(hint(
-            format!("The statement takes {} but returns few rows", shown::duration(mean)),
+            format!("The statement takes {} but returns few rows", formatting::duration(mean)),
             format!(
                 "The server probably examines far more rows than it returns. Run EXPLAIN on {shard} and \
                  check that an index covers the WHERE and ORDER BY clauses."
@@ -81,7 +81,7 @@ pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Cata
         out.push(hint(
             format!(
                 "{} % of executions fail, most recently with error {}",
-                shown::percent(f.errors, f.count),
+                formatting::percent(f.errors, f.count),
                 f.last_error
             ),
             "Proxy errors are explained in docs/reference/errors.md; all others come from the database \
@@ -107,8 +107,8 @@ fn slow_shard(d: &DigestView) -> Option<Hint> {
         hint(
             format!(
                 "The statement waits {} for {name}, and {} for the next slowest shard",
-                shown::duration(slowest),
-                shown::duration(next)
+                formatting::duration(slowest),
+                formatting::duration(next)
             ),
             format!(
                 "Check the health of {name} on the Topology page and its row count on the Partitions page. \

@@ -3,8 +3,8 @@
 use super::live::Snapshot;
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, shown};
-use admin_types::order::{AdminCommand, CommandRequest};
+use super::{Dashboard, formatting};
+use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::reshard::{LimitChange, ReshardView};
 use askama::Template;
 use axum::extract::{Form, State};
@@ -74,21 +74,21 @@ fn reshard(view: &ReshardView) -> ReshardRow {
     let (copied, total) = view.rows();
     let mut facts = vec![
         ("Phase", view.phase.replace('_', " ")),
-        ("Rows per second", shown::count(view.rows_per_second)),
-        ("Lag", shown::duration(view.lag_ms * 1_000)),
+        ("Rows per second", formatting::count(view.rows_per_second)),
+        ("Lag", formatting::duration(view.lag_ms * 1_000)),
     ];
     if let Some(ms) = view.pause_ms {
         facts.push((
             "Cutover pause",
-            shown::duration(ms * 1_000),
+            formatting::duration(ms * 1_000),
         ));
     }
     if !view.driver.is_empty() {
         facts.push(("Driver", view.driver.clone()));
     }
     ReshardRow {
-        percent: shown::percent(copied, total),
-        rows: format!("{} of about {}", shown::count(copied), shown::count(total)),
+        percent: formatting::percent(copied, total),
+        rows: format!("{} of about {}", formatting::count(copied), formatting::count(total)),
         facts,
         is_cut_over: view.is_cut_over(),
         is_paused: view.limits.paused,

@@ -3,7 +3,7 @@
 use super::live::Snapshot;
 use super::page::{Layout, html};
 use super::running::{Row, rows};
-use super::{Dashboard, charts, shown, statements};
+use super::{Dashboard, charts, formatting, statements};
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;
@@ -100,7 +100,7 @@ fn sum(seconds: &[LoadSecond]) -> LoadTotals {
 
 /// Returns the p99 latency, and a note with p50 and p95.
 fn latency(now: &LoadTotals) -> (String, String) {
-    let quantile = |thousandths| shown::duration(now.latency.quantile(thousandths));
+    let quantile = |thousandths| formatting::duration(now.latency.quantile(thousandths));
     if now.latency.count() == 0 {
         return ("–".to_string(), "no statements".to_string());
     }
@@ -129,34 +129,34 @@ fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
     vec![
         plain(
             "Statements",
-            shown::rate(n, last.len() as u64),
+            formatting::rate(n, last.len() as u64),
             "/s",
-            format!("{} in 5 minutes", shown::count(all.latency.count())),
+            format!("{} in 5 minutes", formatting::count(all.latency.count())),
         ),
         plain("Latency p99", latency.0, "", latency.1),
         Tile {
             state: if now.errors > 0 { "warning" } else { "" },
             ..plain(
                 "Errors",
-                shown::rate(now.errors, last.len() as u64),
+                formatting::rate(now.errors, last.len() as u64),
                 "/s",
-                format!("{} in 5 minutes", shown::count(all.errors)),
+                format!("{} in 5 minutes", formatting::count(all.errors)),
             )
         },
         Tile {
             state: if now.slow > 0 { "warning" } else { "" },
             ..plain(
                 "Slow statements",
-                shown::count(all.slow),
+                formatting::count(all.slow),
                 "",
                 "in 5 minutes".to_string(),
             )
         },
         plain(
             "Sessions",
-            shown::count(sessions),
+            formatting::count(sessions),
             "",
-            format!("{} active", shown::count(busy)),
+            format!("{} active", formatting::count(busy)),
         ),
         Tile {
             state: if up < shards.len() { "critical" } else { "" },

@@ -1,7 +1,7 @@
 //! The Partitions page: table groups with the placement, load and size of their partitions.
 
 use super::page::{Layout, html};
-use super::{Dashboard, shown};
+use super::{Dashboard, formatting};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
@@ -204,8 +204,8 @@ impl PartitionData<'_> {
         let most = |of: fn(&StripCell) -> u64| cells.iter().map(of).max().unwrap_or(0);
         let (load, bytes) = (most(|c| c.load), most(|c| c.bytes));
         for cell in &mut cells {
-            cell.heat = shown::percent(cell.load, load);
-            cell.fill = shown::percent(cell.bytes, bytes);
+            cell.heat = formatting::percent(cell.load, load);
+            cell.fill = formatting::percent(cell.bytes, bytes);
         }
         cells
     }
@@ -226,11 +226,11 @@ impl PartitionData<'_> {
             bounds: bounds(&p.bounds),
             shard: self.catalog.shard_name(p.shard).to_string(),
             color: self.color(p.shard),
-            share: shown::percent(load.reads + load.writes, sum.reads + sum.writes),
-            reads: shown::count(load.reads),
-            writes: shown::count(load.writes),
-            rows: size(|(rows, _)| shown::count(rows)),
-            bytes: size(|(_, bytes)| shown::bytes(bytes)),
+            share: formatting::percent(load.reads + load.writes, sum.reads + sum.writes),
+            reads: formatting::count(load.reads),
+            writes: formatting::count(load.writes),
+            rows: size(|(rows, _)| formatting::count(rows)),
+            bytes: size(|(_, bytes)| formatting::bytes(bytes)),
         }
     }
 }

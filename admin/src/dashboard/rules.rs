@@ -2,8 +2,8 @@
 
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, live, shown};
-use admin_types::order::{AdminCommand, CommandRequest};
+use super::{Dashboard, live, formatting};
+use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::traffic::{TrafficCommand, TrafficRuleView};
 use askama::Template;
 use axum::extract::{Form, State};
@@ -32,7 +32,7 @@ async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> R
             .until_ms
             .map(|until| until.saturating_sub(now_ms) / 1_000);
         let until = left.map_or("never".to_string(), |s| {
-            format!("in {}", shown::span(s))
+            format!("in {}", formatting::span(s))
         });
         RuleRow { rule, until }
     };

@@ -2,7 +2,7 @@
 
 use super::live::Snapshot;
 use super::page::{Layout, html};
-use super::{Dashboard, shown};
+use super::{Dashboard, formatting};
 use admin_types::session::{ClientSession, SessionList};
 use askama::Template;
 use axum::extract::{Form, State};
@@ -68,7 +68,7 @@ fn row(s: &ClientSession) -> Row {
         host: s.host.clone(),
         database: s.database.clone(),
         statement: s.statement.clone().unwrap_or_default(),
-        time: shown::span(s.seconds),
+        time: formatting::span(s.seconds),
         state: state.join(", "),
         runs: s.statement.is_some(),
     }

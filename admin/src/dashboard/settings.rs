@@ -2,7 +2,7 @@
 
 use super::Dashboard;
 use super::page::{Layout, html};
-use admin_types::order::{AdminCommand, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;

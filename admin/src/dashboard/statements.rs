@@ -1,7 +1,7 @@
 //! The Slow SQL page: statement digests, filtered and sorted by their statistics.
 
 use super::page::{Layout, html};
-use super::{Dashboard, live, shown};
+use super::{Dashboard, live, formatting};
 use askama::Template;
 use axum::extract::{Query, State};
 use axum::response::Response;
@@ -48,20 +48,20 @@ impl Row {
             id: d.id.to_string(),
             text,
             database: d.database.clone(),
-            share: shown::percent(f.total_us, total_us),
-            total: shown::duration(f.total_us),
-            count: shown::count(f.count),
-            mean: shown::duration(f.mean_us()),
-            p95: shown::duration(d.latency.quantile(950)),
-            slowest: shown::duration(f.max_us),
+            share: formatting::percent(f.total_us, total_us),
+            total: formatting::duration(f.total_us),
+            count: formatting::count(f.count),
+            mean: formatting::duration(f.mean_us()),
+            p95: formatting::duration(d.latency.quantile(950)),
+            slowest: formatting::duration(f.max_us),
             errors: match f.errors {
                 0 => String::new(),
-                n => shown::count(n),
+                n => formatting::count(n),
             },
-            rows: shown::average(f.rows_sent + f.rows_changed, f.count),
+            rows: formatting::average(f.rows_sent + f.rows_changed, f.count),
             shards: shards(f.shards, f.count),
             is_cross_shard: f.shards > f.count,
-            last: shown::ago(f.last_ms, now_ms),
+            last: formatting::ago(f.last_ms, now_ms),
         }
     }
 }
@@ -70,7 +70,7 @@ impl Row {
 pub(super) fn shards(shards: u64, count: u64) -> String {
     match shards {
         0 => "–".to_string(),
-        n => shown::average(n, count),
+        n => formatting::average(n, count),
     }
 }
 
@@ -192,7 +192,7 @@ pub(super) async fn show(
         found: found.len(),
         is_filtered: params.is_filter(),
         others: (others.count > 0)
-            .then(|| (shown::count(others.count), shown::duration(others.total_us))),
+            .then(|| (formatting::count(others.count), formatting::duration(others.total_us))),
         params,
     })
 }

@@ -1,7 +1,7 @@
 //! The Topology page: shards, proxies and metadata nodes.
 
 use super::page::{Layout, html};
-use super::{Dashboard, live, shown};
+use super::{Dashboard, live, formatting};
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;
@@ -54,7 +54,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     });
     let sessions = |name: &str| {
         let found = counters.proxies.iter().find(|c| c.proxy == name);
-        found.map_or("–".to_string(), |c| shown::count(c.sessions))
+        found.map_or("–".to_string(), |c| formatting::count(c.sessions))
     };
     let mut rows: Vec<_> = registered
         .iter()
@@ -67,8 +67,8 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         name: c.proxy.clone(),
         address: c.proxy.clone(),
         version: env!("CARGO_PKG_VERSION").to_string(),
-        since: format!("{} ago", shown::span(c.uptime_s)),
-        sessions: shown::count(c.sessions),
+        since: format!("{} ago", formatting::span(c.uptime_s)),
+        sessions: formatting::count(c.sessions),
         state: "serving".to_string(),
         is_healthy: true,
     }));
@@ -89,7 +89,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
 fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
     let heartbeat_age = p.silent_ms.filter(|ms| *ms > HEARTBEAT_AGE_MAX_MS);
     let state = match (heartbeat_age, p.draining, p.epoch) {
-        (Some(ms), ..) => format!("no heartbeat for {}", shown::span(ms / 1_000)),
+        (Some(ms), ..) => format!("no heartbeat for {}", formatting::span(ms / 1_000)),
         (None, true, _) if p.resharding_worker => "resharding worker".to_string(),
         (None, true, _) => "drained".to_string(),
         (None, false, Some(own)) if own < epoch => format!("still at epoch {own}"),
@@ -99,7 +99,7 @@ fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
         name: p.name.clone(),
         address: p.address.clone(),
         version: p.version.clone(),
-        since: shown::ago(p.since_ms, live::now_ms()),
+        since: formatting::ago(p.since_ms, live::now_ms()),
         sessions,
         is_healthy: heartbeat_age.is_none(),
         state,

@@ -1,7 +1,7 @@
 //! The Transactions page: outcomes of distributed transactions, and in-doubt branches.
 
 use super::page::{Layout, html};
-use super::{Dashboard, shown};
+use super::{Dashboard, formatting};
 use admin_types::counters::ProxyCounters;
 use askama::Template;
 use axum::extract::State;
@@ -51,9 +51,9 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
             .layout("Transactions", "/transactions")
             .warn_unreachable(&list.unreachable, list.stale.as_ref()),
         prepared: of(|p| p.prepared),
-        oldest: shown::duration(of(|p| p.prepared_oldest_ms) * 1_000),
+        oldest: formatting::duration(of(|p| p.prepared_oldest_ms) * 1_000),
         outcomes: OUTCOMES
-            .map(|(name, meaning)| (meaning, shown::count(sum(name))))
+            .map(|(name, meaning)| (meaning, formatting::count(sum(name))))
             .into(),
         partial: sum("multi_shard_transactions_partially_committed") > 0,
     })

@@ -7,7 +7,7 @@ pub mod alert;
 pub mod counters;
 pub mod database;
 pub mod log;
-pub mod order;
+pub mod command;
 pub mod report;
 pub mod reshard;
 pub mod rule;

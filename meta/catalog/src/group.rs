@@ -1,8 +1,8 @@
 //! Table groups: a set of partitions, with their bounds and shards, that all tables of the group share.
 
-mod compiled;
+mod compiled_function;
 
-pub use compiled::CompiledFunction;
+pub use compiled_function::CompiledFunction;
 
 use crate::SameName;
 use crate::function::{

@@ -7,7 +7,7 @@ use crate::key::KeyType;
 use crate::reshard::Reshard;
 use crate::shard::Shard;
 use crate::silence::Silence;
-use crate::stored::StoredCatalog;
+use crate::deserialization::StoredCatalog;
 use crate::traffic::TrafficRule;
 use crate::user::User;
 use serde::{Deserialize, Serialize, Serializer};

@@ -5,13 +5,13 @@
 //! must survive the process running the job. Checkpoints are stored on the shards, and [`ReshardProgress`] is
 //! only for display.
 
-mod leave;
+mod shard_removal;
 
-pub use leave::{claims_on, named_locks};
+pub use shard_removal::{claims_on, named_locks};
 
 use crate::command::Rejected;
 use crate::day_window::DayWindow;
-use crate::guest::Translation;
+use crate::external_server::Translation;
 use crate::job::JobId;
 use crate::model::{AutoIncrement, Catalog, GroupId, Placement, ShardId, Table, TableName};
 use crate::record::{PlacementRecord, TableRecord};

@@ -6,7 +6,8 @@ use crate::incarnation::is_none;
 pub use crate::incarnation::{Fence, Incarnation, Registration};
 use crate::job::{Effect, JobId};
 use crate::model::{Catalog, TableId};
-use crate::past::{self, ReshardRecord};
+use crate::job_history;
+use crate::job_history::ReshardRecord;
 use crate::record::TableRecord;
 use crate::reshard::ReshardProgress;
 use crate::settings;
@@ -230,7 +231,7 @@ impl State {
             Change::Catalog(command) => {
                 let next = self.catalog.apply(command)?;
                 let (past, catalogs) = (&mut self.reshard_history, (&self.catalog, &next));
-                past::update_history(past, catalogs, &self.reshards, (who, at_ms));
+                job_history::update_history(past, catalogs, &self.reshards, (who, at_ms));
                 self.catalog = next;
             }
             Change::LeaseIds {

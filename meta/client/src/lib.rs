@@ -5,13 +5,13 @@
 
 pub mod cache;
 pub mod http;
-mod premise;
+mod precondition;
 pub mod protocol;
 pub mod remote;
 pub mod request;
 pub mod token;
 
-pub use premise::Precondition;
+pub use precondition::Precondition;
 pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};
 

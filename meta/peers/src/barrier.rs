@@ -7,7 +7,7 @@
 
 use crate::call::epochs::{EpochLag, EpochRequest, SessionRef, StaleStatement};
 use crate::peers::{PeerReplies, PeerOutcome, Peers};
-use crate::silent::{CallRefused, PeerError};
+use crate::error::{CallRefused, PeerError};
 use catalog::TableName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! [`CallRefused::UnknownCall`](crate::CallRefused).
 
 mod commits;
-mod contenders;
+mod deadlock;
 mod counters;
 pub mod epochs;
 mod key_moves;
@@ -12,7 +12,7 @@ mod sessions;
 mod statistics;
 
 pub use commits::{CommitsRequest, HoldCommits, ReleaseCommits};
-pub use contenders::{BranchConnection, Contender, ContendersRequest, AbortVictim};
+pub use deadlock::{BranchConnection, Contender, ContendersRequest, AbortVictim};
 pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES};
 pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
 pub use kill::{KillRequest, KillOutcome};

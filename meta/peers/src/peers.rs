@@ -3,11 +3,11 @@
 use crate::call::{Rpc, PeerReply, PeerCall};
 use crate::config::PeersConfig;
 use crate::identity::Identity;
-use crate::outgoing::{OutgoingCall, Outgoing};
+use crate::client::{OutgoingCall, Outgoing};
 use crate::port::OwnPort;
-use crate::roster::Roster;
+use crate::proxy_list::Roster;
 use crate::server::{self, Reply, Request};
-use crate::silent::{CallRefused, PeerError};
+use crate::error::{CallRefused, PeerError};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
 use serde_json::value::to_raw_value;
 use std::sync::{Arc, Mutex, OnceLock};

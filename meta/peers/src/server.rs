@@ -5,9 +5,9 @@ use crate::call::PeerCall;
 use crate::frame;
 use crate::identity::fingerprint;
 use crate::peers::Inner;
-use crate::roster::ProxySnapshot;
-use crate::silent::CallRefused;
-use crate::trust;
+use crate::proxy_list::ProxySnapshot;
+use crate::error::CallRefused;
+use crate::cert_pinning;
 use meta_client::ProxyView;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -59,7 +59,7 @@ pub(crate) enum Reply<A> {
 
 /// Serves until the process ends.
 pub(crate) async fn serve(inner: Arc<Inner>, listener: Arc<TcpListener>) {
-    let config = match trust::server(&inner.identity) {
+    let config = match cert_pinning::server(&inner.identity) {
         Ok(config) => config,
         Err(error) => return tracing::error!(%error, "cannot start the peer listener"),
     };

@@ -2,7 +2,7 @@
 
 use super::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
-use crate::sealed::{seal, unseal};
+use crate::encoding::{seal, unseal};
 use openraft::StorageIOError;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};

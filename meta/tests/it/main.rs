@@ -6,8 +6,8 @@
 mod cluster;
 mod formats;
 mod full_disk;
-mod power;
+mod power_loss;
 mod sim;
 mod storage;
-mod upgrade;
+mod corruption;
 mod wait;

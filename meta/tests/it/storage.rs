@@ -2,7 +2,7 @@
 
 use meta::disk::{Disk, RedbDisk};
 use meta::raft::log_store::LogStore;
-use meta::raft::machine::StateMachine;
+use meta::raft::state_machine::StateMachine;
 use meta::raft::{StorageError, TypeConfig};
 use openraft::testing::{StoreBuilder, Suite};
 use std::io::{BufRead, BufReader};

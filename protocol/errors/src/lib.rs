@@ -5,7 +5,7 @@
 //! and explanation. `docs/reference/errors.md` is generated from these declarations.
 //!
 //! To add an error, add a variant to its area and run `UPDATE_DOCS=1 cargo test -p shardwright-errors`. ERR
-//! packets are built in one place, `proxy/src/session/stop.rs`.
+//! packets are built in one place, `proxy/src/session/exec_error.rs`.
 
 #[macro_use]
 mod area;
@@ -25,7 +25,7 @@ mod names;
 mod prepare;
 mod protocol;
 mod read;
-mod rights;
+mod privileges;
 mod session;
 mod settings;
 mod sql;
@@ -49,7 +49,7 @@ pub use obstacle::{Obstacle, RuleObstacle};
 pub use prepare::PrepareError;
 pub use protocol::ProtocolError;
 pub use read::ReadError;
-pub use rights::PrivilegeError;
+pub use privileges::PrivilegeError;
 pub use session::SessionError;
 pub use settings::SettingError;
 pub use sql::SqlError;

@@ -2,9 +2,9 @@
 //!
 //! Layer 1. Opens no sockets; listeners and connectors get their configuration from here.
 
-mod renewed;
+mod reload;
 
-use renewed::ReloadingCert;
+use reload::ReloadingCert;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

@@ -1,6 +1,6 @@
 //! The connection phase: greeting, TLS and authentication, which COM_CHANGE_USER also uses.
 
-use super::rights::{may_use, database_access_denied};
+use super::privileges::{may_use, database_access_denied};
 use crate::metrics::count;
 use crate::process_state::Shared;
 use crate::registry::SessionRegistration;

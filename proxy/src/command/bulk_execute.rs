@@ -2,14 +2,18 @@
 
 use super::execute::{current_plan, in_statement_database, param_refs, param_types};
 use super::malformed::malformed_execute;
-use crate::exec::bound::{BoundStatement, statement_key};
-use crate::exec::request::{Bulk, Request};
-use crate::exec::write::add_info;
-use crate::exec::{self, Run, leased, reading, transaction};
-use crate::plans::CachedPlan;
+use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
+use crate::exec::backend::request::{Bulk, Request};
+use crate::exec::transaction::cross_shard_write::add_info;
+use crate::exec;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::session_state::prepare_context;
+use crate::exec::transaction::control;
+use crate::cached_plan::CachedPlan;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
-use crate::session::statements::ClientStatement;
+use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session, ExecError};
 use crate::statement;
 use catalog::{Catalog, ShardId};
@@ -32,7 +36,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_bulk_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    reading::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
+    prepare_context::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
         execute(s, &statement, body).await
     })
     .await
@@ -44,7 +48,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
     in_statement_database(s, statement, async |s, plan, catalog| {
         s.branches.note_epoch(catalog.epoch);
         let is_open = match &plan.resharding {
-            Some(state) => exec::moving::may_proceed(s, state, &plan.statement)?,
+            Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, &plan.statement)?,
             None => true,
         };
         // During a resharding cutover, each row is buffered like a separate statement.
@@ -79,7 +83,7 @@ async fn on_one_shard(
     rows: &[u8],
 ) -> ExecResult {
     s.client.authorize(catalog, &plan.privileges)?;
-    exec::admission::check_safe_update(&s.worker, &plan.changes)?;
+    exec::dispatch::admission::check_safe_update(&s.worker, &plan.changes)?;
     let run = Run {
         text: &statement.text,
         lexed: &statement.lexed,
@@ -88,7 +92,7 @@ async fn on_one_shard(
         plan,
         catalog,
     };
-    exec::admission::admit(s, run)?;
+    exec::dispatch::admission::admit(s, run)?;
     let _using = run.track_catalog_use(s);
     let request = Request::Bulk(Rc::new(Bulk {
         key: statement_key(s, &statement.text, statement.database.on_servers()),
@@ -138,20 +142,20 @@ async fn row_by_row(
     let owns_transaction = !s.branches.in_transaction() && s.client.settings.autocommit;
     match owns_transaction {
         true => s.branches.transaction.open_explicitly(),
-        false => transaction::savepoint(s, SAVEPOINT).await?,
+        false => control::savepoint(s, SAVEPOINT).await?,
     }
     let done = execute_rows(s, statement, types, rows).await;
     let ended = match (owns_transaction, &done) {
         (_, Err(ExecError::Gone)) => Ok(()),
-        (true, Ok(_)) => transaction::commit_all(s).await,
+        (true, Ok(_)) => control::commit_all(s).await,
         (true, Err(_)) => {
             s.branches.rollback_all().await;
             Ok(())
         }
-        (false, Ok(_)) => transaction::forget_savepoint(s, SAVEPOINT).await,
+        (false, Ok(_)) => control::forget_savepoint(s, SAVEPOINT).await,
         // A savepoint no longer exists if the whole transaction was rolled back.
         (false, Err(_)) if !s.branches.in_transaction() => Ok(()),
-        (false, Err(_)) => transaction::rollback_to_savepoint(s, SAVEPOINT).await,
+        (false, Err(_)) => control::rollback_to_savepoint(s, SAVEPOINT).await,
     };
     let sum = done?;
     ended?;

@@ -1,18 +1,20 @@
 //! COM_STMT_EXECUTE: locates the parameters, then runs the statement like any other.
 
-pub(super) mod as_text;
+pub(super) mod inline_params;
 
 use super::malformed::malformed_execute;
-use crate::exec::bound::{BoundStatement, statement_key};
-use crate::exec::{self, Run, reading};
-use crate::plans::CachedPlan;
-use crate::session::statements::ClientStatement;
+use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
+use crate::exec;
+use crate::exec::Run;
+use crate::exec::session_state::prepare_context;
+use crate::cached_plan::CachedPlan;
+use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Session, ExecError};
 use crate::statement;
 use catalog::Catalog;
 use router::args::ParamRef;
 use router::parameter_types::takes_values;
-use router::traits::is_word;
+use router::statement_flags::is_word;
 use router::{Local, Plan};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    let done = reading::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
+    let done = prepare_context::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
         execute(s, &statement, body).await
     })
     .await;
@@ -66,7 +68,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             catalog,
         };
         match !bound.params.is_empty() && takes_values(&plan.plan) {
-            true => as_text::run(s, run, &bound).await,
+            true => inline_params::run(s, run, &bound).await,
             false => statement::run(s, run).await,
         }
     })

@@ -1,9 +1,9 @@
 //! COM_STMT_FETCH.
 
 use super::malformed::malformed_execute;
-use crate::exec::cursor::close_cursor;
-use crate::exec::leased;
-use crate::exec::relay::RelayOptions;
+use crate::exec::backend::cursor::close_cursor;
+use crate::exec::backend::leased;
+use crate::exec::backend::relay::RelayOptions;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::PrepareError;
 use wire::caps::SERVER_STATUS_LAST_ROW_SENT;

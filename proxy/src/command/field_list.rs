@@ -1,8 +1,8 @@
 //! COM_FIELD_LIST: lists the columns of a table for old clients.
 
 use super::malformed::malformed;
-use crate::exec::leased;
-use crate::exec::relay::RelayOptions;
+use crate::exec::backend::leased;
+use crate::exec::backend::relay::RelayOptions;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::ClientError;
 use wire::framer::Expect;

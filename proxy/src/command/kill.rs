@@ -1,7 +1,7 @@
 //! COM_PROCESS_KILL.
 
 use super::malformed::malformed;
-use crate::exec::kill::kill;
+use crate::exec::system::kill::kill;
 use crate::session::{ExecResult, Outcome, Session};
 use wire::reply::OkPacket;
 

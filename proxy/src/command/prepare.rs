@@ -1,10 +1,12 @@
 //! COM_STMT_PREPARE: gets a statement's column and parameter definitions from a shard.
 
-use crate::command::execute::as_text;
-use crate::exec::{self, Run, columns};
-use crate::plans::CachedPlan;
+use crate::command::execute::inline_params;
+use crate::exec;
+use crate::exec::Run;
+use crate::exec::dispatch::prepare_metadata;
+use crate::cached_plan::CachedPlan;
 use crate::session::outcome::Conditions;
-use crate::session::statements::ClientStatement;
+use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session};
 use router::Refusal;
 use router::parameter_types::takes_values;
@@ -28,7 +30,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
     let mut catalog = s.worker.catalog();
     let mut plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {
-        let replanned = exec::moving::wait_for_cutover(s, &state, (text, &lexed)).await?;
+        let replanned = exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, (text, &lexed)).await?;
         (catalog, plan, lexed) = (replanned.catalog, replanned.plan, replanned.lexed);
     }
     let run = Run {
@@ -40,10 +42,10 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
         catalog: &catalog,
     };
     if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {
-        exec::temporary::authorize_temporary(s, run, refused).await?;
+        exec::session_state::temporary_tables::authorize_temporary(s, run, refused).await?;
     }
-    exec::admission::check_stale_database(s, run)?;
-    let prepared = columns::describe(s, run).await?;
+    exec::dispatch::admission::check_stale_database(s, run)?;
+    let prepared = prepare_metadata::describe(s, run).await?;
     let prepared = prepared.unwrap_or_else(|| local_metadata(s, &plan, &lexed));
     let id = s.client.statements.next_id();
     // CALL and other statements whose columns are not known yet always send column definitions.
@@ -75,7 +77,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
 /// Builds the metadata of a statement that the proxy executes itself: possibly parameters, but no columns.
 fn local_metadata(s: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
     let count = match takes_values(&plan.plan) {
-        true => as_text::count_placeholders(lexed),
+        true => inline_params::count_placeholders(lexed),
         false => 0,
     };
     let mut definition = Vec::new();

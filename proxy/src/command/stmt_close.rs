@@ -1,6 +1,6 @@
 //! COM_STMT_CLOSE, which has no response.
 
-use crate::exec::cursor::close_cursor;
+use crate::exec::backend::cursor::close_cursor;
 use crate::session::{Outcome, Session};
 
 /// Deallocates a prepared statement and closes its cursor.

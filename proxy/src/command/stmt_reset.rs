@@ -1,7 +1,7 @@
 //! COM_STMT_RESET.
 
 use super::malformed::malformed_execute;
-use crate::exec::cursor::close_cursor;
+use crate::exec::backend::cursor::close_cursor;
 use crate::session::{ExecResult, Outcome, Session};
 use wire::reply::OkPacket;
 

@@ -1,9 +1,15 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX: checks the statement against the sharding key, runs it as a job,
 //! and reloads the table definition into the catalog.
 
-use super::create::TargetPlacement;
-use super::progress::ActiveJob;
-use super::read_again::child_tables;
+pub(crate) mod force;
+pub(crate) mod in_doubt;
+pub(crate) mod revert;
+pub(crate) mod sharding_key;
+pub(crate) mod validation;
+
+use super::table::create::TargetPlacement;
+use super::job::progress::ActiveJob;
+use super::job::catalog_refresh::child_tables;
 use super::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -119,7 +125,7 @@ impl DdlExecutor<'_> {
             return Err(stop);
         }
         self.validate_on_shards(&mut job, entry, actions, run).await?;
-        let is_no_wait = |t: &Token| router::traits::is_word(run.text, *t, b"NOWAIT");
+        let is_no_wait = |t: &Token| router::statement_flags::is_word(run.text, *t, b"NOWAIT");
         let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
         self.probe_metadata_locks(&mut job, name, may_wait).await?;
         let before = self.definitions_before(&job, name, actions, run).await;

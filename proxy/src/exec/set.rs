@@ -3,16 +3,16 @@
 //! `="ANSI_QUOTES"` means.
 
 mod autocommit;
-mod characteristics;
-mod from_several;
-mod judged;
-mod on_server;
-mod own;
-mod text;
-mod tracking;
+mod transaction_characteristics;
+mod cross_shard;
+mod evaluation;
+mod read_back;
+mod proxy_variables;
+mod assignments;
+mod session_tracking;
 
 use super::Run;
-use crate::session::allowed::store_settings;
+use crate::session::setting_checks::store_settings;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::SettingError;
@@ -29,8 +29,8 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         } => Some((isolation.clone(), *read_only)),
         _ => None,
     });
-    if own::sets_proxy_variable(list) {
-        own::run(s, list, run)?;
+    if proxy_variables::sets_proxy_variable(list) {
+        proxy_variables::run(s, list, run)?;
         s.put_ok(OkPacket::default(), run.more);
         return Ok(Outcome::nothing());
     }
@@ -46,10 +46,10 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
             let pairs: Vec<_> = list.iter().map(literal).collect();
             store_settings(s, &pairs)?;
         }
-        None if from_several::applies(s, list, run)? => from_several::run(s, list, run).await?,
+        None if cross_shard::applies(s, list, run)? => cross_shard::run(s, list, run).await?,
         None => {
             let on = autocommit::requested(s, list, run).await?;
-            conditions = judged::run(s, list, run).await?;
+            conditions = evaluation::run(s, list, run).await?;
             if let Some(on) = on {
                 autocommit::apply(s, on).await?;
             }
@@ -61,7 +61,7 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
     };
     let ok = OkPacket {
         warnings,
-        session_state: tracking::report(s, list, run).await?,
+        session_state: session_tracking::report(s, list, run).await?,
         ..Default::default()
     };
     s.put_ok(ok, run.more);

@@ -1,7 +1,7 @@
 //! The session state that other threads can read, and the means to kill a session. The mutexes are per
 //! session, so they are contended only while all sessions are being listed.
 
-use super::secrets::redact_passwords;
+use super::redaction::redact_passwords;
 use peers::call::{BlockedReshard, SessionView};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

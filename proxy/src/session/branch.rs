@@ -2,9 +2,9 @@
 
 use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
-use crate::session::waiting::kill_abandoned;
+use crate::session::cancellation::kill_abandoned;
 use catalog::{ShardId, TableName};
-use shard::verbs::status::{StatusVariables, Scope};
+use shard::commands::status::{StatusVariables, Scope};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use tokio::sync::OwnedSemaphorePermit;

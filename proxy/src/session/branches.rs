@@ -2,13 +2,13 @@
 
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
-use super::move_watch::MoveWatch;
-use super::steps::Steps;
-use super::stop::{ExecError, ExecResult, without_account};
+use super::key_move_watch::MoveWatch;
+use super::multi_step::Steps;
+use super::exec_error::{ExecError, ExecResult, without_account};
 use super::transaction::Transaction;
-use crate::plans::WriteSet;
+use crate::cached_plan::WriteSet;
 use crate::worker::Worker;
-use crate::worker::in_use::EpochGuard;
+use crate::worker::epoch_tracker::EpochGuard;
 use crate::worker::lock_waits::{self, Watch};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
@@ -352,7 +352,7 @@ impl Branches {
         let gid = match open.gid {
             Some(gid) => gid,
             None => {
-                txn::driver::new_gid(&worker.catalog(), coordinator_id).ok_or(TransactionError::NoTransactionId)?
+                txn::recovery_service::new_gid(&worker.catalog(), coordinator_id).ok_or(TransactionError::NoTransactionId)?
             }
         };
         open.gid = Some(gid);

@@ -4,7 +4,7 @@ use crate::buffers::{BufferShare, UNCOUNTED_BYTES};
 use crate::users::LoginUser;
 use errors::ProtocolError;
 use shard::NetStream;
-use shard::scratch::with_scratch;
+use shard::read_buffer::with_scratch;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::Session;
 use super::outcome::{Outcome, Path};
-use super::stop::{ExecError, err_packet};
+use super::exec_error::{ExecError, err_packet};
 use crate::metrics::count;
 use errors::ErrorClass;
 
@@ -25,7 +25,7 @@ impl Session {
         if let Some(gid) = self.branches.transaction.gid() {
             self.client.transactions.last_gid = Some(gid);
         }
-        if super::guarded::was_rejected(&mut done) {
+        if super::global_lock_error::was_rejected(&mut done) {
             self.branches.rollback_all().await;
             self.worker.shared.recovery.purge_queue.sweep_soon();
         }

@@ -1,10 +1,11 @@
 //! SHOW DATABASES, run on one shard and filtered to the databases that the user may see. The `mysql` database
 //! is omitted: most of it is unreadable through the proxy, so a dump of all databases would fail on it.
 
-use super::condition;
-use crate::exec::relay::RelayOptions;
-use crate::exec::request::Request;
-use crate::exec::{Run, leased};
+use super::filter_clause;
+use crate::exec::backend::relay::RelayOptions;
+use crate::exec::backend::request::Request;
+use crate::exec::Run;
+use crate::exec::backend::leased;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
@@ -19,7 +20,7 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
     let visible = user.map(|user| all.filter(|d| user.has_any_privilege(d)).collect());
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = 2;
-    let condition = condition::of(c, "Database")?;
+    let condition = filter_clause::of(c, "Database")?;
     if c.is_word("LIKE") && s.client.settings.is_utf8() {
         return like(s, shard, visible, run).await;
     }
@@ -40,7 +41,7 @@ async fn like(s: &mut Session, shard: ShardId, visible: Option<Vec<&str>>, run: 
         Some(visible) => name == "information_schema" || visible.contains(&name.as_str()),
         None => name != "mysql",
     };
-    let mut set = super::list::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = super::tables::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
     set.rows.retain(|row| row.iter().flatten().all(is_shown));
     Ok(Outcome {
         conditions: Conditions::Cleared,

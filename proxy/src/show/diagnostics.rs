@@ -2,10 +2,10 @@
 
 use crate::exec::Run;
 use crate::session::diagnostics::fetch;
-use crate::session::waiting::cancellable;
+use crate::session::cancellation::cancellable;
 use crate::session::{ExecResult, Outcome, Session, ExecError};
 use errors::ReadError;
-use router::traits::is_word;
+use router::statement_flags::is_word;
 use sql::show::Diagnostics as DiagnosticsKind;
 use wire::column::ResultColumn;
 use wire::framer::Expect;

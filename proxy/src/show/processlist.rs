@@ -1,6 +1,6 @@
 //! SHOW PROCESSLIST: the sessions of all proxies, with the columns that a server returns.
 
-use super::sessions;
+use super::proxy_sessions;
 use crate::exec::Run;
 use crate::session::{ExecResult, Session};
 use peers::PeerReplies;
@@ -13,8 +13,8 @@ const INFO_CHARS: usize = 100;
 
 /// Lists the sessions that the user may see.
 pub(crate) async fn run(s: &mut Session, full: bool, run: Run<'_>) -> ExecResult {
-    let asked = sessions::query_all_proxies(s, run).await?;
-    Ok(sessions::send_rows(s, rows(&asked, full), &asked, run))
+    let asked = proxy_sessions::query_all_proxies(s, run).await?;
+    Ok(proxy_sessions::send_rows(s, rows(&asked, full), &asked, run))
 }
 
 fn rows(asked: &PeerReplies<Vec<SessionView>>, full: bool) -> ResultSet {
@@ -65,7 +65,7 @@ fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sessions::tests::asked;
+    use crate::show::proxy_sessions::tests::asked;
     use super::*;
 
     #[test]

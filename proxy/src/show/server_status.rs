@@ -1,7 +1,7 @@
 //! SHOW STATUS: the status variables of all shards summed, and the session's own counters.
 
-use super::{send_partial_result, condition};
-use crate::exec::rows::run_substitute;
+use super::{send_partial_result, filter_clause};
+use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::{Run, default_shard};
 use crate::session::branch::Branch;
 use crate::session::counters::{CountedBy, Counters};
@@ -11,7 +11,7 @@ use catalog::ShardId;
 use futures_util::future::join_all;
 use router::listing;
 use shard::ShardError;
-use shard::verbs::status::{StatusVariables, Scope};
+use shard::commands::status::{StatusVariables, Scope};
 use sql::cursor::Cursor;
 use sql::ident::quote_string;
 use wire::resultset::ResultSet;
@@ -24,7 +24,7 @@ pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) 
     let mode = s.client.settings.mode;
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = at;
-    let filter = condition::of(c, "Variable_name")?;
+    let filter = filter_clause::of(c, "Variable_name")?;
     // Push the pattern down, so that the servers return fewer rows.
     let like = c.eat("LIKE").then(|| {
         let (from, to) = (c.position(), c.peek().map_or(0, |t| t.end as usize));

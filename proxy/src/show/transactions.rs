@@ -6,7 +6,8 @@ use crate::session::{ExecResult, Session};
 use crate::show;
 use errors::TransactionError;
 use txn::Gid;
-use txn::unfinished::{self, ShardConnections, InDoubtList};
+use txn::in_doubt;
+use txn::in_doubt::{ShardConnections, InDoubtList};
 use wire::resultset::ResultSet;
 
 /// ER_UNKNOWN_ERROR: servers have no warning code for an unreachable shard.
@@ -28,10 +29,10 @@ pub(crate) async fn status(s: &mut Session, name: &str, run: Run<'_>) -> ExecRes
     let shared = s.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
     let state = s
-        .cancellable(unfinished::coordinator_state(&mut servers, gid))
+        .cancellable(in_doubt::coordinator_state(&mut servers, gid))
         .await?;
     let retention = shared.transactions.decision_retention();
-    let (status, description) = unfinished::status(gid, &state, retention);
+    let (status, description) = in_doubt::status(gid, &state, retention);
     let mut set = ResultSet::with_text_columns(&["Transaction", "Coordinator", "Status", "Description"]);
     set.row([&gid.to_string(), &coordinator.name, status, description].map(str::to_string));
     Ok(show::send_result(s, &set, run))
@@ -41,7 +42,7 @@ pub(crate) async fn status(s: &mut Session, name: &str, run: Run<'_>) -> ExecRes
 pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
     let shared = s.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
-    let found = s.cancellable(unfinished::list(&mut servers)).await?;
+    let found = s.cancellable(in_doubt::list(&mut servers)).await?;
     let InDoubtList { branches, unreachable } = found;
     let names = ["Transaction", "Coordinator", "Shard", "Age", "Decision"];
     let mut set = ResultSet::with_text_columns(&names);
@@ -51,7 +52,7 @@ pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
             gid.to_string(),
             run.catalog.shard_name(gid.coordinator()).to_string(),
             run.catalog.shard_name(shard).to_string(),
-            format!("{:.1} s", unfinished::age(gid).as_secs_f64()),
+            format!("{:.1} s", in_doubt::age(gid).as_secs_f64()),
             branch.text(),
         ]);
     }

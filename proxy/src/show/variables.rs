@@ -2,8 +2,9 @@
 //! `session_track_` values are not the client's.
 
 use super::send_result;
-use super::definition::can_modify_result;
-use crate::exec::{Run, leased};
+use super::create_table::can_modify_result;
+use crate::exec::Run;
+use crate::exec::backend::leased;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;

@@ -1,9 +1,9 @@
 //! SHOW TABLES, SHOW COLUMNS and DESCRIBE in the `shardwright` database. A shard evaluates the filter.
 
-use super::condition;
+use super::filter_clause;
 use crate::exec::Run;
-use crate::exec::rows::run_substitute;
-use crate::exec::virtual_tables::columns;
+use crate::exec::dispatch::statement::run_substitute;
+use crate::exec::system::virtual_tables::columns;
 use crate::session::{ExecResult, Session};
 use catalog::user::VIRTUAL_DATABASE;
 use router::listing::{filtered, row};
@@ -29,7 +29,7 @@ pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>)
     let named = column.name_or_string().filter(|_| column.at_end());
     let condition = match named {
         Some(name) => format!(" AND `{first}` LIKE {}", quote_string(&name, raw)),
-        None => condition::of(c, &first)?,
+        None => filter_clause::of(c, &first)?,
     };
     run_substitute(s, filtered(&rows, &condition).as_bytes(), run).await
 }

@@ -1,19 +1,20 @@
 //! EXPLAIN of a cross-shard statement. Each shard involved explains the SQL it would receive, and a last
 //! column names the shard. A statement that routes to a single shard is passed through unchanged.
 
-use crate::exec::bound::BoundStatement;
-use crate::exec::gather::select::start;
-use crate::exec::planned_text::PlannedText;
-use crate::exec::{Run, any_shard, leased};
-use crate::session::waiting::StatementCanceller;
+use crate::exec::backend::bound_statement::BoundStatement;
+use crate::exec::read::gather::shard_query::start;
+use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::{Run, any_shard};
+use crate::exec::backend::leased;
+use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecResult, Session, ExecError};
 use crate::show;
 use catalog::{Catalog, ShardId};
 use errors::{ReadError, WriteError};
 use router::args::ParamRef;
-use router::plan::gather::GatherRoute;
-use router::plan::gather::schedule::TableRead;
-use router::traits::is_word;
+use router::plan::select::gather::GatherRoute;
+use router::plan::select::gather::schedule::TableRead;
+use router::statement_flags::is_word;
 use router::{Operator, Plan};
 use shard::conn::TextRow;
 use shard::{ServerConn, StreamEnd};

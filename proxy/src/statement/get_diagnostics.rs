@@ -1,10 +1,10 @@
 //! GET DIAGNOSTICS: copies items from the previous statement's diagnostics area into user variables.
 
 use crate::exec::Run;
-use crate::session::{ExecResult, Outcome, Session, ExecError, allowed};
+use crate::session::{ExecResult, Outcome, Session, ExecError, setting_checks};
 use crate::show;
 use errors::{ReadError, sqlstate_of};
-use shard::verbs::read_back::{hex_of, is_null_literal};
+use shard::commands::variable_literals::{hex_of, is_null_literal};
 use sql::diagnostics::{ConditionItem, ConditionNumber, GetDiagnostics, StatementItem};
 use wire::reply::OkPacket;
 
@@ -17,12 +17,12 @@ pub(super) async fn run(s: &mut Session, request: &GetDiagnostics, run: Run<'_>)
                 .iter()
                 .map(|(name, item)| (variable(name), statement_item(s, *item)));
             let values: Vec<_> = values.collect();
-            allowed::store_settings(s, &values)?;
+            setting_checks::store_settings(s, &values)?;
         }
         GetDiagnostics::Condition(number, items) => {
             show::diagnostics::refetch_warnings(s).await?;
             match values_of(s, number, items)? {
-                Some(values) => allowed::store_settings(s, &values)?,
+                Some(values) => setting_checks::store_settings(s, &values)?,
                 None => {
                     s.client.last.diagnostics.no_such_condition();
                     warnings = 1;

@@ -1,8 +1,8 @@
 //! The KILL statement: resolves its operand to a connection id of the proxies.
 
-use super::named_text::value_of;
+use super::emulated_prepare::value_of;
 use crate::exec::Run;
-use crate::exec::kill::kill;
+use crate::exec::system::kill::kill;
 use crate::session::{ExecResult, Outcome, Session};
 use router::Refusal;
 use sql::kill::KillTarget;

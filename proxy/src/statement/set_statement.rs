@@ -1,16 +1,17 @@
 //! `SET STATEMENT variable = value FOR statement`, which drivers use for timeouts and row limits.
 
-use crate::exec::admission::{Executor, check_safe_update};
-use crate::exec::planned_text::PlannedText;
-use crate::exec::statement_variables::{cache_values, run_with_variables};
-use crate::exec::{Run, any_shard, leased};
-use crate::session::waiting::cancellable;
+use crate::exec::dispatch::admission::{Executor, check_safe_update};
+use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::session_state::statement_variables::{cache_values, run_with_variables};
+use crate::exec::{Run, any_shard};
+use crate::exec::backend::leased;
+use crate::session::cancellation::cancellable;
 use crate::session::{ExecResult, Session, ExecError};
-use crate::worker::texts::Assigned;
+use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
 use router::{Local, Operator, Plan};
 use shard::ShardError;
-use shard::verbs::read_back::system_variables;
+use shard::commands::variable_literals::system_variables;
 use sql::set::{Assignment, SetTarget};
 use sql::{Op, Token, TokenKind};
 

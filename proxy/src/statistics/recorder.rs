@@ -1,12 +1,12 @@
 //! Records the statistics of one worker's statements as they finish.
 
 use super::Statistics;
-use crate::plans::CachedPlan;
+use crate::cached_plan::CachedPlan;
 use crate::registry::Registry;
 use crate::traffic::Admitted;
 use catalog::{Catalog, GroupId, PartitionId, ShardId};
 use peers::call::DigestsRequest;
-use router::plan::partitions::UsedPartitions;
+use router::plan::routing::partitions::UsedPartitions;
 use router::{Local, Plan};
 use smallvec::SmallVec;
 use stats::audit::AuditEvent;

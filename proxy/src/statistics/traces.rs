@@ -48,7 +48,7 @@ impl Traces {
 
     /// Queues a traced statement, dropping it if the queue is full.
     pub(crate) fn put(&self, mut statement: TracedStatement) {
-        let Some(random) = txn::driver::random() else {
+        let Some(random) = txn::recovery_service::random() else {
             return;
         };
         // The ids that follow are reserved for child spans, of which there are fewer than 128. No id is 0.

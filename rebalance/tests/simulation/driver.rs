@@ -1,14 +1,14 @@
-//! Models a proxy that drives the job, one request at a time: the counterpart of `rebalance/src/job.rs` and
-//! `rebalance/src/attempt.rs`.
+//! Models a proxy that drives the job, one request at a time: the counterpart of `rebalance/src/job/execution.rs` and
+//! `rebalance/src/cutover/attempt.rs`.
 
 use crate::Bug;
-use crate::luck::Delivery;
+use crate::rng::Delivery;
 use crate::service::Proposal;
 use crate::shards::{Rename, SHARDS};
 use crate::world::{Late, Proxy, World};
 use catalog::ReshardStep;
 use meta_client::MetaError;
-use rebalance::machine::{JobAction, CutoverName, Reply, Stage, CutoverMachine, Task, wants_cutover, revert_renames};
+use rebalance::state_machine::{JobAction, CutoverName, Reply, Stage, CutoverMachine, Task, wants_cutover, revert_renames};
 
 pub(crate) struct Attempt {
     machine: CutoverMachine,

@@ -1,18 +1,18 @@
-//! Simulates resharding on model shards with the real catalog and the real [`rebalance::machine`], while
+//! Simulates resharding on model shards with the real catalog and the real [`rebalance::state_machine`], while
 //! applications write, a DBA changes the goal, proxies freeze and are fenced, and messages are lost,
 //! duplicated or delayed. `SHARDWRIGHT_SEEDS=10000` runs more seeds; a failing seed is printed, and
 //! `SHARDWRIGHT_SEED=n` runs it alone.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod driver;
-mod luck;
+mod rng;
 mod service;
 mod shards;
 mod world;
 
 use catalog::ReshardStep;
 use catalog::reshard::{Goal, ReshardLimits};
-use rebalance::machine::wants_cutover;
+use rebalance::state_machine::wants_cutover;
 use world::World;
 
 /// Steps with faults, and fault-free steps within which the job must finish.

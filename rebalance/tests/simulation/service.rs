@@ -6,7 +6,7 @@ use catalog::{
     TableDefinition, TableId, TableName,
 };
 use meta_client::MetaError;
-use rebalance::machine::JobAction;
+use rebalance::state_machine::JobAction;
 use std::sync::Arc;
 
 /// The table's placement in the catalog indicates which layout serves.

@@ -1,8 +1,8 @@
 //! Models the shards for cutover: one table's serving and shadow tables by name, and the one connection that
-//! may rename them. `tests/it/reshard/trapped.rs` tests real servers.
+//! may rename them. `tests/it/reshard/cutover_faults.rs` tests real servers.
 
-use crate::luck::Rng;
-use rebalance::machine::{CutoverName, ExistingNames};
+use crate::rng::Rng;
+use rebalance::state_machine::{CutoverName, ExistingNames};
 use std::collections::BTreeMap;
 
 pub(crate) const SHARDS: usize = 3;

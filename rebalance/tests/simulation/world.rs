@@ -3,7 +3,7 @@
 
 use crate::Bug;
 use crate::driver::Attempt;
-use crate::luck::Rng;
+use crate::rng::Rng;
 use crate::service::{Proposal, Service, serves_new};
 use crate::shards::{KEYS, Rename, Shards};
 use catalog::reshard::{Goal, ReshardLimits};

@@ -6,7 +6,7 @@
 //! AST: rewrites are spliced into the original text.
 
 pub mod account;
-pub mod counted;
+pub mod status_counter;
 pub mod cursor;
 pub mod ddl;
 pub mod diagnostics;
@@ -18,14 +18,14 @@ pub mod json_document;
 pub mod kill;
 pub mod lexer;
 pub mod literal;
-pub mod load;
-pub mod lock;
+pub mod load_data;
+pub mod lock_tables;
 pub mod mode;
 pub mod name_case;
 pub mod outline;
 pub mod parameters;
 pub mod parse;
-pub mod resolve;
+pub mod resolve_transaction;
 pub mod set;
 pub mod shard_by;
 pub mod show;

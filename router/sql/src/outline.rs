@@ -8,7 +8,7 @@
 mod condition;
 mod from;
 mod select;
-mod unnamed;
+mod unaliased_items;
 
 pub use from::FromParts;
 pub use select::{Clause, SELECT_MODIFIERS, SelectClauses, TailClauses};

@@ -5,24 +5,24 @@
 //! known to parse differently from MySQL. A statement with a hazard may be sent unchanged to a shard that has
 //! all its tables, but nothing is inferred from its conditions.
 
-mod change;
-mod doubt;
-mod plain;
-mod prefix;
-mod share;
+mod update_delete;
+mod hazard;
+mod oracle_mode;
+mod prefix_operator;
+mod locking_clause;
 
-pub use change::verb_at;
-pub use doubt::ParseHazard;
-pub use plain::is_plain_select;
+pub use update_delete::verb_at;
+pub use hazard::ParseHazard;
+pub use oracle_mode::is_plain_select;
 
-use self::doubt::hazard;
-use self::prefix::{Prefix, operand_end};
+use self::hazard::hazard;
+use self::prefix_operator::{Prefix, operand_end};
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
 use crate::name_case::stored_name;
-use change::{joining_commas, parser_order, target_stars};
+use update_delete::{joining_commas, parser_order, target_stars};
 use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
@@ -85,7 +85,7 @@ fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithS
     // Prefix operators whose operand is still open, each with the index of the operand's last token.
     let mut open: Vec<(Prefix, usize)> = Vec::new();
     for i in parser_order(text, tokens) {
-        if is_modifier(text, tokens, i) || stars.contains(&i) || share::is_dropped(text, tokens, i) {
+        if is_modifier(text, tokens, i) || stars.contains(&i) || locking_clause::is_dropped(text, tokens, i) {
             continue;
         }
         let span = span(tokens[i]);
@@ -278,7 +278,7 @@ fn convert_reserved_word(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt>
     if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
         return None;
     }
-    if share::starts_share_mode(text, tokens, at) {
+    if locking_clause::starts_share_mode(text, tokens, at) {
         return Some(Pt::make_keyword("FOR"));
     }
     let is_query = || (0..at).any(|i| is_word(text, tokens, i, b"SELECT"));

@@ -1,6 +1,6 @@
 //! Parser for the SHARD BY clause and for statements that manage sharding rules.
 
-mod written;
+mod display;
 
 use crate::cursor::Cursor;
 use crate::ddl::expect_end;

@@ -6,8 +6,8 @@ use crate::ddl::{Ddl, object_list, expect_end};
 use crate::diagnostics::GetDiagnostics;
 use crate::insert::Insert;
 use crate::kill::KillTarget;
-use crate::load::Load;
-use crate::resolve::Resolve;
+use crate::load_data::Load;
+use crate::resolve_transaction::Resolve;
 use crate::set::Set;
 use crate::shard_by::{ClauseError, RuleStatement, require};
 use crate::show::Show;
@@ -145,11 +145,11 @@ pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
             Err(e) => Statement::BadClause(e),
         };
     }
-    if let Some(resolve) = crate::resolve::parse(c) {
+    if let Some(resolve) = crate::resolve_transaction::parse(c) {
         return resolve.map_or_else(Statement::BadClause, Statement::Resolve);
     }
     if c.is_word("LOAD") {
-        return crate::load::parse(c).map_or(Statement::ServerAdmin("LOAD"), Statement::Load);
+        return crate::load_data::parse(c).map_or(Statement::ServerAdmin("LOAD"), Statement::Load);
     }
     if let Some(kind) = less_common(c) {
         return kind;

@@ -1,7 +1,7 @@
 //! Derives sharding key constraints from conditions with =, IN, BETWEEN, comparisons, AND and OR. Only
 //! certain constraints are derived.
 
-use crate::analyze::facts::{Domain, KeyConstraints, KeyColumnRef, POINTS_MAX};
+use crate::analyze::key_constraints::{Domain, KeyConstraints, KeyColumnRef, POINTS_MAX};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::Scope;
 use crate::args::ValueSource;

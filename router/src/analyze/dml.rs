@@ -6,7 +6,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind};
 use crate::analyze::instance::{HasColumn, TableInstance};
 use crate::analyze::scope::parts;
-use crate::traits::StatementFlags;
+use crate::statement_flags::StatementFlags;
 use catalog::Placement;
 use catalog::SameName;
 use errors::{Obstacle, WriteError};

@@ -2,10 +2,10 @@
 
 use crate::Refusal;
 use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, QueryPosition};
-use crate::analyze::build::Builder;
+use crate::analyze::builder::Builder;
 use crate::analyze::condition::Side;
-use crate::analyze::expression::is_name;
-use crate::analyze::facts::KeyColumnRef;
+use crate::analyze::expr_children::is_name;
+use crate::analyze::key_constraints::KeyColumnRef;
 use crate::analyze::instance::{HasColumn, Relation, TableInstance, TableInstanceId};
 use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;

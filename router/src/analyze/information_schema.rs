@@ -3,7 +3,7 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::facts::Domain;
+use crate::analyze::key_constraints::Domain;
 use crate::analyze::instance::{Relation, TableInstanceId};
 use crate::args::{Args, ParamRef, ValueSource};
 use catalog::{Catalog, Placement, ShardId, TableName};
@@ -161,7 +161,7 @@ impl SchemaLookup {
     /// The sharded tables whose sizes the query may report.
     pub(crate) fn tables_with_sizes(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
         let mut out = Vec::new();
-        let shows = |p: &&TableFilter| p.has_sizes && crate::sizes::may_be_shown(args.text, args.tokens);
+        let shows = |p: &&TableFilter| p.has_sizes && crate::table_sizes::may_be_shown(args.text, args.tokens);
         for table_filter in self.parts.iter().filter(shows) {
             let databases = table_filter.databases.as_ref().and_then(|s| self.texts(s, args));
             let tables = table_filter.tables.as_ref().and_then(|s| self.texts(s, args));

@@ -1,7 +1,7 @@
 //! Resolves key column names to table instances through nested blocks, and classifies system databases.
 
 use crate::analyze::block::{Block, BlockId};
-use crate::analyze::facts::KeyColumnRef;
+use crate::analyze::key_constraints::KeyColumnRef;
 use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
 use crate::virtual_tables::is_own;
 use catalog::{Catalog, KeyType};

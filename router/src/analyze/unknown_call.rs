@@ -2,7 +2,7 @@
 //! that the parser does not support.
 
 use crate::functions;
-use crate::traits::is_word;
+use crate::statement_flags::is_word;
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
 use sql::{Flavor, Op, Token, TokenKind};
@@ -287,7 +287,7 @@ fn find(
             !quoted && name.eq_ignore_ascii_case("OF") && follows_member(text, tokens, i);
         let keyword =
             keyword || is_member_of || may_be_grammar && is_grammar(text, tokens, i, &name);
-        let names_columns = crate::names::has_column_list(text, tokens, i)
+        let names_columns = crate::table_references::has_column_list(text, tokens, i)
             || is_column_list(text, tokens, i)
             || is_alias(text, tokens, i);
         !(keyword || known || names_columns)
@@ -303,7 +303,7 @@ fn follows_member(text: &[u8], tokens: &[Token], at: usize) -> bool {
 /// True for `(SELECT ...) AS q (a, b)`, and for `SET a = 1 AS q (b)` of an INSERT.
 fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = |n: usize| at.checked_sub(n).and_then(|i| tokens.get(i));
-    let is_as = before(1).is_some_and(|t| crate::traits::is_word(text, *t, b"AS"));
+    let is_as = before(1).is_some_and(|t| crate::statement_flags::is_word(text, *t, b"AS"));
     let preceding = before(if is_as { 2 } else { 1 });
     let is_upsert = || {
         let mut rest = tokens
@@ -329,6 +329,6 @@ fn is_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     }
     let is_as = rest
         .next()
-        .is_some_and(|t| crate::traits::is_word(text, *t, b"AS"));
+        .is_some_and(|t| crate::statement_flags::is_word(text, *t, b"AS"));
     is_as && rest.next().is_some_and(|t| op(t, Op::LParen))
 }

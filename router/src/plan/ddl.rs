@@ -2,9 +2,9 @@
 
 pub mod alter;
 pub mod check;
-pub mod filling;
-pub mod maintained;
-pub mod rehearsal;
+pub mod create_select;
+pub mod table_maintenance;
+pub mod validation;
 pub mod rename;
 pub mod steps;
 pub mod text;
@@ -12,7 +12,7 @@ pub mod text;
 use self::rename::Renames;
 use self::steps::{JobStep, shards_by, shards_of};
 use crate::Refusal;
-use crate::names::CommonPlacement;
+use crate::table_references::CommonPlacement;
 use crate::plan::{PlannedStatement, Planner};
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use errors::{DdlError, ErrorClass};

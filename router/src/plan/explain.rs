@@ -1,11 +1,11 @@
 //! Formats the output of EXPLAIN SHARD. The golden plan tests use the same format.
 
 use crate::Refusal;
-use crate::plan::gather::fetch::TableFetch;
-use crate::plan::gather::{GatherTableRoute, GatherRoute};
-use crate::plan::insert::{InsertPlan, PartSql};
-use crate::plan::merge::{MergeRoute, PartialRoute};
-use crate::plan::staged::StagedEffect;
+use crate::plan::select::gather::fetch::TableFetch;
+use crate::plan::select::gather::{GatherTableRoute, GatherRoute};
+use crate::plan::dml::insert::{InsertPlan, PartSql};
+use crate::plan::select::merge::{MergeRoute, PartialRoute};
+use crate::plan::dml::staged_write::StagedEffect;
 use crate::plan::{Access, QueryPlan, ListPlan, Operator, Pin, Plan, PlannedStatement, RouteContext, Target};
 use catalog::{Catalog, Placement, ShardId, TableName};
 

@@ -2,7 +2,7 @@
 
 use super::{FILES, PrivilegeCollector};
 use crate::plan::PlanContext;
-use crate::traits::is_word;
+use crate::statement_flags::is_word;
 use sql::cursor::Cursor;
 use sql::lexer::{Op, Token, TokenKind};
 

@@ -180,7 +180,7 @@ impl UpdatableView {
         let keys = self.table.definition.unique_keys.iter();
         let has_own_name = |c: &String| self.name_of(c).is_some_and(|n| n.is_name(c));
         keys.flat_map(|k| &k.columns).all(has_own_name)
-            && crate::reads::changes_one_row(&self.table, text, tokens)
+            && crate::read_dependencies::changes_one_row(&self.table, text, tokens)
     }
 
     /// Refuses an INSERT that may need a staged write.

@@ -1,6 +1,6 @@
 //! Checks that a foreign key can be enforced within one shard, and strips foreign keys from definitions.
 
-use crate::shadow::Definition;
+use crate::temp_table::Definition;
 use catalog::SameName;
 use catalog::definition::ForeignKey;
 use catalog::{Catalog, Placement, Sharding, TableName};

@@ -1,6 +1,6 @@
 //! Lists the indexes of a table that a statement can name. The catalog stores only the unique ones.
 
-use crate::shadow::Definition;
+use crate::temp_table::Definition;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 use std::ops::Range;
 

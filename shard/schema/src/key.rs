@@ -1,11 +1,11 @@
 //! Validates sharding keys, unique keys and AUTO_INCREMENT columns against a table definition.
 
-use crate::weights::charset_of;
+use crate::collation_weights::charset_of;
 use catalog::SameName;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
 use errors::RuleObstacle;
-use shard::verbs::rehearsal::ShownColumn;
+use shard::commands::ddl_validation::ShownColumn;
 
 /// Maximum number of columns in a sharding key.
 const KEY_COLUMNS_MAX: usize = 8;

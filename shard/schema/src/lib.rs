@@ -4,27 +4,27 @@
 
 mod column;
 pub mod difference;
-pub mod exact;
+pub mod exact_definition;
 pub mod foreign_key;
 pub mod indexes;
 pub mod key;
 mod quoting;
 pub mod read;
-mod redefine;
-pub mod reverse;
+mod catalog_update;
+pub mod reverse_alter;
 pub mod rule;
-pub mod server_changes;
-pub mod shadow;
-pub mod shown;
+pub mod side_effects;
+pub mod temp_table;
+pub mod show_create;
 pub mod size;
-pub mod target;
+pub mod staging;
 pub mod translate;
 pub mod trigger;
-pub mod users;
-pub mod weights;
-pub mod written;
+pub mod dependents;
+pub mod collation_weights;
+pub mod rule_clause;
 
 pub use difference::difference;
 pub use quoting::{for_mode, with_backticks};
 pub use read::{TableInfo, TableInfos};
-pub use redefine::{is_current, definition_update};
+pub use catalog_update::{is_current, definition_update};

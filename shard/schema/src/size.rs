@@ -1,6 +1,6 @@
 //! Table sizes per shard, as estimated by the servers.
 
-mod known;
+mod cache;
 
 use crate::read::rows;
 use catalog::{Catalog, Shard, ShardId, TableName};
@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-pub use known::SizeCache;
+pub use cache::SizeCache;
 
 /// Number of shards queried concurrently.
 const CONCURRENCY: usize = 16;

@@ -1,11 +1,11 @@
 //! Translates tables between MySQL and MariaDB: lists known incompatibilities, and verifies that the table
 //! created on the destination matches the source. [`TranslatedTable`] is the DDL for the destination.
 
-mod draft;
+mod create_table;
 
-pub use draft::{TranslatedTable, TranslatedItem};
+pub use create_table::{TranslatedTable, TranslatedItem};
 
-use crate::weights::charset_of;
+use crate::collation_weights::charset_of;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{SameName, TableName};
 use std::collections::BTreeMap;

@@ -1,19 +1,19 @@
 //! Static analysis of trigger bodies: their effects on the session and on rows other than their own.
 
-mod made;
-mod placed;
+mod sync;
+mod colocation;
 mod statements;
-mod words;
+mod keywords;
 
-pub use made::{sync_triggers, definer_of, names};
-pub(crate) use placed::check_colocated;
+pub use sync::{sync_triggers, definer_of, names};
+pub(crate) use colocation::check_colocated;
 
 use catalog::definition::{TriggerAnalysis, Trigger};
 use router::functions::{Effects, RowScope, find};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 use statements::Statements;
-use words::{SESSION_KEYWORDS, OPERATOR_KEYWORDS, CLAUSE_KEYWORDS, PLAIN_KEYWORDS, TYPES};
+use keywords::{SESSION_KEYWORDS, OPERATOR_KEYWORDS, CLAUSE_KEYWORDS, PLAIN_KEYWORDS, TYPES};
 
 /// Longer bodies are not analyzed, because the catalog stores the body of every analyzed trigger.
 const BODY_BYTES_MAX: usize = 16 << 10;

@@ -5,7 +5,7 @@ use super::{AccountName, ManagementConn};
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
-use crate::threads;
+use crate::open_threads;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -84,7 +84,7 @@ impl HalfOpenSearch {
     /// server freeze or a clock change, all proxies briefly appear silent.
     pub async fn next(&mut self, silence: Duration) -> Result<Vec<ServerThread>, ShardError> {
         let listed = list(&mut self.conn).await?;
-        let is_open = |id| !self.knows_ids || threads::is_open(&self.conn.shard, handshake_id(id));
+        let is_open = |id| !self.knows_ids || open_threads::is_open(&self.conn.shard, handshake_id(id));
         let found = half_open(&listed, self.incarnation, is_open, silence);
         let confirmed = found.intersection(&self.suspects).cloned().collect();
         self.suspects = found;

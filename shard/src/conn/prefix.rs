@@ -8,11 +8,11 @@
 //! is sent with the multi-statement option off.
 
 use super::ServerConn;
-use super::planned::Effect;
-use super::waiting::wait_while_live;
+use super::prefix_queue::Effect;
+use super::liveness::wait_while_live;
 use crate::error::ShardError;
 use crate::settings::Settings;
-use crate::verbs::transaction::TransactionKind;
+use crate::commands::transaction::TransactionKind;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;

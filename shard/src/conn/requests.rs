@@ -2,7 +2,7 @@
 //! fails.
 
 use super::ServerConn;
-use crate::calls::CallTimer;
+use crate::call_timing::CallTimer;
 use crate::error::ShardError;
 use crate::prepared::{ONCE, StatementKey};
 use std::task::{Context, Poll};

@@ -2,7 +2,7 @@
 
 use super::{Purpose, ShardPool};
 use crate::account::AccountId;
-use crate::calls::ShardCalls;
+use crate::call_timing::ShardCalls;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::login::Login;

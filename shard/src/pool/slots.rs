@@ -8,7 +8,7 @@
     reason = "connections are large and should not be moved"
 )]
 
-use super::turns::{Fairness, is_unused};
+use super::fairness::{Fairness, is_unused};
 use super::{Lease, PoolCounts, PoolLimits, Purpose};
 use crate::conn::ServerConn;
 use crate::profile::Profile;

@@ -1,10 +1,10 @@
 //! The output of MySQL's `mysqldump` can be restored through the proxy with MySQL's `mysql` client.
 
 use super::{MySql, shard};
-use crate::cluster::{connect, connect_as};
-use crate::configured::ProxyProcess;
-use crate::dumps::{SOURCE, rows, assert_matches_source};
-use crate::logins::{PASSWORD, users};
+use crate::harness::cluster::{connect, connect_as};
+use crate::harness::configured::ProxyProcess;
+use crate::operation::dumps::{SOURCE, rows, assert_matches_source};
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -31,7 +31,7 @@ fn client(program: &str, port: u16, arguments: &[&str], input: &[u8]) -> Vec<u8>
 
 #[tokio::test]
 async fn mysqldump_output_is_restored() {
-    let dir = crate::folder::TestDir::new("mysql-dump");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-dump");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let mut source = connect(servers[1].port).await;
     let database = "CREATE DATABASE source; USE source";

@@ -1,7 +1,7 @@
 //! A `SET_VAR` hint applies to every step that the proxy runs for its statement, and to nothing else.
 
-use crate::cluster::error_of;
-use crate::compare::Pair;
+use crate::harness::cluster::error_of;
+use crate::query::compare::Pair;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

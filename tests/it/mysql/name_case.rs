@@ -1,19 +1,16 @@
 //! MySQL shards with `lower_case_table_names=1`.
 
 use super::{MySql, shard};
-use crate::cluster::{Cluster, connect, connect_as};
-use crate::compare::Pair;
-use crate::configured::ProxyProcess;
-use crate::logins::{PASSWORD, users};
-use crate::name_case::{
-    CORPUS, check_case_folding, refusals_ignore_case,
-    privileges_ignore_case, respelled,
-};
-use crate::shardctl::refused;
+use crate::harness::cluster::{Cluster, connect, connect_as};
+use crate::query::compare::Pair;
+use crate::harness::configured::ProxyProcess;
+use crate::security::logins::{PASSWORD, users};
+use crate::query::name_case::{CORPUS, check_case_folding, refusals_ignore_case, privileges_ignore_case, respelled};
+use crate::operation::shardctl::refused;
 
 #[tokio::test]
 async fn table_names_are_case_insensitive_on_mysql() {
-    let dir = crate::folder::TestDir::new("mysql-name-case");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-name-case");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &["--lower-case-table-names=1"]).await);
@@ -36,7 +33,7 @@ async fn table_names_are_case_insensitive_on_mysql() {
 
 #[tokio::test]
 async fn external_server_must_match_the_shards_lower_case_table_names() {
-    let dir = crate::folder::TestDir::new("mysql-name-case-guest");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-name-case-guest");
     let external = MySql::start(&dir, &["--lower-case-table-names=1"]).await;
     let cluster = Cluster::start("name-case-guest", 1, &[]);
     let port = external.port.to_string();

@@ -2,10 +2,10 @@
 //! every type.
 
 use super::{MySql, shard};
-use crate::cluster::{connect, connect_as, error_of};
-use crate::configured::ProxyProcess;
-use crate::logins::{PASSWORD, users};
-use crate::server_options::run;
+use crate::harness::cluster::{connect, connect_as, error_of};
+use crate::harness::configured::ProxyProcess;
+use crate::security::logins::{PASSWORD, users};
+use crate::operation::server_options::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Value};
 
@@ -59,7 +59,7 @@ async fn create_table(c: &mut Conn, kind: &str, values: &str) {
 
 #[tokio::test]
 async fn execute_matches_a_single_mysql_server_or_is_refused() {
-    let dir = crate::folder::TestDir::new("mysql-parameters");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-parameters");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards = servers.each_ref().map(shard);
     let proxy = ProxyProcess::start("mysql-parameters-proxy", &shards, &users());

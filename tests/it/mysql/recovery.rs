@@ -2,15 +2,15 @@
 //! its restart.
 
 use super::{MySql, shard};
-use crate::atomic::bed::{keys, in_doubt_branches};
-use crate::atomic::wait_for;
-use crate::atomic::line::{FaultAction, FaultRule, FaultInjector};
-use crate::cluster::{connect, connect_as};
-use crate::configured::{ProxyProcess, Server};
-use crate::folder::TestDir;
-use crate::logins::{PASSWORD, users};
-use crate::objects::run;
-use crate::wait::eventually;
+use crate::distributed_txn::atomic::testbed::{keys, in_doubt_branches};
+use crate::distributed_txn::atomic::wait_for;
+use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule, FaultInjector};
+use crate::harness::cluster::{connect, connect_as};
+use crate::harness::configured::{ProxyProcess, Server};
+use crate::harness::temp_dir::TestDir;
+use crate::security::logins::{PASSWORD, users};
+use crate::schema_change::stored_objects::run;
+use crate::harness::wait::eventually;
 use mysql_async::prelude::Queryable;
 
 /// Each case: the transaction mode, the request at which the proxy is killed, whether that request still
@@ -86,5 +86,5 @@ async fn mysql_behaves_as_the_commit_protocol_assumes() {
     let server = MySql::start(&dir, &[]).await;
     let (port, mut again) = (server.port, None);
     let crash = || again.insert(server.kill_and_start()).port;
-    crate::atomic::facts::check_all(port, false, crash).await;
+    crate::distributed_txn::atomic::server_assumptions::check_all(port, false, crash).await;
 }

@@ -1,12 +1,13 @@
 //! Smoke test of the common paths on MySQL shards, quick enough to run on every supported version.
 
 use super::{MySql, shard};
-use crate::cluster::{connect, connect_as};
-use crate::compare::{self, Pair};
-use crate::configured::ProxyProcess;
-use crate::folder::TestDir;
-use crate::logins::{PASSWORD, users};
-use crate::objects::run;
+use crate::harness::cluster::{connect, connect_as};
+use crate::query::compare;
+use crate::query::compare::Pair;
+use crate::harness::configured::ProxyProcess;
+use crate::harness::temp_dir::TestDir;
+use crate::security::logins::{PASSWORD, users};
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

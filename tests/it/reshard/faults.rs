@@ -1,12 +1,12 @@
 //! Every kind of resharding job, each with an injected fault: every row must arrive exactly once.
 
-use super::ledger::Ledger;
+use super::ledger_workload::Ledger;
 use super::{finish, jobs, run, wait};
-use crate::cluster::{Cluster, connect};
-use crate::configured::servers_of;
-use crate::failures::ShardProcess;
-use crate::peers::signal;
-use crate::shardctl::{ctl_at, ctl_ok};
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::configured::servers_of;
+use crate::fault::shard_crash::ShardProcess;
+use crate::operation::peers::signal;
+use crate::operation::shardctl::{ctl_at, ctl_ok};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::time::Duration;
@@ -97,7 +97,7 @@ async fn inject(fault: Fault, mut cluster: Cluster, shard: u16) -> Cluster {
 /// To run more rounds, set for example `SHARDWRIGHT_RESHARD_ROUNDS=200`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_row_arrives_exactly_once_despite_faults() {
-    let rounds = crate::tier::count("SHARDWRIGHT_RESHARD_ROUNDS", FAULTS.len(), 20);
+    let rounds = crate::harness::tier::count("SHARDWRIGHT_RESHARD_ROUNDS", FAULTS.len(), 20);
     let mut cluster = Cluster::start("reshard-faults", 3, &["--meta", "1"]);
     // The job of a killed proxy is taken over after this time.
     ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);

@@ -2,9 +2,9 @@
 //! when they are lost during one.
 
 use super::{counts, finish, jobs, run, wait};
-use crate::cluster::{Cluster, connect, connect_as};
-use crate::configured::servers_of;
-use crate::shardctl::{ctl_at, ctl_ok};
+use crate::harness::cluster::{Cluster, connect, connect_as};
+use crate::harness::configured::servers_of;
+use crate::operation::shardctl::{ctl_at, ctl_ok};
 use mysql_async::Conn;
 
 /// The management account of a quickstart cluster, for both socket and TCP connections.

@@ -1,9 +1,9 @@
 //! What shardctl reports during the rollback window.
 
 use super::{jobs, run, start};
-use crate::cluster::{Cluster, connect};
-use crate::shardctl::json;
-use crate::wait::eventually;
+use crate::harness::cluster::{Cluster, connect};
+use crate::operation::shardctl::json;
+use crate::harness::wait::eventually;
 
 /// A cluster in which a table of three rows has been cut over from s1 to s2.
 async fn after_cutover(name: &str) -> Cluster {

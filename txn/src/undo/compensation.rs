@@ -8,11 +8,11 @@
 //! neither helps nothing is changed. A statement that fails a constraint check is retried without that check.
 
 use super::entry::{Change, Entry, ColumnState, Restore, RowState};
-use super::marks::NO_SUCH_TABLE;
+use super::lock_records::NO_SUCH_TABLE;
 use super::name::PROVISIONAL;
 use super::statements::{list, lock_branch, span};
 use super::table::{UndoTable, purge, literal};
-use super::unchecked::{FOREIGN_KEY_ERRORS, VALUE_ERRORS, Reversal};
+use super::constraint_checks::{FOREIGN_KEY_ERRORS, VALUE_ERRORS, Reversal};
 use catalog::TableName;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};

@@ -1,6 +1,7 @@
 //! Applies and purges the undo log on a shard, over a connection of the management account.
 
-use super::marks::{self, NO_SUCH_TABLE, UNDONE};
+use super::lock_records;
+use super::lock_records::{NO_SUCH_TABLE, UNDONE};
 use super::name::{PROVISIONAL, undo_table};
 use super::setup::undo_tables;
 use super::statements::lock_branch;
@@ -84,14 +85,14 @@ pub async fn undo(
     conflicts: ConflictPolicy,
 ) -> Result<UndoOutcome, ShardError> {
     // Make writers that wait for the global row locks abort, or a queue of them could starve the undo.
-    marks::signal_outcome(conn, UNDONE, (&[gid], &[])).await?;
+    lock_records::signal_outcome(conn, UNDONE, (&[gid], &[])).await?;
     let (mut attempt, step) = Compensation::begin(gid, tables, conflicts);
     let outcome = match advance(conn, &mut attempt, step).await? {
         Some(outcome) => outcome,
         None => commit(conn, &mut attempt).await?,
     };
     // Ignore errors: the outcome is final, and a failed connection releases the signal anyway.
-    let _ = marks::signal_outcome(conn, UNDONE, (&[], &[gid])).await;
+    let _ = lock_records::signal_outcome(conn, UNDONE, (&[], &[gid])).await;
     Ok(outcome)
 }
 
@@ -184,7 +185,7 @@ impl UndoConnection {
         let Ok(tables) = self.tables_of(&gid).await? else {
             return Ok(None);
         };
-        marks::signal_outcome(&mut self.conn, UNDONE, (&[gid], &[])).await?;
+        lock_records::signal_outcome(&mut self.conn, UNDONE, (&[gid], &[])).await?;
         let (mut attempt, step) = Compensation::begin(gid, tables, ConflictPolicy::Block);
         let ended = advance(&mut self.conn, &mut attempt, step).await?;
         let conn = self.conn;
@@ -268,7 +269,7 @@ pub async fn purge_undo_log<'t>(
 /// concurrent undo would otherwise find a partial log.
 pub(crate) async fn finalize_commit(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
     let log_tables = undo_tables(conn).await?;
-    marks::signal_and_remove(conn, &log_tables, &[gid]).await?;
+    lock_records::signal_and_remove(conn, &log_tables, &[gid]).await?;
     conn.run("START TRANSACTION").await?;
     let mut done = async || -> Result<(), ShardError> {
         let gid_text = literal(&gid);

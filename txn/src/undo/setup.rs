@@ -1,14 +1,14 @@
 //! Creates and drops undo tables and their triggers on a shard. Every operation is safe to interrupt at any
 //! point and to start from several proxies at once.
 
-use super::all_clear::LockBypass;
-use super::assigned::WRAPPER_KINDS;
-use super::guard::KILL;
+use super::lock_bypass::LockBypass;
+use super::user_triggers::WRAPPER_KINDS;
+use super::global_row_lock::KILL;
 use super::name::{
     EVENTS, PROVISIONAL, SCHEMA, lock_table_of, table_hash, revoke_on_system_tables, trigger, undo_table,
 };
-use super::skipped::AS_STORED;
-use super::{IsStable, NotUndoable, UndoTable, needed, related, surroundings};
+use super::update_ignore::AS_STORED;
+use super::{IsStable, NotUndoable, UndoTable, retention, foreign_key_triggers, table_metadata};
 use catalog::TableName;
 use shard::account::lock_name;
 use shard::{ServerConn, ShardError};
@@ -89,7 +89,7 @@ async fn enable_under_lock(
         return Ok(UndoSetup::Busy("another proxy is creating or dropping undo triggers".into()));
     }
     let done = match create(conn, table, is_stable).await {
-        Ok(UndoSetup::Ready) => needed::note(conn, table, retention).await.map(|()| UndoSetup::Ready),
+        Ok(UndoSetup::Ready) => retention::note(conn, table, retention).await.map(|()| UndoSetup::Ready),
         other => other,
     };
     unlock(conn).await?;
@@ -113,14 +113,14 @@ async fn create(
     let existing = triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
     let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'").await?;
     let wanted = undo.triggers(!isolation.is_empty());
-    let for_keys = match related::wanted(conn, &undo, !isolation.is_empty()).await? {
+    let for_keys = match foreign_key_triggers::wanted(conn, &undo, !isolation.is_empty()).await? {
         Ok(triggers) => triggers,
         Err(why) => return Ok(UndoSetup::Unsupported(why)),
     };
     // Earlier versions' triggers had no lock check, had an evadable one, or logged skipped rows.
     let is_current = |name: &String| existing.iter().any(|t| t.name == *name && t.is_current);
     if fits && wanted.iter().all(|(name, _)| is_current(name)) {
-        related::create(conn, &undo, for_keys, is_stable).await?;
+        foreign_key_triggers::create(conn, &undo, for_keys, is_stable).await?;
         return Ok(UndoSetup::Ready);
     }
     if statement_based(conn).await? {
@@ -149,7 +149,7 @@ async fn create(
         }
         conn.run_write(&sql).await?;
     }
-    related::create(conn, &undo, for_keys, is_stable).await?;
+    foreign_key_triggers::create(conn, &undo, for_keys, is_stable).await?;
     Ok(UndoSetup::Ready)
 }
 
@@ -167,7 +167,7 @@ pub async fn disable_undo_log(conn: &mut ServerConn, table: &TableName) -> Resul
         return Ok(UndoSetup::Busy("another proxy is creating or dropping undo triggers".into()));
     }
     let done = match remove(conn, table).await {
-        Ok(None) => related::drop_from(conn, table).await.map(|()| None),
+        Ok(None) => foreign_key_triggers::drop_from(conn, table).await.map(|()| None),
         other => other,
     };
     unlock(conn).await?;
@@ -201,9 +201,9 @@ pub(super) async fn remove(
     }
     // Drop the wrapper triggers only now, because an undo needs them.
     drop_triggers(conn, table, &WRAPPER_KINDS).await?;
-    related::drop_serving(conn, table).await?;
-    related::revoke_on(conn, table).await?;
-    related::revoke(conn, &revoke_on_system_tables(table)).await?;
+    foreign_key_triggers::drop_serving(conn, table).await?;
+    foreign_key_triggers::revoke_on(conn, table).await?;
+    foreign_key_triggers::revoke(conn, &revoke_on_system_tables(table)).await?;
     let lock_table = lock_table_of(&log_table);
     let sql = format!("DROP TABLE IF EXISTS {lock_table}, {log_table}");
     conn.run_write(&sql).await?;
@@ -311,7 +311,7 @@ pub(super) async fn read(
     let Some(info) = schema::read::table(conn, table).await? else {
         return Ok(None);
     };
-    let metadata = surroundings::read(conn, table).await?;
+    let metadata = table_metadata::read(conn, table).await?;
     Ok(Some(UndoTable::of(table, &info.definition, &metadata)))
 }
 

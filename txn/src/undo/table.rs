@@ -1,11 +1,11 @@
 //! Derives a table's undo table, and checks whether it can have one.
 
-use super::all_clear::LockBypass;
-use super::assigned::AssignedColumns;
-use super::guard::LockedKey;
-use super::obstacle::NotUndoable;
-use super::unchecked::ForeignKeyColumns;
-use super::{column, generated, name, skipped};
+use super::lock_bypass::LockBypass;
+use super::user_triggers::AssignedColumns;
+use super::global_row_lock::LockedKey;
+use super::restrictions::NotUndoable;
+use super::constraint_checks::ForeignKeyColumns;
+use super::{column, generated_columns, name, update_ignore};
 use catalog::TableName;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::{quote_qualified, quote_string};
@@ -87,7 +87,7 @@ impl UndoTable {
         if metadata.has_period {
             return Err(NotUndoable::Period);
         }
-        if let Some(column) = generated::session_dependent(definition, &metadata.indexed) {
+        if let Some(column) = generated_columns::session_dependent(definition, &metadata.indexed) {
             return Err(NotUndoable::Generated(column.name.clone()));
         }
         if let Some(name) = SYSTEM_COLUMNS.iter().find(|n| definition.column(n).is_some()) {
@@ -123,7 +123,7 @@ impl UndoTable {
             table: table.clone(),
             key,
             unique: unique.collect(),
-            refusable: skipped::refusable(definition, &columns, &metadata.indexed),
+            refusable: update_ignore::refusable(definition, &columns, &metadata.indexed),
             parents: parents.map(|key| ForeignKeyColumns::of(table, key)).collect(),
             children: children.collect(),
             locked_keys: LockedKey::all(definition, primary),

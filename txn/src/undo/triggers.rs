@@ -1,6 +1,7 @@
 //! The triggers that write the undo log and take global row locks on the changed rows.
 
-use super::bulk::{self, CHECKS_ON, MAY_BULK};
+use super::bulk_insert;
+use super::bulk_insert::{CHECKS_ON, MAY_BULK};
 use super::column;
 use super::name::{self, DEFINER, GID, LOCK_TABLE_PRIVILEGES, RELATIVE};
 use super::table::UndoTable;
@@ -28,7 +29,7 @@ impl UndoTable {
                  BEGIN {}{}END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
-                bulk::refusal(event),
+                bulk_insert::refusal(event),
                 self.unless_bypassed(lock_check + &self.log_images(event, images))
             );
             (name, sql)

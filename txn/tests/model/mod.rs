@@ -1,5 +1,5 @@
 //! A model of shards, as far as COMMIT is concerned. Its assumptions are tested on real servers in
-//! `tests/it/atomic/facts.rs`; no test runs the same steps on both.
+//! `tests/it/distributed_txn/atomic/server_assumptions.rs`; no test runs the same steps on both.
 
 use catalog::ShardId;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Tracks the accounts of this proxy on each shard, and creates them with their grants.
 
 use crate::grants::{DatabasePrivileges, by_database, databases};
-use crate::owner;
+use crate::ownership;
 use crate::random::random_string;
 use catalog::{Catalog, EffectivePrivileges, PrivilegeSet};
 use meta_client::MetaService;
@@ -158,7 +158,7 @@ impl OwnAccounts {
         // The lock name is stored in the system database.
         conn.prepare_system().await.map_err(text)?;
         let catalog = meta.watch().borrow().clone();
-        owner::check(&mut conn, &manager.shard, &catalog).await?;
+        ownership::check(&mut conn, &manager.shard, &catalog).await?;
         if !conn.lock(shard_accounts.incarnation).await.map_err(text)? {
             return Err(
                 "another process is changing this proxy's accounts".to_string(),

@@ -1,8 +1,8 @@
 //! Periodic inspections whose critical findings (as in `shardctl inspect`) raise alerts. They run in a
 //! separate task, so that a server that hangs during an inspection cannot delay other alerts.
 
-use super::board::AlertsConfig;
-use crate::{Cluster, inspect};
+use super::config::AlertsConfig;
+use crate::{Cluster, inspection};
 use admin_types::report::{Finding, Severity};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl Inspections {
             self.began_ms = now_ms;
             let cluster = cluster.clone();
             self.running = Some(tokio::task::spawn_local(async move {
-                let inspected = tokio::time::timeout(INSPECTION_TIMEOUT, inspect::inspect(&cluster));
+                let inspected = tokio::time::timeout(INSPECTION_TIMEOUT, inspection::inspect(&cluster));
                 inspected.await.ok().map(|report| report.findings)
             }));
         }

@@ -10,8 +10,8 @@ use catalog::{
     ShardProgress, Table, TableDefinition, TableId, TableName,
 };
 use meta_client::MetaError;
-use schema::users::{SearchScope, TableDistribution, blocking_dependents};
-use schema::{difference, key, read, rule, server_changes};
+use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
+use schema::{difference, key, read, rule, side_effects};
 use shard::{ServerConn, ShardError};
 use sql::shard_by::{Rule, ShardBy};
 use std::time::Duration;
@@ -224,7 +224,7 @@ async fn verify(catalog: &Catalog, request: &ImportParams, targets: &[TargetShar
             rule::placement(catalog, Some(&name.database), &request.rule, model).map_err(refused)?
         }
     };
-    server_changes::check(catalog, name, &placement, model).map_err(refused)?;
+    side_effects::check(catalog, name, &placement, model).map_err(refused)?;
     let table = Table {
         id: TableId(0),
         name: name.clone(),

@@ -4,7 +4,7 @@
 use super::table_groups::{enabled_shards, groups, names};
 use admin_types::reshard::{AdvisedMove, ReshardAdvice, ShardShare};
 use catalog::{Catalog, Function, Partition, ShardId, Table};
-use rebalance::advice::{PartitionWeights, spread};
+use rebalance::planning::balancing::{PartitionWeights, spread};
 use schema::size::TableSizes;
 use stats::{PartitionKey, PartitionLoad};
 use std::collections::BTreeMap;

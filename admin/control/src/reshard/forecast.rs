@@ -1,8 +1,8 @@
 //! Estimates the disk space and time that the jobs of one resharding request need in total.
 
-use catalog::past::ReshardRecord;
+use catalog::job_history::ReshardRecord;
 use catalog::reshard::ReshardLimits;
-use rebalance::examine::PreflightReport;
+use rebalance::preflight::job_checks::PreflightReport;
 use std::collections::BTreeMap;
 
 /// Copied data is temporarily on disk twice: in the shadow table and in the binary log.

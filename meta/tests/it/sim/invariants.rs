@@ -1,6 +1,6 @@
 //! The invariants that must hold under any faults.
 
-mod acknowledged;
+mod durability;
 mod election;
 mod epochs;
 mod ids;
@@ -15,7 +15,7 @@ pub fn check(history: &History, seed: u64) {
             "election safety",
             election::check as fn(&History) -> Result<(), String>,
         ),
-        ("no acknowledged change is lost", acknowledged::check),
+        ("no acknowledged change is lost", durability::check),
         ("epochs never go back", epochs::check),
         ("incarnations are unique", incarnations::check),
         ("no id is leased twice", ids::check),

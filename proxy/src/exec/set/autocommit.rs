@@ -1,9 +1,10 @@
 //! `SET autocommit`, which the proxy handles itself because all branches of a transaction end together.
 
-use super::on_server;
-use super::text::{ServerSet, value_text};
-use crate::exec::{Run, transaction};
-use crate::session::allowed::store_settings;
+use super::read_back;
+use super::assignments::{ServerSet, value_text};
+use crate::exec::Run;
+use crate::exec::transaction::control;
+use crate::session::setting_checks::store_settings;
 use crate::session::{Session, ExecError};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 
@@ -48,7 +49,7 @@ async fn evaluate(
     if kind == SetValueKind::Expression {
         set.expressions.push(value);
     }
-    let done = on_server::run(s, &set, run).await;
+    let done = read_back::run(s, &set, run).await;
     let done = done.map_err(|stop| match stop {
         ExecError::Server(mut err) => {
             err.message = err.message.replace(PROBE_VARIABLE, NAME);
@@ -79,7 +80,7 @@ fn parse_boolean(value: &[u8]) -> Option<bool> {
 pub(super) async fn apply(s: &mut Session, on: bool) -> Result<(), ExecError> {
     if on && !s.client.settings.autocommit {
         // As on a single server, turning it on commits the open transaction.
-        transaction::commit_all(s).await?;
+        control::commit_all(s).await?;
     }
     let value = if on { "DEFAULT" } else { "0" };
     store_settings(s, &[(NAME.to_string(), value.to_string())])

@@ -2,7 +2,7 @@
 
 use crate::Refusal;
 use crate::functions::{Effects, effects};
-use crate::traits::{StatementFlags, is_word};
+use crate::statement_flags::{StatementFlags, is_word};
 use catalog::{Placement, ShardId, Table};
 use errors::DdlError;
 use sql::ident::name_of;
@@ -66,7 +66,7 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
 
 /// Refuses sequences in the definition of a table on several shards: a sequence exists on only one of them.
 pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
-    match crate::traits::uses_sequences(text, tokens) {
+    match crate::statement_flags::uses_sequences(text, tokens) {
         true => Err(DdlError::SequenceDefault.into()),
         false => Ok(()),
     }

@@ -228,7 +228,7 @@ impl<'a> Statements<'a> {
         let name = self.name(column).filter(|n| !self.locals.contains(n))?;
         let is_word = self
             .body
-            .is_one_of(self.body.tokens[column], super::words::VALUES);
+            .is_one_of(self.body.tokens[column], super::keywords::VALUES);
         (!is_word).then_some((name, self.trigger_row_column(&own)?))
     }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::conn::ConnClass;
 use crate::login::LoggedIn;
 use crate::net::NetStream;
-use crate::verbs::transaction::{Begin, NextTransaction};
+use crate::commands::transaction::{Begin, NextTransaction};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -21,7 +21,7 @@ async fn connected() -> (ServerConn, Server) {
     let at = listener.local_addr().unwrap();
     let (ours, theirs) = tokio::join!(TcpStream::connect(at), listener.accept());
     let logged_in = LoggedIn {
-        open: crate::threads::OpenThread::new("s1".into(), 1),
+        open: crate::open_threads::OpenThread::new("s1".into(), 1),
         challenge: Default::default(),
         tracks_all_variables: true,
         stream: NetStream::Tcp(ours.unwrap()),

@@ -1,0 +1,280 @@
+//! Evaluates the alert conditions against the current state of the cluster.
+
+use super::config::AlertsConfig;
+use super::inspections::Inspections;
+use crate::Cluster;
+use crate::alert_state::AlertCondition;
+use crate::clock::now_ms;
+use admin_types::counters::CounterList;
+use peers::call::FAILING_TASK;
+use shard::HealthStatus;
+use stats::LoadTotals;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Name prefix of the counter of statements waiting for a connection; the shard name follows.
+const POOL_WAITING_PREFIX: &str = "pool_waiting_";
+/// Window over which rates are computed, in seconds.
+const RATE_WINDOW_S: u64 = 60;
+/// Minimum number of statements in the window for the error rate to be meaningful.
+const STATEMENTS_MIN: u64 = 100;
+/// How long an unresponsive proxy is still reported after its removal from the cluster.
+const REPORT_REMOVED_MS: u64 = 3_600_000;
+/// Failed polls before a proxy is reported; a proxy that is shutting down is briefly unresponsive.
+const FAILED_POLLS_MIN: u32 = 2;
+
+/// Evaluates alert conditions. Remembers unresponsive proxies, because a dead proxy soon disappears from the
+/// proxy list.
+#[derive(Default)]
+pub(super) struct Evaluator {
+    /// By proxy name: the number of failed polls, and the time of the last in milliseconds since the Unix
+    /// epoch.
+    silent: BTreeMap<String, (u32, u64)>,
+    /// Incarnations that responded to the last poll.
+    pub(super) responding: Vec<u64>,
+    inspections: Inspections,
+}
+
+impl Evaluator {
+    /// Returns all current conditions, each with the time it must persist before its alert fires.
+    pub(super) async fn evaluate_conditions(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        config: &AlertsConfig,
+        now_ms: u64,
+    ) -> Vec<AlertCondition> {
+        let counters = cluster.proxies.counters().await;
+        self.responding = counters.proxies.iter().map(|p| p.incarnation).collect();
+        let mut out = Vec::new();
+        shards(cluster, &mut out);
+        load(cluster, config, &mut out).await;
+        in_doubt(&counters, config, &mut out);
+        pools(&counters, &mut out);
+        jobs(cluster, config, &mut out).await;
+        for t in &mut out {
+            t.pending_ms += config.pending_period_s * 1_000;
+        }
+        tasks(&counters, &mut out);
+        let found = self.inspections.critical(cluster, config, now_ms).await;
+        out.extend(found.iter().map(|f| {
+            let text = format!("{}; {}", f.text, f.advice);
+            condition("InspectionCritical", f.subject.clone(), true, text)
+        }));
+        // No pending period: the proxy has failed several polls already and soon leaves the list.
+        out.extend(self.unresponsive_proxies(&counters, now_ms));
+        out
+    }
+
+    fn unresponsive_proxies(&mut self, counters: &CounterList, now_ms: u64) -> Vec<AlertCondition> {
+        for p in &counters.proxies {
+            self.silent.remove(&p.proxy);
+        }
+        for s in &counters.unreachable {
+            let (polls, at_ms) = self.silent.entry(s.proxy.clone()).or_default();
+            (*polls, *at_ms) = (*polls + 1, now_ms);
+        }
+        self.silent
+            .retain(|_, (_, at_ms)| now_ms.saturating_sub(*at_ms) < REPORT_REMOVED_MS);
+        let missed = self.silent.iter();
+        let missed = missed.filter(|(_, (polls, _))| *polls >= FAILED_POLLS_MIN);
+        let text = |name: &String| {
+            let why = counters.unreachable.iter().find(|s| s.proxy == *name);
+            match why {
+                Some(s) => format!("the proxy {}", s.error),
+                None => "the proxy stopped responding and was removed from the cluster: restart it"
+                    .to_string(),
+            }
+        };
+        let missed = missed.map(|(name, _)| {
+            let subject = format!("proxy {name}");
+            condition("ProxySilent", subject, true, text(name))
+        });
+        missed.collect()
+    }
+}
+
+fn shards(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
+    for (name, handle) in cluster.shards.all().iter() {
+        if handle.health.status() != HealthStatus::Up {
+            let why = handle.health.detail().error;
+            let text = format!("the shard does not respond: {why}; statements that need it fail");
+            out.push(condition("ShardDown", format!("shard {name}"), true, text));
+        }
+    }
+}
+
+/// Reports shards for which statements are waiting for a pooled connection.
+fn pools(counters: &CounterList, out: &mut Vec<AlertCondition>) {
+    let mut waiting: BTreeMap<&str, u64> = BTreeMap::new();
+    for (name, n) in counters.proxies.iter().flat_map(|p| &p.counts) {
+        if let Some(shard) = name.strip_prefix(POOL_WAITING_PREFIX).filter(|_| *n > 0) {
+            *waiting.entry(shard).or_default() += n;
+        }
+    }
+    for (shard, n) in waiting {
+        let text = format!(
+            "{n} statements are waiting for a connection to the shard: long transactions hold the whole \
+             pool (see SHOW PROXY SESSIONS), or the server's max_connections is too low"
+        );
+        out.push(condition(
+            "PoolExhausted",
+            format!("shard {shard}"),
+            false,
+            text,
+        ));
+    }
+}
+
+/// Background tasks that have panicked recently, on any proxy.
+fn tasks(counters: &CounterList, out: &mut Vec<AlertCondition>) {
+    for proxy in &counters.proxies {
+        for (name, restarts) in &proxy.counts {
+            let Some(task) = name.strip_prefix(FAILING_TASK) else {
+                continue;
+            };
+            let subject = format!("task {task} of proxy {}", proxy.proxy);
+            let text = format!(
+                "the task panicked and was restarted (restarts: {restarts}); report a bug with the proxy's \
+                 log"
+            );
+            out.push(condition("BackgroundTaskFailing", subject, true, text));
+        }
+    }
+}
+
+fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+    let oldest = counters.proxies.iter().map(|p| p.prepared_oldest_ms).max();
+    let oldest = oldest.unwrap_or_default();
+    if config.in_doubt_ms > 0 && oldest > config.in_doubt_ms {
+        let text = format!(
+            "a transaction has been in doubt for {} s: its coordinator shard is unavailable, and its rows \
+             stay locked until that shard is back",
+            oldest / 1_000
+        );
+        out.push(condition("TransactionsInDoubt", "transactions", false, text));
+    }
+    // Each proxy counts the blocked branches of all shards, so do not sum.
+    let blocked = counters.proxies.iter().map(|p| p.blocked).max();
+    if let Some(blocked) = blocked.filter(|n| *n > 0) {
+        let text = format!(
+            "{blocked} transaction branches cannot be undone and stay partially committed: `shardctl txn \
+             list` shows what blocks them, `shardctl txn resolve` resolves them"
+        );
+        out.push(condition("TransactionsBlocked", "transactions", true, text));
+    }
+}
+
+async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+    if config.job_minutes == 0 {
+        return;
+    }
+    let catalog = cluster.catalog();
+    for id in catalog.jobs.keys() {
+        let text =
+            "the job has not finished: SHOW DDL JOBS shows its progress; repeat the statement to resume it";
+        out.push(AlertCondition {
+            pending_ms: config.job_minutes * 60_000,
+            ..condition("JobStuck", format!("job {}", id.0), false, text)
+        });
+    }
+    if catalog.reshards.is_empty() {
+        return;
+    }
+    let state = cluster.meta.state().await;
+    for (id, progress) in state.into_iter().flat_map(|s| s.reshards) {
+        if !progress.last_error.is_empty() {
+            let subject = format!("resharding job {}", id.0);
+            let text = format!("the job is making no progress: {}", progress.last_error);
+            out.push(condition("RedistributionStuck", subject, false, text));
+        }
+    }
+}
+
+/// Checks the error rate and the number of slow statements over the last minute.
+async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+    let since_s = (now_ms() / 1_000).saturating_sub(RATE_WINDOW_S + 1);
+    let seconds = cluster.proxies.load(since_s).await.seconds;
+    let mut sum = LoadTotals::default();
+    seconds.iter().for_each(|s| sum.merge(&s.load));
+    let count = sum.latency.count();
+    let failed = sum.errors * 100 / count.max(1);
+    if config.error_percent > 0 && count >= STATEMENTS_MIN && failed >= config.error_percent {
+        let text =
+            format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
+        out.push(condition("ManyErrors", "statements", false, text));
+    }
+    if config.slow_per_minute > 0 && sum.slow >= config.slow_per_minute {
+        let text = format!(
+            "{} slow statements in the last minute; see the dashboard (Slow SQL)",
+            sum.slow
+        );
+        out.push(condition("ManySlowStatements", "statements", false, text));
+    }
+}
+
+fn condition(
+    name: &'static str,
+    subject: impl Into<String>,
+    critical: bool,
+    text: impl Into<String>,
+) -> AlertCondition {
+    AlertCondition {
+        name,
+        subject: subject.into(),
+        critical,
+        text: text.into(),
+        pending_ms: 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use admin_types::counters::ProxyCounters;
+
+    fn counters(prepared_oldest_ms: u64, blocked: u64) -> CounterList {
+        let proxies = vec![ProxyCounters {
+            proxy: "p1".into(),
+            incarnation: 1,
+            uptime_s: 1,
+            sessions: 0,
+            epoch: 1,
+            prepared: 1,
+            prepared_oldest_ms,
+            blocked,
+            counts: BTreeMap::new(),
+        }];
+        CounterList {
+            proxies,
+            ..CounterList::default()
+        }
+    }
+
+    #[test]
+    fn a_task_that_panicked_is_an_alert() {
+        let (mut counters, mut out) = (counters(0, 0), Vec::new());
+        let failing = format!("{FAILING_TASK}transaction_recovery");
+        counters.proxies[0].counts = [("commands".to_string(), 7), (failing, 2)].into();
+        tasks(&counters, &mut out);
+        let alerts: Vec<_> = out.iter().map(|t| (t.name, &*t.subject)).collect();
+        assert_eq!(
+            alerts,
+            [(
+                "BackgroundTaskFailing",
+                "task transaction_recovery of proxy p1"
+            )]
+        );
+    }
+
+    #[test]
+    fn a_blocked_branch_and_an_unavailable_coordinator_are_two_alerts() {
+        let alerts = |prepared_oldest_ms, blocked| {
+            let (counters, mut out) = (counters(prepared_oldest_ms, blocked), Vec::new());
+            in_doubt(&counters, &AlertsConfig::default(), &mut out);
+            out.iter().map(|t| (t.name, t.critical)).collect::<Vec<_>>()
+        };
+        assert_eq!(alerts(0, 0), []);
+        assert_eq!(alerts(0, 1), [("TransactionsBlocked", true)]);
+        assert_eq!(alerts(3_600_000, 0), [("TransactionsInDoubt", false)]);
+    }
+}

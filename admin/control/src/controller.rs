@@ -1,0 +1,549 @@
+//! Executes admin commands: validates a command locally, applies it to a copy of the state (dry run) or
+//! submits it, and returns once the proxies have applied the change.
+
+use crate::clock::now_ms;
+use crate::import::{DatabaseImportParams, ImportParams};
+use crate::proxies::Proxies;
+use crate::table_refresh::RefreshParams;
+use crate::transactions::ResolveParams;
+use crate::shard_tasks::ShardTasks;
+use crate::{Cluster, ShardConfig, reshard};
+use admin_types::command::{AdminCommand, CommandResponse, CommandRequest};
+use admin_types::report::{Report, Severity};
+use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
+use admin_types::sequence::uses_sequence;
+use admin_types::transaction::{TransactionList, TransactionView};
+use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
+use catalog::{
+    Change, ChangeResult, Command, Fence, JobId, PendingRule, Proposal, Rejected, TableName,
+};
+use meta_client::{BoxFuture, MetaError, MetaService};
+use schema::rule;
+use schema::size::TableSizes;
+use sql::shard_by::{Rule, parse_rule};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Entry point for the admin API's commands and queries. Usable from any thread.
+pub struct Controller {
+    cluster: Arc<Cluster>,
+    tasks: ShardTasks,
+}
+
+fn invalid(why: impl Into<String>) -> MetaError {
+    Rejected::Invalid(why.into()).into()
+}
+
+/// Builds a change that instructs the driver of a resharding job.
+fn reshard_step(job: u64, step: ReshardStep) -> Change {
+    let (job, driver) = (JobId(job), 0);
+    Change::Catalog(Command::Reshard { job, driver, step })
+}
+
+fn put_server((name, host, port): (String, String, u16), is_external: bool) -> Change {
+    Change::Catalog(match is_external {
+        true => Command::PutExternalServer { name, host, port },
+        false => Command::PutShard { name, host, port },
+    })
+}
+
+/// Validates a shard name, which appears in sharding rules and file names.
+fn check_shard_name(name: &str) -> Result<(), MetaError> {
+    let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
+    if (1..=64).contains(&name.len()) && name.bytes().all(plain) {
+        return Ok(());
+    }
+    Err(invalid(
+        "a shard name must consist of 1 to 64 letters, digits, _ and -",
+    ))
+}
+
+impl Controller {
+    /// Starts the tasks that access shards; their connections stay on this thread. `new_shards` is the
+    /// account for shards that `accounts` does not list. `drift_check` is the interval of the schema drift
+    /// check; if it is zero, only inspections check for drift.
+    pub fn start(
+        cluster: Arc<Cluster>,
+        accounts: Vec<ShardConfig>,
+        new_shards: Option<ShardConfig>,
+        drift_check: Duration,
+    ) -> Self {
+        let tasks = ShardTasks::start(cluster.clone(), accounts, new_shards, drift_check);
+        Self { cluster, tasks }
+    }
+
+    /// The metadata service.
+    pub fn meta(&self) -> &dyn MetaService {
+        &*self.cluster.meta
+    }
+
+    /// The shared cluster context.
+    pub(crate) fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// RPC client for all proxies.
+    pub fn proxies(&self) -> &Proxies {
+        &self.cluster.proxies
+    }
+
+    /// Inspects the whole cluster and returns a health report.
+    pub fn inspect(&self) -> BoxFuture<Report> {
+        self.tasks.inspect()
+    }
+
+    /// Returns estimated table sizes, or `None` if the shards take longer than `wait`. Collection then
+    /// continues, so a later call finds them cached.
+    pub async fn table_sizes(&self, wait: Duration) -> Option<Arc<TableSizes>> {
+        let asked = self.tasks.sizes();
+        tokio::time::timeout(wait, asked).await.ok()
+    }
+
+    /// Lists the in-doubt branches of distributed transactions.
+    pub fn transactions(&self) -> BoxFuture<Result<TransactionList, MetaError>> {
+        self.tasks.transactions()
+    }
+
+    /// Returns the outcome of one distributed transaction.
+    pub fn transaction(&self, name: String) -> BoxFuture<Result<TransactionView, MetaError>> {
+        self.tasks.transaction(name)
+    }
+
+    /// Normalizes a database or table name to the case in which the catalog stores it.
+    pub fn normalize_name(&self, name: &str) -> String {
+        sql::name_case::stored_name(name, self.cluster.catalog().lower_case_names).into_owned()
+    }
+
+    /// Executes an admin command on behalf of `who`; a dry run only reports what it would do.
+    pub async fn execute(&self, who: &str, request: CommandRequest) -> Result<CommandResponse, MetaError> {
+        let CommandRequest {
+            mut command,
+            dry_run,
+            expected_epoch,
+        } = request;
+        for name in command.names_mut() {
+            *name = self.normalize_name(name);
+        }
+        if let AdminCommand::SetReshardGoal { job, goal } = command {
+            self.check_not_paused(job, goal)?;
+            if goal == Goal::RolledBack {
+                self.check_rollback_window(job).await?;
+            }
+        }
+        let (answer, mut notes) = match command {
+            AdminCommand::ImportTable { .. }
+            | AdminCommand::ImportDatabase { .. }
+            | AdminCommand::RefreshTable { .. }
+            | AdminCommand::Reshard { .. }
+            | AdminCommand::ResolveTransaction { .. } => {
+                self.check_epoch(expected_epoch)?;
+                self.execute_on_shards(who, command, (dry_run, expected_epoch))
+                    .await?
+            }
+            AdminCommand::SetReshardGoal {
+                job,
+                goal: goal @ Goal::CutOver,
+            } if dry_run => {
+                let step = reshard_step(job, ReshardStep::SetGoal(goal));
+                let answer = self.simulate(who, step, expected_epoch).await?;
+                let validation = self.tasks.validate_cutover(JobId(job)).await?;
+                if !validation.obstacles.is_empty() {
+                    return Err(invalid(validation.obstacles.join("; ")));
+                }
+                (answer, validation.passed)
+            }
+            command => {
+                let can_expire = matches!(command, AdminCommand::Traffic(_) | AdminCommand::Silence(_));
+                if can_expire && !dry_run {
+                    self.drop_expired(who).await;
+                }
+                let replacement = self.forced_replacement(&command).filter(|_| !dry_run);
+                let (change, notes) = self.build_change(command).await?;
+                if let Some((name, host, port)) = replacement {
+                    let claimed = self.tasks.claim(&name, &host, port).await;
+                    claimed.map_err(invalid)?;
+                }
+                let done = match dry_run {
+                    true => self.simulate(who, change, expected_epoch).await,
+                    false => self.submit_change(who, change, expected_epoch).await,
+                };
+                (done?, notes)
+            }
+        };
+        if !dry_run {
+            notes.extend(self.wait_for_proxies(&answer).await);
+        }
+        Ok(CommandResponse {
+            dry_run,
+            result: answer,
+            notes,
+        })
+    }
+
+    /// Returns the name, host and port of the server that a forced command substitutes for an existing shard,
+    /// regardless of its data.
+    fn forced_replacement(&self, command: &AdminCommand) -> Option<(String, String, u16)> {
+        match command {
+            AdminCommand::PutShard {
+                name,
+                host,
+                port,
+                force: true,
+                external: false,
+            } if self.cluster.catalog().shard_named(name).is_some() => {
+                Some((name.clone(), host.clone(), *port))
+            }
+            _ => None,
+        }
+    }
+
+    /// Executes the commands that need to read from the shards.
+    async fn execute_on_shards(
+        &self,
+        who: &str,
+        command: AdminCommand,
+        (dry_run, expected_epoch): (bool, Option<u64>),
+    ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+        match command {
+            AdminCommand::ImportTable {
+                database,
+                table,
+                clause,
+            } => {
+                let request = ImportParams {
+                    name: TableName::new(database, table),
+                    rule: self.parse_clause(&clause).map_err(invalid)?,
+                    clause,
+                    who: who.to_string(),
+                    dry_run,
+                };
+                let imported = self.tasks.import(request).await?;
+                Ok((imported.answer, imported.notes))
+            }
+            AdminCommand::ImportDatabase { name, shard } => {
+                let request = DatabaseImportParams {
+                    name,
+                    shard,
+                    who: who.to_string(),
+                    dry_run,
+                };
+                self.tasks.import_database(request).await
+            }
+            AdminCommand::RefreshTable { database, table } => {
+                let request = RefreshParams {
+                    table: TableName::new(database, table),
+                    who: who.to_string(),
+                    dry_run,
+                };
+                self.tasks.refresh(request).await
+            }
+            AdminCommand::ResolveTransaction { transaction, keep } => {
+                let request = ResolveParams {
+                    transaction,
+                    keep,
+                    who: who.to_string(),
+                    dry_run,
+                };
+                self.tasks.resolve(request).await
+            }
+            AdminCommand::Reshard {
+                operation: ReshardOperation::Remove { shard: name },
+                ..
+            } if self.cluster.catalog().external_server_named(&name).is_some() => {
+                self.remove_external_server(who, name, (dry_run, expected_epoch))
+                    .await
+            }
+            AdminCommand::Reshard {
+                operation,
+                auto,
+                limits,
+                external,
+            } => {
+                let asked = (operation, auto, limits, external);
+                let request = self.reshard_request(who, asked, (dry_run, expected_epoch))?;
+                self.tasks.reshard(request).await
+            }
+            _ => Err(invalid("this command does not read from the shards")),
+        }
+    }
+
+    /// Removes an external server immediately, even if it is unreachable, because no statement uses it.
+    async fn remove_external_server(
+        &self,
+        who: &str,
+        name: String,
+        (dry_run, expected_epoch): (bool, Option<u64>),
+    ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+        let catalog = self.cluster.catalog();
+        let external = catalog.external_server_named(&name).into_iter();
+        let tables = external.flat_map(|g| catalog.tables_only_on(g.id));
+        let notes = tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
+        let notes = notes.collect();
+        let change = Change::Catalog(Command::RemoveExternalServer { name });
+        let answer = match dry_run {
+            true => self.simulate(who, change, expected_epoch).await,
+            false => self.submit_change(who, change, expected_epoch).await,
+        };
+        Ok((answer?, notes))
+    }
+
+    /// Waits for the proxies to apply a committed change. Returns a note about those that have not; they
+    /// apply it later.
+    async fn wait_for_proxies(&self, answer: &ChangeResult) -> Option<String> {
+        let ChangeResult::Done { epoch } = answer else {
+            return None;
+        };
+        let settled = self.cluster.wait_for_epoch(*epoch, Vec::new(), Duration::ZERO);
+        let why = settled.await.err()?;
+        Some(format!("not all proxies have applied the change yet: {why}"))
+    }
+
+    /// Builds a resharding request, parsing its sharding rules.
+    fn reshard_request(
+        &self,
+        who: &str,
+        (operation, auto, limits, external): (ReshardOperation, bool, LimitChange, ExternalServerOptions),
+        (dry_run, expected_epoch): (bool, Option<u64>),
+    ) -> Result<reshard::ReshardParams, MetaError> {
+        let asked = match &operation {
+            ReshardOperation::Rules { tables } => tables.clone(),
+            _ => Vec::new(),
+        };
+        let read = |r: TableRule| Ok((self.parse_clause(&r.clause).map_err(invalid)?, r));
+        let rules: Result<Vec<_>, MetaError> = asked.into_iter().map(read).collect();
+        Ok(reshard::ReshardParams {
+            operation,
+            rules: rules?,
+            external,
+            auto,
+            limits: limits.apply_to(&ReshardLimits::default()),
+            who: who.to_string(),
+            dry_run,
+            expected_epoch,
+        })
+    }
+
+    /// Refuses a cutover of a paused job, which would appear to be accepted and then wait forever.
+    fn check_not_paused(&self, job: u64, goal: Goal) -> Result<(), MetaError> {
+        let catalog = self.cluster.catalog();
+        let known = catalog.reshards.get(&JobId(job));
+        let is_cutover = matches!(goal, Goal::CutOver | Goal::RolledBack);
+        match is_cutover && known.is_some_and(|r| r.spec.limits.paused) {
+            true => Err(invalid(format!(
+                "resharding job {job} is paused: run `shardctl reshard resume {job}` first"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses a rollback once the old tables are no longer kept up to date, because it would wait forever.
+    async fn check_rollback_window(&self, job: u64) -> Result<(), MetaError> {
+        let state = self.meta().state().await?;
+        let progress = state.reshards.get(&JobId(job));
+        match progress.filter(|p| p.stage == rebalance::STAGE_NO_ROLLBACK) {
+            Some(p) => Err(invalid(format!(
+                "resharding job {job} cannot be rolled back: {}",
+                p.last_error
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn check_epoch(&self, expected: Option<u64>) -> Result<(), MetaError> {
+        let now = self.cluster.catalog().epoch;
+        match expected.filter(|e| *e != now) {
+            Some(expected) => Err(Rejected::Epoch { expected, now }.into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Dry run: applies the change to a copy of the state, using the same code as the metadata service.
+    async fn simulate(
+        &self,
+        who: &str,
+        change: Change,
+        expected_epoch: Option<u64>,
+    ) -> Result<ChangeResult, MetaError> {
+        let mut state = self.meta().state().await?;
+        let proposal = Proposal {
+            request: "dry run".to_string(),
+            who: who.to_string(),
+            at_ms: 0,
+            expected_epoch,
+            change,
+        };
+        match state.apply(&proposal) {
+            ChangeResult::Rejected(why) => Err(why.into()),
+            answer => Ok(answer),
+        }
+    }
+
+    async fn submit_change(
+        &self,
+        who: &str,
+        change: Change,
+        expected_epoch: Option<u64>,
+    ) -> Result<ChangeResult, MetaError> {
+        let catalog = self.cluster.catalog();
+        if let Change::Catalog(put @ Command::PutShard { name, host, port }) = &change
+            && catalog.shard_named(name).is_none()
+        {
+            // Do not touch the server if the metadata service would reject the change.
+            catalog.apply(put)?;
+            // A DDL statement that is already running does not know about the new shard.
+            if let Some(job) = catalog.jobs.values().next() {
+                let why = "a schema change is still in progress (SHOW DDL JOBS): job";
+                return Err(invalid(format!("{why} {}", job.id.0)));
+            }
+            let prepared = self.tasks.prepare(name, host, *port).await;
+            prepared.map_err(invalid)?;
+            let answer = self
+                .meta()
+                .submit(who, change.clone(), expected_epoch)
+                .await?;
+            // Repeat, for the tables that were created in the meantime.
+            let prepared = self.tasks.prepare(name, host, *port).await;
+            prepared.map_err(invalid)?;
+            return Ok(answer);
+        }
+        if let Change::Catalog(put @ Command::PutExternalServer { name, host, port }) = &change {
+            catalog.apply(put)?;
+            let claimed = self.tasks.claim(name, host, *port).await;
+            claimed.map_err(invalid)?;
+        }
+        self.meta().submit(who, change, expected_epoch).await
+    }
+
+    /// Validates a command as far as possible locally and converts it to a metadata change, with notes for
+    /// the user.
+    async fn build_change(&self, command: AdminCommand) -> Result<(Change, Vec<String>), MetaError> {
+        let mut notes = Vec::new();
+        let change = match command {
+            AdminCommand::PutShard {
+                name,
+                host,
+                port,
+                force,
+                external,
+            } => {
+                notes = self.validate_server((&name, &host, port), (force, external)).await?;
+                put_server((name, host, port), external)
+            }
+            AdminCommand::DisableShard { name, disabled } => {
+                self.check_not_last_enabled(&name, disabled)?;
+                Change::Catalog(Command::DisableShard { name, disabled })
+            }
+            AdminCommand::PutRule {
+                database,
+                table,
+                clause,
+            } => self.put_rule(TableName::new(database, table), clause)?,
+            AdminCommand::DropRule { database, table } => {
+                let table = TableName::new(database, table);
+                Change::Catalog(Command::DropRule { table })
+            }
+            AdminCommand::RaiseSequence {
+                database,
+                table,
+                next,
+            } => self.raise_sequence(&database, &table, next)?,
+            AdminCommand::Set { name, value } => Change::Set { name, value },
+            AdminCommand::Drain {
+                incarnation,
+                draining,
+            } => Change::Drain {
+                incarnation,
+                draining,
+            },
+            AdminCommand::Fence { incarnation } => Change::Fence(Fence::new(incarnation, "by operator")),
+            AdminCommand::SetReshardGoal { job, goal } => reshard_step(job, ReshardStep::SetGoal(goal)),
+            AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
+            AdminCommand::ImportTable { .. }
+            | AdminCommand::ImportDatabase { .. }
+            | AdminCommand::RefreshTable { .. }
+            | AdminCommand::Reshard { .. }
+            | AdminCommand::ResolveTransaction { .. } => {
+                return Err(invalid("this command must read from the shards first"));
+            }
+            AdminCommand::Traffic(command) => Change::Catalog(command.into_catalog(now_ms())),
+            AdminCommand::Silence(command) => Change::Catalog(command.into_catalog(now_ms())),
+            AdminCommand::User(command) => Change::Catalog(command.into()),
+        };
+        Ok((change, notes))
+    }
+
+    fn put_rule(&self, table: TableName, clause: String) -> Result<Change, MetaError> {
+        let rule = self.parse_clause(&clause).map_err(invalid)?;
+        let checked = rule::check_shard_names(&self.cluster.catalog(), &rule.by);
+        checked.map_err(|e| invalid(e.to_string()))?;
+        let rule = PendingRule { clause };
+        Ok(Change::Catalog(Command::PutRule { table, rule }))
+    }
+
+    fn set_limits(&self, job: u64, limits: &LimitChange) -> Result<Change, MetaError> {
+        let catalog = self.cluster.catalog();
+        let known = catalog.reshards.get(&JobId(job));
+        let missing = || Rejected::Missing(format!("resharding job {job}"));
+        let limits = limits.apply_to(&known.ok_or_else(missing)?.spec.limits);
+        Ok(reshard_step(job, ReshardStep::SetLimits(limits)))
+    }
+
+    fn check_not_last_enabled(&self, name: &str, disabled: bool) -> Result<(), MetaError> {
+        let catalog = self.cluster.catalog();
+        let mut others = catalog.shards.values().filter(|s| s.name != name);
+        if disabled && others.all(|s| s.disabled) {
+            return Err(invalid("cannot disable the last shard that accepts new tables"));
+        }
+        Ok(())
+    }
+
+    fn raise_sequence(&self, database: &str, table: &str, next: u64) -> Result<Change, MetaError> {
+        let catalog = self.cluster.catalog();
+        let name = format!("{database}.{table}");
+        let Some(found) = catalog.table(database, table) else {
+            return Err(Rejected::Missing(format!("table {name}")).into());
+        };
+        if !uses_sequence(found) {
+            let why = format!("{name} does not get its ids from the metadata service");
+            return Err(invalid(why));
+        }
+        Ok(Change::RaiseSequence {
+            table: found.id,
+            next,
+        })
+    }
+
+    /// Parses a sharding clause.
+    fn parse_clause(&self, clause: &str) -> Result<Rule, String> {
+        let (text, mode) = (clause.as_bytes(), sql::LexMode::default());
+        let flavor = self.cluster.flavor();
+        let lexed = sql::Lexed::new(text, mode, flavor).map_err(|e| e.to_string())?;
+        let rule = parse_rule(&mut sql::cursor::Cursor::new(text, &lexed.tokens, mode));
+        rule.map_err(|e| e.to_string())
+    }
+
+    /// Inspects a prospective shard. A critical finding is an error unless `force` is set; other problems
+    /// become notes.
+    async fn validate_server(
+        &self,
+        server: (&str, &str, u16),
+        (force, as_external): (bool, bool),
+    ) -> Result<Vec<String>, MetaError> {
+        check_shard_name(server.0)?;
+        let found = self.tasks.probe(server, as_external).await;
+        let bad = found.iter().find(|f| f.severity == Severity::Critical);
+        if let (Some(first), false) = (bad, force) {
+            return Err(invalid(format!(
+                "{}: {}; {}",
+                first.subject, first.text, first.advice
+            )));
+        }
+        let noted = found.iter().filter(|f| f.severity > Severity::Ok);
+        Ok(noted
+            .map(|f| match f.advice.is_empty() {
+                true => format!("{}: {}", f.subject, f.text),
+                false => format!("{}: {}; {}", f.subject, f.text, f.advice),
+            })
+            .collect())
+    }
+}

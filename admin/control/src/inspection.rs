@@ -1,0 +1,224 @@
+//! The cluster inspection report, covering shards, their tables, the metadata service and the proxies.
+
+use crate::connection::{PROBE_TIMEOUT, connect};
+use crate::{Cluster, drift, probe};
+use admin_types::report::{Finding, Report, Severity};
+use meta_client::{ClusterView, MemberRole, ProxyView};
+use shard::Login;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use txn::undo::retention::missing_triggers;
+
+/// Maximum lag of a metadata node, in log entries, before it is reported.
+const NODE_LAG_ENTRIES_MAX: u64 = 1_000;
+/// A proxy without a heartbeat for longer than this is reported.
+const PROXY_SILENCE_MS_MAX: u64 = 3_000;
+
+/// A proxy reports its epoch at least this often.
+const PROXY_REPORT: Duration = Duration::from_millis(2_500);
+
+fn is_behind(p: &ProxyView, epoch: u64) -> bool {
+    p.epoch.is_none_or(|e| e < epoch)
+}
+
+pub(crate) async fn inspect(cluster: &Cluster) -> Report {
+    let mut out = Vec::new();
+    shards(cluster, &mut out).await;
+    match cluster.meta.cluster().await {
+        Ok(view) => nodes(&view, &mut out),
+        Err(e) => {
+            let advice = "queries and DML continue; schema changes wait until a majority of nodes is back";
+            out.push(Finding::new(
+                Severity::Critical,
+                "metadata service",
+                e.to_string(),
+                advice,
+            ));
+        }
+    }
+    let epoch = cluster.catalog().epoch;
+    if let Ok(mut list) = cluster.meta.proxies().await {
+        if list.iter().any(|p| is_behind(p, epoch)) {
+            // The proxy may have the latest epoch without having reported it yet.
+            tokio::time::sleep(PROXY_REPORT).await;
+            list = cluster.meta.proxies().await.unwrap_or(list);
+        }
+        proxies(&list, epoch, &mut out);
+        peer_channel(cluster, &mut out).await;
+    }
+    Report::new(out)
+}
+
+async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
+    let catalog = cluster.catalog();
+    let handles = cluster.shards.all();
+    let (mut tables, mut versions) = (BTreeMap::new(), BTreeMap::new());
+    for s in catalog.shards.values() {
+        let subject = format!("shard {}", s.name);
+        let Some(handle) = handles.get(&s.name) else {
+            let text = "the shard is in the catalog, but this proxy has no account for it";
+            let advice = "add a [[shards]] entry or [new_shards] to the configuration";
+            out.push(Finding::new(Severity::Critical, subject, text, advice));
+            continue;
+        };
+        out.extend(probe::inspect(&subject, handle.privileged_login()).await);
+        let version = handle.health.detail().version;
+        versions
+            .entry(version)
+            .or_insert_with(Vec::new)
+            .push(s.name.clone());
+        // An unresponsive server has already been reported above.
+        if let Ok(found) = drift::read(handle.privileged_login(), &catalog).await {
+            tables.insert(s.id, found);
+            out.extend(undo_triggers(&subject, handle.privileged_login()).await);
+        }
+    }
+    if versions.len() > 1 {
+        let list: Vec<_> = versions
+            .iter()
+            .map(|(v, s)| format!("{v} ({})", s.join(", ")))
+            .collect();
+        let text = format!("the shards run different versions: {}", list.join("; "));
+        let advice = "the same statement may return different results; upgrade all shards to one version";
+        out.push(Finding::new(Severity::Warning, "shards", text, advice));
+    }
+    // Shards differ briefly during a schema change.
+    let is_changing = !catalog.jobs.is_empty() || cluster.catalog().epoch != catalog.epoch;
+    let drifted = match is_changing {
+        true => Vec::new(),
+        false => drift::compare(&drift::stable_tables(&catalog, &catalog), &tables),
+    };
+    if is_changing {
+        let text = "a schema change is in progress: tables were not compared";
+        out.push(Finding::ok("schema", text));
+    } else if drifted.is_empty() {
+        let text = format!("{} tables match the catalog", catalog.tables.len());
+        out.push(Finding::ok("schema", text));
+    }
+    out.extend(drifted);
+    out.extend(crate::external_servers::inspect(cluster).await);
+    for job in catalog.jobs.values() {
+        let text = format!(
+            "DDL job {} is not finished: {}",
+            job.id.0,
+            job.statement_text()
+        );
+        let advice = "repeat the statement, or run CANCEL DDL JOB";
+        out.push(Finding::new(Severity::Warning, "schema", text, advice));
+    }
+}
+
+/// Reports undo triggers that were dropped directly on a shard.
+async fn undo_triggers(subject: &str, login: &Login) -> Vec<Finding> {
+    let read = async { missing_triggers(&mut connect(login).await?).await };
+    let unchecked = |why: String| {
+        let text = format!("cannot check the undo triggers: {why}");
+        vec![Finding::new(
+            Severity::Warning,
+            subject,
+            text,
+            "run the inspection again",
+        )]
+    };
+    let finding = |(table, trigger)| {
+        let text = format!("undo trigger {trigger} of {table} is missing");
+        let advice = "rollbacks may be incomplete: restart a proxy, whose next distributed transaction on \
+                      the table recreates the trigger, and check the data";
+        Finding::new(Severity::Critical, subject, text, advice)
+    };
+    match tokio::time::timeout(PROBE_TIMEOUT, read).await {
+        Ok(Ok(missing)) => missing.into_iter().map(finding).collect(),
+        Ok(Err(error)) => unchecked(error.to_string()),
+        Err(timeout) => unchecked(timeout.to_string()),
+    }
+}
+
+fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
+    let subject = "metadata service";
+    match view.leader {
+        None => out.push(Finding::new(
+            Severity::Critical,
+            subject,
+            "there is no leader",
+            "start the nodes that are down; a majority is needed",
+        )),
+        Some(id) => out.push(Finding::ok(subject, format!("node {id} is the leader"))),
+    }
+    let voters = view
+        .members
+        .iter()
+        .filter(|m| m.role != MemberRole::Learner)
+        .count();
+    if voters > 1 && voters % 2 == 0 {
+        let text = format!("{voters} voting nodes tolerate no more failures than one node fewer would");
+        out.push(Finding::new(Severity::Warning, subject, text, "run 3 or 5 nodes"));
+    }
+    let newest = view
+        .members
+        .iter()
+        .filter_map(|m| m.log_index)
+        .max()
+        .unwrap_or(0);
+    for m in &view.members {
+        let behind = m.log_index.map(|i| newest - i);
+        if behind.is_some_and(|n| n > NODE_LAG_ENTRIES_MAX) {
+            let text = format!("the node is {} log entries behind", behind.unwrap_or(0));
+            let subject = format!("metadata node {}", m.id);
+            out.push(Finding::new(
+                Severity::Warning,
+                subject,
+                text,
+                "check the node's log",
+            ));
+        }
+    }
+}
+
+/// Checks which proxies this proxy can reach by peer RPC.
+async fn peer_channel(cluster: &Cluster, out: &mut Vec<Finding>) {
+    let counters = cluster.proxies.counters().await;
+    for s in &counters.unreachable {
+        let text = format!("on the peer channel, the proxy {}", s.error);
+        let advice =
+            "KILL and SHOW PROCESSLIST miss its sessions; make its peers.listen address reachable from \
+             every proxy";
+        let subject = format!("proxy {}", s.proxy);
+        out.push(Finding::new(Severity::Warning, subject, text, advice));
+    }
+    if counters.unreachable.is_empty() && counters.proxies.len() > 1 {
+        let text = format!("{} proxies can reach each other", counters.proxies.len());
+        out.push(Finding::ok("proxies", text));
+    }
+}
+
+fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
+    let versions: BTreeSet<_> = list.iter().map(|p| p.version.as_str()).collect();
+    if versions.len() > 1 {
+        let text = format!("the proxies run different versions: {}", Vec::from_iter(versions).join(", "));
+        out.push(Finding::new(
+            Severity::Warning,
+            "proxies",
+            text,
+            "finish the upgrade",
+        ));
+    }
+    for p in list {
+        let subject = format!("proxy {}", p.name);
+        match p.silent_ms {
+            Some(ms) if ms > PROXY_SILENCE_MS_MAX => {
+                let text = format!("no heartbeat for {ms} ms");
+                let advice = "the proxy will be fenced after fence_after_ms (shardctl settings list)";
+                out.push(Finding::new(Severity::Warning, subject, text, advice));
+            }
+            _ if is_behind(p, epoch) => {
+                let text = format!(
+                    "the proxy uses catalog epoch {}, but the current epoch is {epoch}",
+                    p.epoch.unwrap_or(0)
+                );
+                let advice = "check its connection to the metadata service";
+                out.push(Finding::new(Severity::Warning, subject, text, advice));
+            }
+            _ => out.push(Finding::ok(subject, format!("serving on {}", p.address))),
+        }
+    }
+}

@@ -1,0 +1,416 @@
+//! `shardctl reshard`: starts, monitors and controls online resharding jobs.
+
+mod advice;
+mod progress;
+mod history;
+mod start;
+
+pub(crate) use start::start_and_wait;
+
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
+use crate::client::Client;
+use crate::output::{json, or_dash, table};
+use admin_types::command::AdminCommand;
+use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardView, ReshardOperation, TableRule};
+use catalog::DayWindow;
+use catalog::job_history::ReshardRecord;
+use catalog::reshard::Goal;
+use clap::{Args, Subcommand};
+use start::{submit, start};
+
+/// Arguments that select the rows to move. Exactly one is required.
+#[derive(Debug, Clone, Args)]
+#[group(id = "operation", required = true, multiple = false)]
+pub(crate) struct OperationArgs {
+    /// Spread sharded tables evenly over all enabled shards; with DATABASE.TABLE, only that table's group.
+    #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "")]
+    spread: Option<String>,
+    /// Move all rows off one or more shards.
+    #[arg(long, value_name = "SHARD", num_args = 1..)]
+    drain: Option<Vec<String>>,
+    /// Change the sharding rule of a table and its table group: `shop.orders 'HASH (id) ON (s1, s2)'`. Repeat
+    /// for tables that are connected by foreign keys.
+    #[arg(long, value_names = ["TABLE", "RULE"], num_args = 2)]
+    rule: Option<Vec<String>>,
+    /// Move one partition of a table group: `shop.orders p3 s2`.
+    #[arg(long, value_names = ["TABLE", "PARTITION", "SHARD"], num_args = 3)]
+    partition: Option<Vec<String>>,
+    /// Move a range of a table group's hash slots (0 to 16383): `shop.orders 0-99 s3`.
+    #[arg(long, value_names = ["TABLE", "SLOTS", "SHARD"], num_args = 3)]
+    slots: Option<Vec<String>>,
+    /// Move the rows with one sharding key value, for example a large tenant: `shop.orders 4711 s4`. Separate
+    /// the values of a composite key with commas.
+    #[arg(
+        long,
+        value_names = ["TABLE", "KEY", "SHARD"],
+        num_args = 3,
+        allow_negative_numbers = true
+    )]
+    key: Option<Vec<String>>,
+}
+
+/// Arguments shared by `plan` and `start`: the operation and its options.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ReshardArgs {
+    #[command(flatten)]
+    operation: OperationArgs,
+    /// With --spread: weight RANGE and LIST partitions by statement count instead of equally.
+    #[arg(long, requires = "spread")]
+    by_load: bool,
+    /// With --spread: weight RANGE and LIST partitions by size. Reads the sharding key of every row.
+    #[arg(long, requires = "spread", conflicts_with = "by_load")]
+    by_size: bool,
+    /// When moving tables from or to an external server, replace the collation FROM, which the target server
+    /// lacks, with TO. Can be repeated.
+    #[arg(long, value_name = "FROM=TO", value_parser = parse_collation_pair)]
+    collation: Vec<(String, String)>,
+    /// With --rule TABLE 'SINGLE ON SERVER': allow moving the table to an external server, where the proxies
+    /// no longer serve it.
+    #[arg(long, requires = "rule")]
+    to_external: bool,
+}
+
+fn parse_collation_pair(text: &str) -> Result<(String, String), String> {
+    let example = "expected FROM=TO, for example utf8mb4_0900_ai_ci=utf8mb4_unicode_520_ci";
+    let (from, to) = text.split_once('=').ok_or(example)?;
+    Ok((from.to_string(), to.to_string()))
+}
+
+impl ReshardArgs {
+    fn to_command(&self, auto: bool, limits: LimitChange) -> Result<AdminCommand, String> {
+        Ok(AdminCommand::Reshard {
+            operation: self.operation.parse(self.by_load, self.by_size)?,
+            auto,
+            limits,
+            external: ExternalServerOptions {
+                collations: self.collation.iter().cloned().collect(),
+                to_external: self.to_external,
+            },
+        })
+    }
+}
+
+impl OperationArgs {
+    fn parse(&self, by_load: bool, by_size: bool) -> Result<ReshardOperation, String> {
+        if let Some(table) = &self.spread {
+            let table = Some(table.clone()).filter(|t| !t.is_empty());
+            return Ok(ReshardOperation::Spread {
+                table,
+                by_load,
+                by_size,
+            });
+        }
+        if let Some(shards) = self.drain.clone() {
+            return Ok(ReshardOperation::Drain { shards });
+        }
+        if let Some([table, slots, shard]) = self.slots.as_deref() {
+            let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
+            let wrong =
+                |_| format!("invalid slot range {slots}: give one slot, or a range such as 0-99");
+            return Ok(ReshardOperation::Slots {
+                table: table.clone(),
+                first: first.parse().map_err(wrong)?,
+                last: last.parse().map_err(wrong)?,
+                shard: shard.clone(),
+            });
+        }
+        if let Some([table, key, shard]) = self.key.as_deref() {
+            return Ok(ReshardOperation::Key {
+                table: table.clone(),
+                key: key.clone(),
+                shard: shard.clone(),
+            });
+        }
+        match (self.rule.as_deref(), self.partition.as_deref()) {
+            (Some(rules), _) => Ok(ReshardOperation::Rules {
+                tables: rules.chunks_exact(2).map(rule).collect(),
+            }),
+            (_, Some([table, partition, shard])) => Ok(ReshardOperation::Move {
+                table: table.clone(),
+                partition: partition.clone(),
+                shard: shard.clone(),
+            }),
+            _ => Err(
+                "specify the rows to move: --spread, --drain, --rule, --partition, --slots or --key"
+                    .into(),
+            ),
+        }
+    }
+}
+
+fn rule(of: &[String]) -> TableRule {
+    TableRule {
+        table: of[0].clone(),
+        clause: of[1].clone(),
+    }
+}
+
+/// Throttling and timeout options of a resharding job.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct LimitArgs {
+    /// Maximum rows copied per second; 0 for no limit.
+    #[arg(long)]
+    rows_per_second: Option<u64>,
+    /// Throttle the backfill while a server has more running statements than this; 0 for no limit.
+    #[arg(long)]
+    threads_running_max: Option<u32>,
+    /// Throttle the backfill while a replica lags by more seconds than this; 0 for no limit.
+    #[arg(long)]
+    replica_lag_s_max: Option<u32>,
+    /// Throttle the backfill while a small commit takes more milliseconds than this; 0 for no limit.
+    #[arg(long)]
+    commit_ms_max: Option<u32>,
+    /// Percentage of the time spent copying rows (1 to 100); the backfill sleeps for the rest.
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=100))]
+    work_percent_max: Option<u8>,
+    /// Maximum number of shards to copy from concurrently; 0 for no limit.
+    #[arg(long)]
+    streams_max: Option<u16>,
+    /// Maximum time that one cutover attempt buffers statements on the tables, in milliseconds.
+    #[arg(long)]
+    pause_ms_max: Option<u32>,
+    /// Seconds that a transaction which has used one of the tables may block the cutover before its
+    /// connection is killed; 0 for no limit.
+    #[arg(long)]
+    transaction_s_max: Option<u32>,
+    /// Seconds after the cutover during which the job can be rolled back.
+    #[arg(long)]
+    rollback_window_s: Option<u64>,
+    /// Daily window (UTC) for backfill and cutover, such as 22:00-06:00; `always` removes the restriction.
+    #[arg(long, value_name = "HOURS")]
+    between: Option<DayWindow>,
+}
+
+impl LimitArgs {
+    fn to_change(&self, paused: Option<bool>) -> LimitChange {
+        LimitChange {
+            paused,
+            rows_per_second: self.rows_per_second,
+            threads_running_max: self.threads_running_max,
+            replica_lag_s_max: self.replica_lag_s_max,
+            commit_ms_max: self.commit_ms_max,
+            work_percent_max: self.work_percent_max,
+            streams_max: self.streams_max,
+            pause_ms_max: self.pause_ms_max,
+            rollback_window_s: self.rollback_window_s,
+            transaction_s_max: self.transaction_s_max,
+            between: self.between,
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Show what would move and what prevents it, without changing anything.
+    Plan {
+        #[command(flatten)]
+        operation: ReshardArgs,
+    },
+    /// Show the load and size of each table group by shard, and suggest how to balance them.
+    Advise,
+    /// Start a resharding job; the tables stay readable and writable.
+    #[command(
+        after_help = "Examples:\n  shardctl reshard start --spread --auto --wait\n  \
+        shardctl reshard start --drain s3 s4 --auto --wait --yes\n  \
+        shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto\n  \
+        shardctl reshard start --partition shop.orders p2019 s4\n  \
+        shardctl reshard start --key shop.orders 4711 s4 --auto --wait"
+    )]
+    Start {
+        #[command(flatten)]
+        operation: ReshardArgs,
+        /// Cut over as soon as all rows are copied, without waiting for `shardctl reshard cutover`.
+        #[arg(long)]
+        auto: bool,
+        /// Show progress and wait for the cutover (without --auto: until the job is ready for it). Fails if
+        /// the job is cancelled or rolled back meanwhile.
+        #[arg(long)]
+        wait: bool,
+        #[command(flatten)]
+        limits: LimitArgs,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Show unfinished resharding jobs.
+    Status {
+        /// Show only this job.
+        job: Option<u64>,
+        /// Show progress until every job has reached its goal.
+        #[arg(long, short)]
+        watch: bool,
+    },
+    /// Show recent resharding jobs and their outcomes, newest first.
+    History,
+    /// Cut over: serve the rows from their new shards.
+    Cutover {
+        /// Resharding job id.
+        job: u64,
+        /// Wait until the cutover is complete.
+        #[arg(long)]
+        wait: bool,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Roll back a cutover: serve the rows from their old shards, including all changes made since.
+    Rollback {
+        /// Resharding job id.
+        job: u64,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Close the rollback window and drop the old tables.
+    Finish {
+        /// Resharding job id.
+        job: u64,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Cancel a job that has not cut over, and drop its shadow tables.
+    Cancel {
+        /// Resharding job id.
+        job: u64,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Pause the backfill and postpone the cutover.
+    Pause {
+        /// Resharding job id.
+        job: u64,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Resume a paused job.
+    Resume {
+        /// Resharding job id.
+        job: u64,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Change the throttling and timeouts of a job.
+    Set {
+        /// Resharding job id.
+        job: u64,
+        #[command(flatten)]
+        limits: LimitArgs,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+}
+
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
+    let none = LimitChange::default;
+    let paused = |paused| LimitChange {
+        paused: Some(paused),
+        ..none()
+    };
+    match verb {
+        Verb::Plan { operation } => {
+            let command = operation.to_command(false, none())?;
+            let options = ChangeOptions {
+                dry_run: true,
+                yes: false,
+                expected_epoch: None,
+            };
+            client.execute(command, &options, None).await
+        }
+        Verb::Advise => advice::show(client).await,
+        Verb::Start {
+            operation,
+            auto,
+            wait,
+            limits,
+            options,
+        } => {
+            let command = operation.to_command(*auto, limits.to_change(None))?;
+            start(client, command, *wait, options).await
+        }
+        Verb::Status { job, watch } => status(client, *job, *watch).await,
+        Verb::History => history::show(client).await,
+        Verb::Cutover { job, wait, options } if *wait && !options.dry_run => {
+            let goal = Goal::CutOver;
+            let command = AdminCommand::SetReshardGoal { job: *job, goal };
+            submit(client, command, options).await?;
+            progress::watch(client, &[*job], progress::Until::Goal).await
+        }
+        Verb::Cutover { job, options, .. } => set_goal(client, *job, Goal::CutOver, options, None).await,
+        Verb::Rollback { job, options } => set_goal(client, *job, Goal::RolledBack, options, None).await,
+        Verb::Finish { job, options } => {
+            let confirmation = "This drops the old tables; the job can no longer be rolled back.";
+            set_goal(client, *job, Goal::Finished, options, Some(confirmation)).await
+        }
+        Verb::Cancel { job, options } => {
+            if find(client, *job).await?.is_cut_over() {
+                let text = format!(
+                    "resharding job {job} has already cut over: use `rollback` to revert it or `finish` to \
+                     complete it"
+                );
+                return Err(text.into());
+            }
+            set_goal(client, *job, Goal::Finished, options, None).await
+        }
+        Verb::Pause { job, options } => set_limits(client, *job, paused(true), options).await,
+        Verb::Resume { job, options } => set_limits(client, *job, paused(false), options).await,
+        Verb::Set { job, limits, options } => set_limits(client, *job, limits.to_change(None), options).await,
+    }
+}
+
+async fn set_goal(client: &Client, job: u64, goal: Goal, options: &ChangeOptions, confirmation: Option<&str>) -> CliResult {
+    let command = AdminCommand::SetReshardGoal { job, goal };
+    client.execute(command, options, confirmation).await
+}
+
+async fn set_limits(client: &Client, job: u64, limits: LimitChange, options: &ChangeOptions) -> CliResult {
+    let command = AdminCommand::SetReshardLimits { job, limits };
+    client.execute(command, options, None).await
+}
+
+async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::CliError> {
+    client.get("/v1/reshards").await
+}
+
+async fn fetch_history(client: &Client) -> Result<Vec<ReshardRecord>, crate::CliError> {
+    client.get("/v1/reshards/history").await
+}
+
+async fn find(client: &Client, job: u64) -> Result<ReshardView, crate::CliError> {
+    let found = list(client).await?.into_iter().find(|r| r.job == job);
+    let missing =
+        || format!("resharding job {job} does not exist; see `shardctl reshard status`");
+    found.ok_or_else(|| missing().into())
+}
+
+async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
+    let mut all = list(client).await?;
+    all.retain(|r| job.is_none_or(|j| j == r.job));
+    if watch {
+        let jobs = job.map_or_else(|| all.iter().map(|r| r.job).collect(), |job| vec![job]);
+        let is_cancelled = |r: &&ReshardView| matches!(r.goal, Goal::RolledBack | Goal::Finished);
+        let cancelled: Vec<u64> = all.iter().filter(is_cancelled).map(|r| r.job).collect();
+        return progress::watch_with_cancelled(client, (&jobs, &cancelled), progress::Until::Goal).await;
+    }
+    if client.format == Format::Json {
+        return json(&all);
+    }
+    let row = |r: &ReshardView| {
+        let (copied, total) = r.rows();
+        vec![
+            r.job.to_string(),
+            r.phase.clone(),
+            r.stage.clone(),
+            format!("{copied} of {total}"),
+            r.rows_per_second.to_string(),
+            r.lag_ms.to_string(),
+            or_dash(&r.pause_ms),
+            r.text.clone(),
+        ]
+    };
+    let head = [
+        "job", "phase", "stage", "rows", "rows/s", "lag ms", "pause ms", "description",
+    ];
+    table(&head, all.iter().map(row).collect());
+    for r in all.iter().filter(|r| !r.last_error.is_empty()) {
+        println!("\n{}: {}", r.job, r.last_error);
+    }
+    Ok(0)
+}

@@ -1,0 +1,253 @@
+//! `shardctl shard`: adds, lists and removes shards and external servers.
+
+use crate::CliResult;
+use crate::cli::{Format, ChangeOptions};
+use crate::client::Client;
+use crate::subcommands::reshard;
+use crate::output::{confirm, json, table};
+use crate::summary::Summary;
+use admin_types::command::AdminCommand;
+use admin_types::reshard::{LimitChange, ReshardOperation};
+use admin_types::shard::ShardView;
+use clap::Subcommand;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// List all shards and external servers.
+    List,
+    /// Show one shard or external server.
+    Show {
+        /// Shard name.
+        name: String,
+    },
+    /// Add a shard or an external server, or change its address; the server is checked first.
+    #[command(after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
+        legacy 10.0.0.20 --external")]
+    Add {
+        /// Shard name.
+        name: String,
+        /// Host of the primary.
+        host: String,
+        /// Port of the primary.
+        #[arg(long, default_value_t = 3306)]
+        port: u16,
+        /// Add the server even if a check reports a critical finding.
+        #[arg(long)]
+        force: bool,
+        /// Add an external server: a MySQL server in a MariaDB cluster, or the reverse. Tables can be moved
+        /// from and to it, but are not served while they are on it.
+        #[arg(long)]
+        external: bool,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Remove shards or external servers from the cluster, leaving the servers and their data in place.
+    #[command(after_help = "Example:\n  shardctl shard remove s3 s4 --drain")]
+    Remove {
+        /// Names of the shards or external servers.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+        /// Move their rows to the remaining shards first.
+        #[arg(long)]
+        drain: bool,
+        /// Maximum time that one cutover attempt buffers statements, in milliseconds.
+        #[arg(long)]
+        pause_ms_max: Option<u32>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Stop placing new tables on a shard; its existing data is still served.
+    Disable {
+        /// Shard name.
+        name: String,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Allow new tables on a disabled shard again.
+    Enable {
+        /// Shard name.
+        name: String,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+}
+
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
+    match verb {
+        Verb::List => show_shards(client, client.get("/v1/shards").await?),
+        Verb::Show { name } => {
+            let mut list: Vec<ShardView> = client.get("/v1/shards").await?;
+            list.retain(|s| s.name == *name);
+            if list.is_empty() {
+                return Err(format!("there is no shard {name}").into());
+            }
+            show_shards(client, list)
+        }
+        Verb::Add {
+            name,
+            host,
+            port,
+            force,
+            external,
+            options,
+        } => {
+            let command = AdminCommand::PutShard {
+                name: name.clone(),
+                host: host.clone(),
+                port: *port,
+                force: *force,
+                external: *external,
+            };
+            let known: Vec<ShardView> = client.get("/v1/shards").await?;
+            let moves = known.iter().find(|s| s.name == *name);
+            let question = moves.map(|s| {
+                format!(
+                    "This changes the address of shard {name} from {}:{} to {host}:{port}; its data must \
+                     already be there.",
+                    s.host, s.port
+                )
+            });
+            let summary = match moves {
+                Some(_) => Summary::address_change(name, host, *port),
+                None => Summary::of(&command),
+            };
+            client
+                .execute_as(summary, command, options, question.as_deref())
+                .await
+        }
+        Verb::Remove {
+            names,
+            drain,
+            pause_ms_max,
+            options,
+        } => remove(client, names, (*drain, *pause_ms_max), options).await,
+        Verb::Disable { name, options } => {
+            let (name, disabled) = (name.clone(), true);
+            client
+                .execute(AdminCommand::DisableShard { name, disabled }, options, None)
+                .await
+        }
+        Verb::Enable { name, options } => {
+            let (name, disabled) = (name.clone(), false);
+            client
+                .execute(AdminCommand::DisableShard { name, disabled }, options, None)
+                .await
+        }
+    }
+}
+
+/// Checks that all named shards can be removed, before any of them is.
+fn check_removable(names: &[String], known: &[ShardView]) -> Result<(), String> {
+    for (n, name) in names.iter().enumerate() {
+        if !known.iter().any(|s| s.name == *name) {
+            return Err(format!(
+                "there is no shard {name}; see `shardctl shard list`"
+            ));
+        }
+        if names[..n].contains(name) {
+            return Err(format!("{name} is listed twice: name each shard once"));
+        }
+    }
+    match known
+        .iter()
+        .any(|s| !s.disabled && !s.external && !names.contains(&s.name))
+    {
+        true => Ok(()),
+        false => Err("no other shard accepts new tables: add or enable one first".to_string()),
+    }
+}
+
+/// Builds the confirmation prompt for removing the named servers.
+fn removal_question(names: &[String], drain: bool, known: &[ShardView]) -> String {
+    let all = names.join(", ");
+    let mut question = format!(
+        "This removes {all} from the cluster and closes the rollback windows of resharding jobs."
+    );
+    let keeps_tables = |s: &ShardView| s.external && s.own_tables > 0 && names.contains(&s.name);
+    if !drain && known.iter().any(keeps_tables) {
+        question += " Tables on an external server stay there and are removed from the catalog.";
+    }
+    question
+}
+
+async fn remove(
+    client: &Client,
+    names: &[String],
+    (drain, pause_ms_max): (bool, Option<u32>),
+    options: &ChangeOptions,
+) -> CliResult {
+    let known: Vec<ShardView> = client.get("/v1/shards").await?;
+    check_removable(names, &known)?;
+    if !options.dry_run {
+        confirm(&removal_question(names, drain, &known), options.yes)?;
+    }
+    let mut options = ChangeOptions {
+        yes: !options.dry_run,
+        ..options.clone()
+    };
+    let mut run_job = async |operation, rollback_window_s| {
+        let limits = LimitChange {
+            rollback_window_s,
+            pause_ms_max,
+            ..LimitChange::default()
+        };
+        let command = AdminCommand::Reshard {
+            operation,
+            auto: true,
+            limits,
+            external: Default::default(),
+        };
+        let done = reshard::start_and_wait(client, command, &options).await;
+        // The first step changed the epoch.
+        options.expected_epoch = None;
+        done.map(|_| options.dry_run)
+    };
+    let has_rows = |name: &String| known.iter().any(|s| s.name == *name && s.own_tables > 0);
+    if drain && names.iter().any(has_rows) {
+        // Drain all shards in one job, so that no row moves twice. There is no rollback window, because a
+        // rollback would need the shards.
+        let shards = names.to_vec();
+        let is_dry_run = run_job(ReshardOperation::Drain { shards }, Some(0)).await?;
+        if is_dry_run {
+            return Ok(0);
+        }
+    }
+    // Start with the shards that still have rows, so that a refusal comes before any shard is removed.
+    let mut names = names.to_vec();
+    names.sort_by_key(|name| drain || !has_rows(name));
+    for name in names {
+        let shard = name.clone();
+        let is_dry_run = run_job(ReshardOperation::Remove { shard }, None).await?;
+        if client.format == Format::Table && !is_dry_run {
+            match known.iter().any(|s| s.external && s.name == name) {
+                true => println!("Removed external server {name}."),
+                false => println!("Removed shard {name}. Its server can be stopped."),
+            }
+        }
+    }
+    Ok(0)
+}
+
+fn show_shards(client: &Client, list: Vec<ShardView>) -> CliResult {
+    if client.format == Format::Json {
+        return json(&list);
+    }
+    let row = |s: &ShardView| {
+        let state = match (s.leaving, s.disabled) {
+            _ if s.external => "external",
+            (true, _) => "leaving",
+            (_, true) => "disabled",
+            _ => "enabled",
+        };
+        vec![
+            s.name.clone(),
+            s.host.clone(),
+            s.port.to_string(),
+            state.to_string(),
+            s.tables.to_string(),
+        ]
+    };
+    let rows = list.iter().map(row).collect();
+    table(&["shard", "host", "port", "state", "tables"], rows);
+    Ok(0)
+}

@@ -1,0 +1,171 @@
+//! `shardctl user`: manages cluster users, their passwords and their privileges.
+
+use crate::cli::{Format, ChangeOptions};
+use crate::client::Client;
+use crate::output::{json, table};
+use crate::password::{PasswordSource, password};
+use crate::{CliError, CliResult};
+use admin_types::command::AdminCommand;
+use admin_types::user::{UserCommand, UserView};
+use clap::Subcommand;
+
+#[derive(Debug, Subcommand)]
+#[command(
+    after_help = "Examples:\n  shardctl user add app\n  shardctl user grant app shop read,write\n  shardctl \
+        user grant dba '*' admin\n\nPrivileges: read, write, ddl (schema changes), admin (all of these, \
+        plus the database itself; on '*', also the cluster)."
+)]
+pub(crate) enum Verb {
+    /// List the cluster's users; users defined in a proxy's configuration file are not included.
+    List,
+    /// Show a user's grants.
+    Show {
+        /// User name.
+        name: String,
+    },
+    /// Create a user without privileges; prompts for the password and sends only its hashes.
+    Add {
+        /// User name.
+        name: String,
+        /// Source of the password.
+        #[command(flatten)]
+        password: PasswordSource,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Change a user's password; prompts for the new one.
+    Password {
+        /// User name.
+        name: String,
+        /// Source of the password.
+        #[command(flatten)]
+        password: PasswordSource,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Drop a user; its sessions are closed at their next statement.
+    Drop {
+        /// User name.
+        name: String,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Grant privileges on a database, effective from the next statement.
+    Grant {
+        /// User name.
+        name: String,
+        /// Database name, or '*' for all databases.
+        database: String,
+        /// Comma-separated privileges: read, write, ddl, admin.
+        privileges: catalog::PrivilegeSet,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Revoke privileges on a database, effective from the next statement.
+    Revoke {
+        /// User name.
+        name: String,
+        /// Database name, or '*' for privileges that were granted on all databases.
+        database: String,
+        /// Comma-separated privileges: read, write, ddl, admin.
+        privileges: catalog::PrivilegeSet,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+}
+
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
+    let mut generated = None;
+    let (command, options, confirmation) = match verb {
+        Verb::List => return show(client, None).await,
+        Verb::Show { name } => return show(client, Some(name)).await,
+        Verb::Add {
+            name,
+            password: from,
+            options,
+        } => {
+            let (name, new) = (name.clone(), password(from)?);
+            let password = new.verifiers.clone();
+            generated = Some(new);
+            (UserCommand::CreateUser { name, password }, options, None)
+        }
+        Verb::Password {
+            name,
+            password: from,
+            options,
+        } => {
+            let (name, new) = (name.clone(), password(from)?);
+            let password = new.verifiers.clone();
+            generated = Some(new);
+            (UserCommand::SetPassword { name, password }, options, None)
+        }
+        Verb::Drop { name, options } => {
+            let question = format!("This drops user {name} and its grants.");
+            let name = name.clone();
+            (UserCommand::DropUser { name }, options, Some(question))
+        }
+        Verb::Grant {
+            name,
+            database,
+            privileges,
+            options,
+        } => {
+            let (name, database, privileges) = (name.clone(), database.clone(), *privileges);
+            let command = UserCommand::Grant {
+                name,
+                database,
+                privileges,
+            };
+            (command, options, None)
+        }
+        Verb::Revoke {
+            name,
+            database,
+            privileges,
+            options,
+        } => {
+            let (name, database, privileges) = (name.clone(), database.clone(), *privileges);
+            let command = UserCommand::Revoke {
+                name,
+                database,
+                privileges,
+            };
+            (command, options, None)
+        }
+    };
+    let command = AdminCommand::User(command);
+    let done = client.execute(command, options, confirmation.as_deref());
+    let done = done.await?;
+    if let Some(generated) = generated.filter(|_| !options.dry_run) {
+        generated.print_if_generated();
+    }
+    Ok(done)
+}
+
+async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
+    let mut list: Vec<UserView> = client.get("/v1/users").await?;
+    if let Some(name) = name {
+        list.retain(|u| u.name == *name);
+        if list.is_empty() {
+            return Err(format!("there is no user {name} in the catalog").into());
+        }
+    }
+    if client.format == Format::Json {
+        return json(&list);
+    }
+    let mut rows = Vec::new();
+    for u in &list {
+        if u.grants.is_empty() {
+            rows.push(vec![u.name.clone(), "-".to_string(), "none".to_string()]);
+        }
+        for g in &u.grants {
+            rows.push(vec![
+                u.name.clone(),
+                g.database.clone(),
+                g.privileges.to_string(),
+            ]);
+        }
+    }
+    table(&["user", "database", "privileges"], rows);
+    Ok(0)
+}

@@ -1,0 +1,159 @@
+//! Plan cache entries: a planned statement, and what was learned from executing it.
+
+use crate::pipeline_eligibility::Eligibility;
+use crate::resharded_tables::{ReshardState, ReshardedTables};
+use crate::reader_accounts::Readers;
+use catalog::TableName;
+use router::args::text_keys::TextKeyCache;
+use router::stored_function::StoredCalls;
+use router::{Local, IdentifierSet, Offset, Plan, PlanContext, PlannedStatement, ReadDependencies, is_commutative_update};
+use sql::status_counter::status_counter_name;
+use sql::cursor::Cursor;
+use sql::digest::digest_text;
+use sql::statement::has_no_condition;
+use sql::{Lexed, Statement};
+use stats::Digest;
+use std::cell::{Cell, OnceCell};
+use std::rc::Rc;
+
+/// The tables that a statement may modify.
+#[derive(Debug, Clone)]
+pub(crate) struct WriteSet {
+    /// Tables in the catalog.
+    pub tables: Rc<[TableName]>,
+    /// The statement may modify other tables too, because it runs a stored program or an SQL prepared
+    /// statement.
+    pub has_unknown_tables: bool,
+    /// The statement only increments or decrements numeric columns.
+    pub is_relative: bool,
+    /// The statement is an UPDATE or DELETE without a WHERE clause.
+    pub lacks_where: bool,
+}
+
+impl Default for WriteSet {
+    /// Assumes the worst, for a statement that has not been analyzed.
+    fn default() -> Self {
+        Self {
+            tables: Rc::default(),
+            has_unknown_tables: true,
+            is_relative: false,
+            lacks_where: false,
+        }
+    }
+}
+
+impl WriteSet {
+    pub(crate) fn of(planned: &PlannedStatement, text: &[u8], lexed: &Lexed) -> Self {
+        let all = planned.tables.iter();
+        let tables: Rc<[TableName]> = match (&planned.plan, &planned.statement) {
+            _ if planned.view_base_table.is_some() => planned.view_base_table.iter().cloned().collect(),
+            (Plan::Insert(i), _) => Rc::from([i.table.name.clone()]),
+            (_, Statement::Query | Statement::Do | Statement::Handler) => Rc::default(),
+            (_, Statement::Explain(_)) if !planned.flags.analyzes_dml => Rc::default(),
+            // The other tables are only read.
+            (_, Statement::Insert(Some(i))) => {
+                let is_target = |t: &&TableName| t.table.eq_ignore_ascii_case(&i.table.name);
+                all.filter(is_target).cloned().collect()
+            }
+            _ => all
+                .filter(|t| !planned.read_views.contains(t))
+                .cloned()
+                .collect(),
+        };
+        let runs_prepared =
+            matches!(&planned.plan, Plan::Local(l) if matches!(**l, Local::ExecutePrepared));
+        Self {
+            tables,
+            has_unknown_tables: planned.flags.stored_code || runs_prepared,
+            // A view may expose one column under two names.
+            is_relative: planned.view_base_table.is_none() && is_commutative_update(text, &lexed.tokens),
+            lacks_where: (planned.flags.analyzes_dml
+                || matches!(planned.statement, Statement::Update | Statement::Delete))
+                && has_no_condition(text, &lexed.tokens),
+        }
+    }
+}
+
+/// A planned statement.
+#[derive(Debug)]
+pub(crate) struct CachedPlan {
+    planned: PlannedStatement,
+    /// The session state that the statement depends on, if it is a read.
+    pub reads: ReadDependencies,
+    /// The digest under which statistics are recorded.
+    pub digest: Rc<Digest>,
+    /// The SHOW STATUS counter for the statement, without the `Com_` prefix.
+    pub counted_as: Option<Rc<str>>,
+    /// The tables that the statement may modify.
+    pub changes: WriteSet,
+    /// The identifiers in the statement's text.
+    pub mentions: Rc<IdentifierSet>,
+    /// The worker's cache of string key values that servers have resolved for routing.
+    pub text_keys: Rc<TextKeyCache>,
+    /// The resharding state of the statement's tables, if any are affected.
+    pub resharding: Option<ReshardState>,
+    /// The OFFSET. FOUND_ROWS() counts the skipped rows, but a shard's response does not report them.
+    pub offset: Option<Offset>,
+    /// Decides whether the statement may be pipelined.
+    pub eligibility: Eligibility,
+    /// The accounts that read the statement's database, if it is a read that needs a privilege on just one.
+    pub readers: OnceCell<Option<Rc<Readers>>>,
+    /// Set once a result had values that cannot be merged exactly; later executions use a gather.
+    pub is_unmergeable: Cell<bool>,
+    /// Hash of the clauses and sql_mode with which a server last validated the statement. Used when the
+    /// shards get rewritten SQL.
+    pub validated: Cell<Option<u64>>,
+}
+
+impl std::ops::Deref for CachedPlan {
+    type Target = PlannedStatement;
+
+    fn deref(&self) -> &PlannedStatement {
+        &self.planned
+    }
+}
+
+impl CachedPlan {
+    /// Plans a statement.
+    pub(crate) fn make(
+        (ctx, calls): (PlanContext<'_>, StoredCalls),
+        text_keys: Rc<TextKeyCache>,
+        resharded: &ReshardedTables,
+        text: &[u8],
+        lexed: &Lexed,
+    ) -> Rc<Self> {
+        let planned = PlannedStatement::with_calls(ctx, text, lexed, calls);
+        let has_own_count = planned.flags.calc_found_rows || planned.flags.into_variables;
+        let may_skip = planned.statement == Statement::Query && !has_own_count;
+        let offset = Offset::of(text, &lexed.tokens).filter(|_| may_skip);
+        let reads = ReadDependencies::of(ctx, text, &lexed.tokens, &planned.statement);
+        let digest = digest_text(text, &lexed.tokens);
+        let digest = Digest::new(ctx.database.unwrap_or_default(), digest);
+        let mentions = IdentifierSet::of(ctx.database, text, &lexed.tokens);
+        // Rows are routed by the base table's definition, so DDL on that table must wait for this statement.
+        let mentions = mentions.with(planned.view_base_table.as_ref());
+        let cursor = Cursor::new(text, &lexed.tokens, ctx.mode);
+        let counted_as = status_counter_name(&planned.statement, cursor);
+        Rc::new(Self {
+            counted_as: counted_as.map(Rc::from),
+            changes: WriteSet::of(&planned, text, lexed),
+            planned,
+            text_keys,
+            digest: Rc::new(digest),
+            resharding: resharded.state_for(&mentions),
+            mentions: Rc::new(mentions),
+            reads,
+            offset,
+            eligibility: Eligibility::new(reads.unique),
+            readers: OnceCell::new(),
+            is_unmergeable: Cell::new(false),
+            validated: Cell::new(None),
+        })
+    }
+
+    /// Returns the approximate memory usage in bytes.
+    pub(crate) fn bytes(&self, tokens: usize) -> usize {
+        let digest = self.digest.bytes();
+        512 + tokens * 16 + self.mentions.bytes() + digest
+    }
+}

@@ -1,0 +1,169 @@
+//! Executes statements that are not prepared on a server, by inlining their parameters as literals.
+
+use crate::command::malformed::malformed_execute;
+use crate::exec::backend::bound_statement::BoundStatement;
+use crate::exec::{self, Run};
+use crate::session::{ExecResult, Session, ExecError};
+use crate::statement;
+use crate::statement::parameter_conversion;
+use errors::PrepareError;
+use router::Refusal;
+use router::statement_flags::is_word;
+use sql::lexer::TokenKind;
+use sql::literal::quoted;
+use sql::parameters::ParameterValue;
+use sql::splice::Splices;
+use sql::{LexMode, Lexed};
+use wire::column::column_type;
+use wire::value::ParamValue;
+
+/// Counts the `?` placeholders in a statement.
+pub(in crate::command) fn count_placeholders(lexed: &Lexed) -> usize {
+    let tokens = lexed.tokens.iter();
+    tokens.filter(|t| t.kind == TokenKind::Param).count()
+}
+
+/// Substitutes the parameter values into the text and runs the result.
+pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_>) -> ExecResult {
+    let mode = s.client.settings.mode;
+    let mut splices = Splices::default();
+    let tokens = &run.lexed.tokens;
+    let placeholders = (1..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param);
+    let values = (0..bound.params.len()).map(|n| value(bound, n));
+    let mut values = values.collect::<Result<Vec<_>, _>>()?;
+    let refusal = |place| PrepareError::ParameterInQuery { place };
+    Box::pin(parameter_conversion::fit(s, (run.text, &mut values), run, refusal)).await?;
+    for (at, value) in placeholders.zip(values) {
+        let counts = [&b"LIMIT"[..], b"OFFSET"].map(|w| is_word(run.text, tokens[at - 1], w));
+        let literal = match value {
+            // Drivers that send every value as a string do so for LIMIT and OFFSET too.
+            ParameterValue::Text(digits) if counts.contains(&true) && is_number(&digits) => digits,
+            value => literal(value, mode),
+        };
+        splices.replace(tokens[at].range(), [b" ", &literal[..], b" "].concat());
+    }
+    let text = splices.apply(run.text);
+    let mut lexed = Lexed::default();
+    let flavor = s.worker.flavor.get();
+    lexed.read(&text, mode, flavor).map_err(Refusal::syntax)?;
+    // Tables may have been resharded while a shard was asked for the parameter types.
+    let catalog = s.worker.catalog();
+    let plan = exec::plan(&s.worker, &s.client, &catalog, &text, &mut lexed);
+    let with_values = Run {
+        text: &text,
+        lexed: &lexed,
+        bound: None,
+        plan: &plan,
+        catalog: &catalog,
+        ..run
+    };
+    Box::pin(statement::run(s, with_values)).await
+}
+
+fn literal(value: ParameterValue, mode: LexMode) -> Vec<u8> {
+    match value {
+        ParameterValue::Literal(written) => written,
+        ParameterValue::Unsigned(digits) => digits.into(),
+        ParameterValue::Text(text) => quoted(&text, mode),
+        ParameterValue::Bytes(bytes) => hex(&bytes),
+    }
+}
+
+fn value(bound: &BoundStatement<'_>, n: usize) -> Result<ParameterValue, ExecError> {
+    let missing = || {
+        let detail = "a parameter value is missing".to_string();
+        ExecError::from(PrepareError::WrongArguments { detail })
+    };
+    let param = bound.params.get(n).ok_or_else(missing)?;
+    let value = param.value(bound.values).map_err(malformed_execute)?;
+    let Some(value) = value else {
+        let long = bound.long.iter().find(|(i, _)| usize::from(*i) == n);
+        let (_, bytes) = long.ok_or_else(missing)?;
+        return Ok(match param.kind[0] {
+            column_type::TINY_BLOB..=column_type::BLOB => ParameterValue::Bytes(bytes.to_vec()),
+            _ => ParameterValue::Text(bytes.to_vec()),
+        });
+    };
+    Ok(ParameterValue::Literal(match value {
+        ParamValue::Null => b"NULL".to_vec(),
+        ParamValue::Int(n) => n.to_string().into(),
+        ParamValue::UInt(n) => n.to_string().into(),
+        // The exponent makes the literal a DOUBLE rather than a DECIMAL.
+        ParamValue::Double(d) => format!("{d:e}").into(),
+        ParamValue::Decimal(digits) if is_number(digits) => digits.to_vec(),
+        ParamValue::Decimal(_) => {
+            let detail = "a DECIMAL parameter is not a valid number".to_string();
+            return Err(PrepareError::WrongArguments { detail }.into());
+        }
+        ParamValue::Bytes(text) => return Ok(ParameterValue::Text(text.to_vec())),
+        ParamValue::Binary(bytes) => return Ok(ParameterValue::Bytes(bytes.to_vec())),
+        ParamValue::DateTime {
+            parts: (y, m, d, h, i, s),
+            micros,
+            date_only,
+        } => {
+            let date = format!("{y:04}-{m:02}-{d:02}");
+            match date_only && param.kind[0] == column_type::DATE {
+                true => format!("DATE'{date}'"),
+                false => format!("TIMESTAMP'{date} {h:02}:{i:02}:{s:02}{}'", fraction(micros)),
+            }
+            .into()
+        }
+        ParamValue::Time => {
+            let at = param.at.clone().unwrap_or_default();
+            time(bound.values.get(at).unwrap_or_default()).into()
+        }
+    }))
+}
+
+/// Validates a DECIMAL parameter. It arrives as a string, which must not be inlined unless it is a number.
+fn is_number(text: &[u8]) -> bool {
+    let is_of_number = |b: &u8| b.is_ascii_digit() || b"+-.eE".contains(b);
+    text.iter().all(is_of_number) && str::from_utf8(text).is_ok_and(|t| t.parse::<f64>().is_ok())
+}
+
+fn fraction(micros: u32) -> String {
+    match micros {
+        0 => String::new(),
+        micros => format!(".{micros:06}"),
+    }
+}
+
+/// Formats a binary-protocol TIME (length, sign, days, hours, minutes, seconds, microseconds) as a literal.
+fn time(sent: &[u8]) -> String {
+    let byte = |i: usize| u32::from(sent.get(i).copied().unwrap_or(0));
+    let four = |i: usize| (0..4).map(|n| byte(i + n) << (8 * n)).sum::<u32>();
+    let sign = if byte(1) == 1 { "-" } else { "" };
+    let hours = u64::from(four(2)) * 24 + u64::from(byte(6));
+    let (minutes, seconds) = (byte(7), byte(8));
+    format!(
+        "TIME'{sign}{hours:02}:{minutes:02}:{seconds:02}{}'",
+        fraction(four(9))
+    )
+}
+
+/// Formats a binary literal. Without `_binary`, MySQL would treat it as an integer when comparing it with a
+/// number.
+fn hex(bytes: &[u8]) -> Vec<u8> {
+    let digits = bytes.iter().map(|b| format!("{b:02x}"));
+    format!("_binary x'{}'", digits.collect::<String>()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_as_literals() {
+        let raw = LexMode {
+            no_backslash_escapes: true,
+            ..Default::default()
+        };
+        assert_eq!(quoted(br"it's \", LexMode::default()), br"'it''s \\'");
+        assert_eq!(quoted(br"\", raw), br"'\'");
+        assert_eq!(hex(&[0, 255]), b"_binary x'00ff'");
+        assert_eq!(time(&[0]), "TIME'00:00:00'");
+        let sent = [12, 1, 1, 0, 0, 0, 2, 3, 4, 5, 0, 0, 0];
+        assert_eq!(time(&sent), "TIME'-26:03:04.000005'");
+    }
+}

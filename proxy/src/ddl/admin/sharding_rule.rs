@@ -1,0 +1,69 @@
+//! Statements that manage sharding rules, start resharding, and cancel DDL jobs.
+
+use crate::ddl::{DdlExecutor, send_ok};
+use crate::ddl::lock::ddl_lock;
+use crate::exec::Run;
+use crate::exec::transaction::control;
+use crate::session::diagnostics::Diagnostics;
+use crate::session::cancellation::cancellable_with_grace;
+use crate::session::{ExecResult, Session};
+use catalog::{Command, JobId, PendingRule, TableName};
+use errors::MetadataError;
+use sql::shard_by::RuleStatement;
+use wire::reply::OkPacket;
+
+/// Executes CREATE and DROP SHARDING RULE, ALTER TABLE ... RESHARD, and CANCEL DDL JOB.
+pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>) -> ExecResult {
+    let executor = DdlExecutor::of(s);
+    let command = match statement {
+        RuleStatement::Create { table, rule } => {
+            let table = executor.full_name(table)?;
+            executor.check_shard_names(&rule.by)?;
+            let clause = rule.to_string();
+            Command::PutRule {
+                table,
+                rule: PendingRule { clause },
+            }
+        }
+        RuleStatement::Drop { table } => Command::DropRule {
+            table: executor.full_name(table)?,
+        },
+        RuleStatement::Reshard { table, rule } => {
+            let table = executor.full_name(table)?;
+            return reshard(s, table, rule.to_string(), run).await;
+        }
+        RuleStatement::CancelJob { id } => {
+            ddl_lock::check_not_running(s, JobId(*id)).await?;
+            Command::AbandonJob { job: JobId(*id) }
+        }
+    };
+    control::commit_all(s).await?;
+    let mut executor = DdlExecutor::of(s);
+    let is_done = match &command {
+        Command::AbandonJob { job } => Box::pin(executor.cancel_create_select(*job)).await,
+        _ => false,
+    };
+    if !is_done {
+        let catalog = executor.propose(command).await?;
+        executor.await_propagation(catalog.epoch).await;
+    }
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
+}
+
+/// Starts a resharding job, which continues in the background after the statement returns.
+async fn reshard(s: &mut Session, table: TableName, clause: String, run: Run<'_>) -> ExecResult {
+    control::commit_all(s).await?;
+    let starter = s.worker.shared.reshards.get().cloned();
+    // At startup, clients are accepted slightly before admin commands are available.
+    let starter = starter.ok_or_else(|| MetadataError::NotStored {
+        why: "this proxy is starting".to_string(),
+    })?;
+    let started = starter.start(s.client.user.name.clone(), table, clause);
+    let notes = cancellable_with_grace(&s.worker, &s.io, &s.client.info, started).await??;
+    let ok = OkPacket {
+        info: notes.join("; ").into_bytes(),
+        ..OkPacket::default()
+    };
+    Ok(send_ok(s, ok, Diagnostics::default(), run))
+}

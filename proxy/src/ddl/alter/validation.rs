@@ -1,0 +1,204 @@
+//! Validates an ALTER TABLE that existing rows may violate (a narrower type, a unique key, a CHECK, a foreign
+//! key) on temporary copies of the table. The shard that fails validation runs the real statement first, so
+//! the client gets the server's own error and no shard is changed.
+
+use crate::ddl::DdlExecutor;
+use crate::ddl::job::progress::{ActiveJob, is_data_error};
+use crate::exec::Run;
+use crate::session::ExecError;
+use crate::session::settings::is_on;
+use crate::session::cancellation::cancellable;
+use catalog::{SameName, ShardId, Table, TableName};
+use errors::DdlError;
+use router::plan::ddl::validation::for_validation_table;
+use router::statement_flags::is_word;
+use shard::{ServerConn, ShardError};
+use sql::ddl::{AlterAction, ForeignKeyClause};
+use sql::{Op, Token, TokenKind};
+
+/// Larger tables are not copied for validation; a partially applied change is reverted instead.
+const COPY_BYTES_MAX: u64 = 1 << 30;
+
+/// Keywords of changes that existing rows can violate.
+const DATA_DEPENDENT_KEYWORDS: [&str; 9] = [
+    "MODIFY",
+    "CHANGE",
+    "UNIQUE",
+    "PRIMARY",
+    "CHECK",
+    "CONVERT",
+    "NOT",
+    "GENERATED",
+    "AS",
+];
+
+fn has_word(run: Run<'_>, word: &str) -> bool {
+    let mut tokens = run.lexed.tokens.iter();
+    tokens.any(|t| is_word(run.text, *t, word.as_bytes()))
+}
+
+pub(crate) fn depends_on_rows(table: &Table, actions: &[AlterAction], run: Run<'_>) -> bool {
+    let has = |word: &str| has_word(run, word);
+    // DEFAULT (1 / a), INDEX ((1 / a))
+    let opens = |t: &Token| t.kind == TokenKind::Op(Op::LParen);
+    let computes =
+        |w: &[Token]| opens(&w[1]) && (opens(&w[0]) || is_word(run.text, w[0], b"DEFAULT"));
+    // A unique key that loses a column remains unique over its other columns.
+    let keys = &table.definition.unique_keys;
+    let is_part = |a: &AlterAction| match a {
+        AlterAction::Column(c) => keys.iter().any(|k| k.has(c) || !k.partial.is_empty()),
+        _ => false,
+    };
+    DATA_DEPENDENT_KEYWORDS.into_iter().any(has)
+        || run.lexed.tokens.windows(2).any(computes)
+        || has("DROP") && actions.iter().any(is_part)
+}
+
+impl DdlExecutor<'_> {
+    /// Refuses to make a column AUTO_INCREMENT if each shard would number existing rows independently.
+    pub(crate) async fn check_add_auto_increment(&self, table: &Table, column: &str) -> Result<(), ExecError> {
+        let shards = self.shards_of(table);
+        let known = table.definition.column(column);
+        // An AUTO_INCREMENT column keeps its values; for an unknown column the server reports the error.
+        if shards.len() < 2 || known.is_none_or(|c| c.auto_increment) {
+            return Ok(());
+        }
+        for shard in shards {
+            let query = async {
+                let mut conn = self.connect_privileged(shard).await?;
+                let zero_is_value = self.client.settings.zero_is_value;
+                conn.has_rows_without_id((&table.name, column), zero_is_value)
+                    .await
+            };
+            if cancellable(&self.worker, self.io, &self.client.info, query).await?? {
+                let table = table.name.to_string();
+                return Err(DdlError::AddAutoIncrement { table }.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses to redefine an id column if values could be truncated, because no shard could detect the
+    /// resulting duplicates.
+    pub(crate) async fn check_ids_not_truncated(
+        &self,
+        table: &Table,
+        column: &str,
+        actions: &[AlterAction],
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
+        let Some(&shard) = self.shards_of(table).first().filter(|_| is_id) else {
+            return Ok(());
+        };
+        let mode = match self.client.settings.all.get("sql_mode") {
+            Some(mode) => mode.to_string(),
+            None => {
+                let mut conn = self.connect_privileged(shard).await?;
+                conn.global_variable("sql_mode").await?
+            }
+        };
+        if mode.contains("STRICT_") && !has_word(run, "IGNORE") {
+            return Ok(());
+        }
+        let mut redefining = actions.iter().filter_map(|a| match a {
+            AlterAction::Redefined { column: c, tokens } if c.is_name(column) => Some(*tokens),
+            _ => None,
+        });
+        if let (Some(tokens), None) = (redefining.next(), redefining.next())
+            && let Some((old, new)) = self.redefined((table, column, true), tokens, run).await?
+            && schema::key::preserves_integer_range(&old, &new)
+        {
+            return Ok(());
+        }
+        let (table, column) = (table.name.to_string(), column.to_string());
+        Err(DdlError::IdsMayBeTruncated { table, column }.into())
+    }
+
+    /// Moves the first shard whose rows violate the statement to the front of the job.
+    pub(crate) async fn validate_on_shards(
+        &mut self,
+        job: &mut ActiveJob,
+        table: &Table,
+        actions: &[AlterAction],
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let shards = job.pending();
+        // This would wait for the session's own locks.
+        if shards.len() < 2 || self.is_under_locks() {
+            return Ok(());
+        }
+        let keys: Vec<_> = actions
+            .iter()
+            .filter_map(|a| match a {
+                AlterAction::ForeignKey(key) => Some(key),
+                _ => None,
+            })
+            .collect();
+        for shard in shards {
+            let validation = self.fails_validation(shard, table, (&keys, actions), run);
+            match cancellable(&self.worker, self.io, &self.client.info, validation).await {
+                Ok(Ok(true)) => {
+                    job.put_first(shard);
+                    return Ok(());
+                }
+                Ok(Ok(false)) => {}
+                // The real statement will report the problem.
+                Ok(Err(error)) => {
+                    tracing::debug!(%error, table = %table.name, "cannot validate ALTER TABLE");
+                }
+                Err(ended) => {
+                    self.abandon_job(job).await?;
+                    return Err(ended);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn fails_validation(
+        &self,
+        shard: ShardId,
+        table: &Table,
+        (keys, actions): (&[&ForeignKeyClause], &[AlterAction]),
+        run: Run<'_>,
+    ) -> Result<bool, ShardError> {
+        let checked = self.client.settings.all.get("foreign_key_checks");
+        if !keys.is_empty() && checked.is_none_or(is_on) {
+            let mut conn = self.connect_privileged(shard).await?;
+            for key in keys {
+                let database = key.table.database.as_deref();
+                let database = database.unwrap_or(&table.name.database);
+                let parent = TableName::new(database, key.table.name.clone());
+                let orphans =
+                    conn.has_orphans((&table.name, &key.columns), (&parent, &key.referred));
+                if orphans.await? {
+                    return Ok(true);
+                }
+            }
+        }
+        if !depends_on_rows(table, actions, run) {
+            return Ok(false);
+        }
+        // SQL from the client runs only with the user's own privileges.
+        let login = match self.statement_login(shard) {
+            Some(login) => login?,
+            None => self.worker.pool(shard)?.login.clone(),
+        };
+        let fresh = self.worker.fresh.clone();
+        let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
+        if !conn.shadow_with_copy(table, COPY_BYTES_MAX).await? {
+            return Ok(false);
+        }
+        let (settings, database) = (
+            &self.client.settings.plain,
+            self.client.database.on_servers(),
+        );
+        conn.use_session(settings, database).await?;
+        let text = for_validation_table(run.text, &run.lexed.tokens, self.client.settings.mode);
+        match conn.run(&String::from_utf8_lossy(&text)).await {
+            Err(ShardError::Server { err, .. }) => Ok(is_data_error(&err)),
+            other => other.map(|_| false),
+        }
+    }
+}

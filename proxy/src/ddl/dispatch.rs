@@ -1,0 +1,224 @@
+//! Dispatches a DDL statement, either to a single connection or to a job.
+
+use super::{DdlExecutor, send_ok};
+use super::alter::force;
+use super::table::{create_select, create_select_session, maintenance, temporary};
+use super::stored_object::routine;
+use super::lock::{ddl_lock, lock_tables};
+use crate::exec::session_state::statement_variables::run_with_variables;
+use crate::exec;
+use crate::exec::{Run, default_shard};
+use crate::exec::backend::leased;
+use crate::exec::transaction::control;
+use crate::session::ddl_state::DdlState;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{Placement, ShardId, Table};
+use errors::{ClientError, DdlError, WriteError};
+use router::Plan;
+use router::analyze::unknown_call::stored_calls;
+use router::table_references::{CommonPlacement, referenced_tables};
+use router::plan::Pin;
+use sql::cursor::Cursor;
+use sql::ddl::{CreateTable, Ddl};
+use sql::splice::Splices;
+use tokio::time::Instant;
+use wire::reply::OkPacket;
+
+/// Runs a DDL statement once no other session is running DDL on its objects.
+pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
+    let cursor = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    let Some(seconds) = sql::ddl::lock_wait_seconds(cursor) else {
+        return run_with_retries(s, ddl, run).await;
+    };
+    // The timeout also bounds the wait for other proxies, which is never zero.
+    let timeout = [("lock_wait_timeout".to_string(), seconds.max(1).to_string())];
+    run_with_variables(s, &timeout.into(), async |s| {
+        run_with_retries(s, ddl, run).await
+    })
+    .await
+}
+
+/// Runs the statement, and plans it again whenever it had to wait for a DDL lock.
+async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
+    let deadline = Instant::now() + ddl_lock::wait_timeout(s);
+    s.client.ddl = DdlState::default();
+    let mut done = run_attempt(s, ddl, run).await;
+    Box::pin(force::close_rollback_window(s, (ddl, run), &done, deadline)).await?;
+    while done.is_err()
+        && let Some(conflict) = s.client.ddl.conflict.take()
+    {
+        Box::pin(ddl_lock::wait(s, &conflict, deadline)).await?;
+        let catalog = s.worker.catalog();
+        let (plan, lexed) = exec::replan(&s.worker, &s.client, &catalog, run.text, run.lexed);
+        s.client.authorize(&catalog, &plan.privileges)?;
+        let Plan::Ddl(planned) = &plan.plan else {
+            return done;
+        };
+        let retry = Run {
+            lexed: &lexed,
+            plan: &plan,
+            catalog: &catalog,
+            ..run
+        };
+        s.client.ddl = DdlState::default();
+        done = Box::pin(run_attempt(s, &planned.ddl, retry)).await;
+    }
+    done
+}
+
+/// Makes one attempt. If the statement must be retried, the reason is left in the session's DDL state.
+async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
+    check_sources(s, ddl, run)?;
+    if let Some(done) = temporary::run(s, ddl, run).await {
+        return done;
+    }
+    // The statement may have been admitted on the assumption that it targets temporary tables.
+    s.client.authorize(run.catalog, &run.plan.privileges)?;
+    if std::str::from_utf8(run.text).is_err() {
+        return Err(DdlError::DdlNotUtf8.into());
+    }
+    check_syntax(s, ddl, run).await?;
+    if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
+        s.put_ok(OkPacket::default(), run.more);
+        return Ok(Outcome::nothing());
+    }
+    if let Some(done) = run_special(s, ddl, run).await {
+        return done;
+    }
+    // DDL causes an implicit commit.
+    control::commit_all(s).await?;
+    s.branches.close_handlers();
+    if let Ddl::CreateTable(t) = ddl
+        && let Some(done) = Box::pin(create_select::run(s, t, run)).await
+    {
+        return done;
+    }
+    if let Ddl::CreateTable(t) = ddl
+        && run.plan.flags.writes_user_variables
+    {
+        let owner = run
+            .catalog
+            .default_shard(t.table.database.as_deref().or(s.client.database.name()));
+        let owner = owner.ok_or_else(router::plan::no_shards)?;
+        let created = Box::pin(create_select_session::run(s, t, owner, run)).await;
+        return created.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
+    }
+    let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
+    if has_query {
+        check_indirect_access(s, run)?;
+    }
+    let mut executor = DdlExecutor::of(s);
+    executor.has_query = has_query;
+    executor.run(ddl, run).await?;
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
+}
+
+/// Refuses a query that reads a table that is still being created, which the shard itself would allow.
+fn check_sources(s: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
+    let (target, query) = match ddl {
+        Ddl::CreateTable(t) => (&t.table, t.query),
+        Ddl::CreateView { view, query, .. } => (view, Some(*query)),
+        _ => return Ok(()),
+    };
+    let tokens = query
+        .and_then(|at| run.lexed.tokens.get(at..))
+        .unwrap_or_default();
+    match referenced_tables(run.catalog, s.client.database.name(), run.text, tokens).pending {
+        // The statement may be resuming its own job.
+        Some(t) if t.table != target.name => {
+            Err(ClientError::no_such_table(&t.database, &t.table).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Prevents privilege escalation in CREATE TABLE ... SELECT. The query runs with the DDL account, which can
+/// access rows wherever the user has `ddl`, so a view or function could reach rows that the user may not.
+fn check_indirect_access(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
+    let database = s.client.database.name();
+    let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
+    let mut calls = stored_calls(run.text, &run.lexed.tokens, s.worker.flavor.get());
+    let is_indirect = calls.next().is_some() || names.tables.iter().any(|t| t.is_view());
+    match is_indirect && !s.client.privileges(run.catalog).ddl_implies_row_access() {
+        true => Err(DdlError::SelectNeedsPrivileges.into()),
+        false => Ok(()),
+    }
+}
+
+/// Error codes with which the server's parser rejects a statement: syntax errors, a duplicate name, an
+/// unknown character set, or (on MariaDB) an unknown type.
+const PARSE_ERROR_CODES: [u16; 5] = [1064, 1149, 1066, 1115, 4161];
+
+/// Checks the syntax on a shard if a transaction is open: a parse error must not cause an implicit commit.
+async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
+    let Some(shard) = s.branches.iter().find(|b| b.open).map(|b| b.shard) else {
+        return Ok(());
+    };
+    let mut splices = Splices::default();
+    match ddl {
+        Ddl::CreateTable(t) => t.clause.iter().for_each(|c| splices.replace(c.clone(), "")),
+        Ddl::CreateDatabase {
+            shard: Some((clause, _)),
+            ..
+        } => splices.replace(clause.clone(), ""),
+        _ => {}
+    }
+    let text = splices.apply(run.text);
+    let branch = s.branches.acquire(&s.worker, &s.client, shard, false);
+    let conn = branch.await?.conn()?;
+    match conn.prepare(&text).await? {
+        Ok(prepared) => conn.queue_close(prepared.id),
+        Err(err) if PARSE_ERROR_CODES.contains(&err.code) => return Err(ExecError::Server(err)),
+        Err(_) => {}
+    }
+    Ok(())
+}
+
+/// Runs the kinds of DDL that have their own execution path; `None` if the statement runs as a regular job.
+async fn run_special(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<ExecResult> {
+    match ddl {
+        Ddl::CreateTable(t) if t.temporary => Some(temporary_table(s, t, run).await),
+        Ddl::DropTable {
+            temporary: true, ..
+        } => Some(on_database_shard(s, run).await),
+        Ddl::Routine(name) => Some(routine::run(s, name, run).await),
+        Ddl::Maintain(tables) => Some(maintenance::run(s, tables, run).await),
+        _ => None,
+    }
+}
+
+async fn on_database_shard(s: &mut Session, run: Run<'_>) -> ExecResult {
+    let shard = default_shard(s, run.catalog)?;
+    leased::run(s, shard, None, run).await
+}
+
+/// Creates a temporary table, which pins its connection to the session.
+async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> ExecResult {
+    let database = s.client.database.name();
+    let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
+    let owner = default_shard(s, run.catalog)?;
+    router::stored_locks::check_temporary(run.catalog, database, (run.text, &run.lexed.tokens))?;
+    match names.common_placement() {
+        CommonPlacement::NoTables | CommonPlacement::Reference => {}
+        CommonPlacement::OneShard(shard) if shard == owner => {}
+        // The source table's definition is available on this shard.
+        _ if t.like.is_some() && names.tables.iter().all(|t| is_on(t, owner)) => {}
+        _ => {
+            temporary::check_name(s, t, owner)?;
+            let created = Box::pin(create_select::run_temporary(s, t, owner, run)).await;
+            return created.unwrap_or_else(|| Err(DdlError::TemporaryTableShard.into()));
+        }
+    }
+    temporary::check_name(s, t, owner)?;
+    leased::run(s, owner, Some(Pin::TemporaryTables), run).await
+}
+
+fn is_on(table: &Table, shard: ShardId) -> bool {
+    match &table.placement {
+        Placement::Sharded(s) => s.shards().contains(&shard),
+        Placement::Single(s) => *s == shard,
+        Placement::Reference => true,
+        Placement::View(_) => false,
+    }
+}

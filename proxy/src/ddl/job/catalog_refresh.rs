@@ -1,0 +1,122 @@
+//! Refreshes the catalog's definitions of tables that a statement changes indirectly: through a trigger, or
+//! through the parent table of a foreign key.
+
+use crate::ddl::DdlExecutor;
+use super::epoch_barrier::WARNING_CODE;
+use crate::exec::Run;
+use catalog::{Catalog, Command, DefinitionUpdate, Rejected, Table, TableName};
+use meta_client::{MetaError, Precondition};
+use schema::{is_current, definition_update};
+use sql::ObjectName;
+use sql::cursor::Cursor;
+use std::sync::Arc;
+
+/// The maximum number of attempts while other sessions change the same tables.
+const TRIES_MAX: u32 = 5;
+
+/// Returns the other tables that reference any of `names` by a foreign key.
+pub(crate) fn child_tables(catalog: &Catalog, names: &[TableName]) -> Vec<TableName> {
+    let refers = |t: &&Arc<Table>| {
+        let mut keys = t.definition.foreign_keys.iter();
+        !names.contains(&t.name) && keys.any(|k| names.contains(&k.table))
+    };
+    let tables = catalog.tables.values();
+    tables.filter(refers).map(|t| t.name.clone()).collect()
+}
+
+impl DdlExecutor<'_> {
+    /// Returns the tables affected by a statement on the named trigger.
+    pub(crate) fn tables_of_trigger(&self, trigger: &ObjectName, run: Run<'_>) -> Vec<TableName> {
+        let Ok(name) = self.full_name(trigger) else {
+            return Vec::new();
+        };
+        let has = |t: &&Arc<Table>| {
+            let mut triggers = t.definition.triggers.iter();
+            t.name.database == name.database && triggers.any(|t| t.name == name.table)
+        };
+        let catalog = self.worker.catalog();
+        let tables = catalog.tables.values().filter(has);
+        let mut out: Vec<_> = tables.map(|t| t.name.clone()).collect();
+        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let head = sql::ddl::trigger(cursor);
+        out.extend(head.map(|h| TableName {
+            // A trigger and its table are in the same database.
+            database: h.table.database.unwrap_or_else(|| name.database.clone()),
+            table: h.table.name,
+        }));
+        out
+    }
+
+    /// Reloads table definitions from the shards into the catalog. The DDL has already been applied, so a
+    /// failure is only a warning.
+    pub(crate) async fn refresh_definitions(&mut self, names: &[TableName]) {
+        if let Err(why) = self.try_refresh_definitions(names).await {
+            tracing::warn!(why, "cannot refresh a table definition in the catalog");
+            let text = format!(
+                "the DDL was applied, but the catalog is outdated; run `shardctl table refresh`: {why}"
+            );
+            self.notes.warn(WARNING_CODE, text);
+        }
+    }
+
+    async fn try_refresh_definitions(&mut self, names: &[TableName]) -> Result<(), String> {
+        for _ in 0..TRIES_MAX {
+            let catalog = self.worker.catalog();
+            let (mut tables, mut read) = (Vec::new(), Ok(()));
+            for name in names {
+                match self.definition_update(&catalog, name).await {
+                    Ok(new) => tables.extend(new),
+                    Err(why) => read = Err(format!("{name}: {why}")),
+                }
+            }
+            if tables.is_empty() {
+                return read;
+            }
+            let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+            let precondition = Precondition {
+                epoch: catalog.epoch,
+                holds: |now: &Catalog| tables.iter().all(|t| is_current(t, &catalog, now)),
+                timeout: self.ddl_timeout(),
+            };
+            let tables = tables.clone();
+            let command = Command::SetDefinitions { tables };
+            match precondition.propose(&**meta, user, command).await {
+                Ok(now) => {
+                    self.worker.set_catalog(now);
+                    return read;
+                }
+                Err(MetaError::Rejected(Rejected::Epoch { now, .. })) => self.wait_for_catalog(now).await,
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        Err("other sessions keep changing the table".to_string())
+    }
+
+    /// Waits until this proxy has received the catalog of `epoch`.
+    async fn wait_for_catalog(&self, epoch: u64) {
+        let mut updates = self.worker.shared.meta.watch();
+        let known =
+            tokio::time::timeout(self.ddl_timeout(), updates.wait_for(|c| c.epoch >= epoch)).await;
+        if let Ok(Ok(catalog)) = known {
+            self.worker.set_catalog(catalog.clone());
+        }
+    }
+
+    /// Reads a table's definition from its shard; `None` if the catalog is already up to date.
+    async fn definition_update(
+        &mut self,
+        catalog: &Catalog,
+        name: &TableName,
+    ) -> Result<Option<DefinitionUpdate>, String> {
+        let Some(table) = catalog.tables.get(name) else {
+            return Ok(None);
+        };
+        let Some(shard) = self.shards_of(table).first().copied() else {
+            return Ok(None);
+        };
+        let read = self.read_definition(name, shard).await;
+        let found = read.map_err(|_| "its shard does not respond".to_string())?;
+        let new = definition_update(catalog, table, &[(catalog.shard_name(shard), &found)])?;
+        Ok((new.definition != table.definition).then_some(new))
+    }
+}

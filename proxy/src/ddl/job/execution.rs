@@ -1,0 +1,451 @@
+//! Runs a DDL job: executes the statement on each shard, and records progress before and after.
+
+use crate::ddl::DdlExecutor;
+use super::shard_execution::{ShardResponse, CancelOn};
+use super::progress::{ActiveJob, progress_of};
+use crate::exec::backend::row_numbers;
+use crate::exec::transaction::cross_shard_write::add_info;
+use crate::session::ExecError;
+use crate::session::diagnostics::Diagnostics;
+use catalog::Placement;
+use catalog::job::Effect;
+use catalog::{
+    Catalog, Command, JobId, JobKind, NewJob, NewJobKind, Rejected, ShardId, ShardProgress,
+    TableName,
+};
+use errors::DdlError;
+use futures_util::future::join_all;
+use meta_client::{MetaError, Precondition};
+use router::plan::ddl::steps::JobStep;
+use router::plan::ddl::steps::referencing_table_shard;
+use router::statement_flags::is_word;
+use shard::ShardError;
+use sql::Lexed;
+use std::sync::Arc;
+use wire::reply::OkPacket;
+
+/// The maximum number of shards in the same state that an error lists by name.
+const NAMED_MAX: usize = 8;
+
+/// Codes of warnings about a value that was truncated, converted or out of range.
+pub(crate) const DATA_WARNING_CODES: [&str; 9] = [
+    "1048", "1264", "1265", "1292", "1366", "1406", "1411", "1425", "1526",
+];
+
+/// Replaces the warning count in an info string such as `Records: 2  Duplicates: 0  Warnings: 1`.
+fn with_warnings(info: &[u8], count: usize) -> Vec<u8> {
+    let text = String::from_utf8_lossy(info);
+    match text.split_once("Warnings: ") {
+        Some((before, _)) => format!("{before}Warnings: {count}").into_bytes(),
+        None => info.to_vec(),
+    }
+}
+
+impl DdlExecutor<'_> {
+    /// Proposes a catalog change. This worker uses the new catalog at once; others follow asynchronously.
+    pub(crate) async fn propose(&mut self, command: Command) -> Result<Arc<Catalog>, ExecError> {
+        let catalog = self
+            .worker
+            .shared
+            .meta
+            .propose_as(&self.client.user.name, command, None)
+            .await;
+        let catalog = catalog?;
+        self.worker.set_catalog(catalog.clone());
+        Ok(catalog)
+    }
+
+    /// Starts a job, or resumes the one that the same statement started earlier.
+    pub(crate) async fn start_job(
+        &mut self,
+        statement: &str,
+        objects: Vec<TableName>,
+        shards: &[ShardId],
+    ) -> Result<ActiveJob, ExecError> {
+        // A database instead copies the default collation of one shard.
+        if objects.iter().any(|o| !o.table.is_empty()) {
+            Box::pin(self.check_charsets(statement, shards)).await?;
+        }
+        let ddl_lock = self.acquire_ddl_lock(&objects, shards.first()).await?;
+        let catalog = self.worker.catalog();
+        let same = catalog.jobs.values().find_map(|j| match &j.kind {
+            JobKind::Ddl(d) if d.statement == statement && j.objects == objects => Some((j.id, d)),
+            _ => None,
+        });
+        let (id, progress) = match same {
+            Some((id, job)) => (id, job.shards.clone()),
+            None => {
+                let id = self.new_job(statement, &objects, shards).await?;
+                let pending = shards.iter().map(|s| (*s, ShardProgress::Pending));
+                (id, pending.collect())
+            }
+        };
+        let mut job = ActiveJob::new(id, progress, objects, ddl_lock);
+        if let Some(shard) = referencing_table_shard(&catalog, &job.objects).filter(|_| !job.resumed) {
+            job.put_first(shard);
+        }
+        let is_truncate = self.is_truncate(statement);
+        for n in 0..job.shards.len() {
+            if is_truncate && job.shards[n].1 == ShardProgress::Done {
+                job.shards[n].1 = job.sent(n, "rows may have been inserted since");
+            }
+        }
+        // A proxy that has not seen the job could plan against the old schema while it changes.
+        let mut ready = match job.resumed {
+            true => Ok(()),
+            false => {
+                self.await_epoch(self.worker.catalog().epoch, &job.objects)
+                    .await
+            }
+        };
+        if ready.is_ok() {
+            ready = self.disable_undo_logs(&job.objects, &job.shards).await;
+        }
+        if let Err(why) = ready {
+            self.abandon_unless_begun(&job).await?;
+            return Err(why);
+        }
+        Ok(job)
+    }
+
+    async fn new_job(
+        &mut self,
+        statement: &str,
+        objects: &[TableName],
+        shards: &[ShardId],
+    ) -> Result<JobId, ExecError> {
+        let command = Command::StartJob(NewJob {
+            database: self.client.database.name().map(str::to_string),
+            objects: objects.to_vec(),
+            shards: shards.to_vec(),
+            kind: NewJobKind::Ddl(statement.to_string()),
+        });
+        let catalog = self.propose_job(command, (objects, shards.first())).await?;
+        // The catalog may have advanced since, so identify the job by its objects, not by its id.
+        let ours = catalog.jobs.values().find(|j| j.objects == objects);
+        Ok(ours.ok_or(DdlError::JobCancelled)?.id)
+    }
+
+    /// Registers a job in the catalog, waiting for a conflicting job of another session where possible.
+    async fn propose_job(
+        &mut self,
+        command: Command,
+        own: (&[TableName], Option<&ShardId>),
+    ) -> Result<Arc<Catalog>, ExecError> {
+        loop {
+            let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+            let proposed = meta.propose_as(user, command.clone(), None).await;
+            if let Err(MetaError::Rejected(Rejected::Busy(job, ..))) = &proposed {
+                self.record_conflict(JobId(*job), own).await;
+                if self.wait_for_blocking_job(own.0).await? {
+                    continue;
+                }
+            }
+            let catalog = proposed?;
+            self.worker.set_catalog(catalog.clone());
+            return Ok(catalog);
+        }
+    }
+
+    /// Runs the statement on every shard that has not applied it. If it fails with nothing applied, the job
+    /// is abandoned and the shard's error is returned. Otherwise the error lists the state of each shard, and
+    /// repeating the statement resumes the job.
+    pub(crate) async fn run_job(&mut self, job: &mut ActiveJob, sql: &str) -> Result<(), ExecError> {
+        self.run_job_or_undo(job, sql, None).await
+    }
+
+    /// Like [`Self::run_job`], but if a shard rejects the statement, runs `undo` on those that applied it.
+    pub(crate) async fn run_job_or_undo(
+        &mut self,
+        job: &mut ActiveJob,
+        sql: &str,
+        undo: Option<&str>,
+    ) -> Result<(), ExecError> {
+        job.failures.clear();
+        for i in 0..job.shards.len() {
+            if job.shards[i].1 == ShardProgress::Done {
+                continue;
+            }
+            let begun = job.has_begun();
+            if begun && let Some(responses) = self.run_on_remaining(job, i, sql).await? {
+                // Once one shard has accepted the statement, the rest run it in parallel: it may take long.
+                for (i, response) in responses {
+                    self.record_response(job, i, (response, sql)).await?;
+                }
+                break;
+            }
+            // Once any shard has applied the statement, a client disconnect must not cancel it.
+            let cancel_on = match begun || job.resumed {
+                true => CancelOn::Kill,
+                false => CancelOn::DisconnectOrKill,
+            };
+            self.record_sent(job, i).await?;
+            let response = self.run_on(job.shards[i].0, sql, cancel_on).await;
+            self.record_response(job, i, (response, sql)).await?;
+            if !job.failures.is_empty() && (undo.is_some() || !job.has_begun()) {
+                break;
+            }
+        }
+        let Some(first) = job.failures.first().cloned() else {
+            return Ok(());
+        };
+        let is_known = !job.resumed && job.in_doubt().is_empty();
+        let refused = is_known && matches!(&first, ShardError::Server { .. });
+        if let Some(undo) = undo.filter(|_| refused)
+            && self.undo_job(job, undo).await
+        {
+            self.abandon_job(job).await?;
+            return Err(first.into());
+        }
+        if !job.may_have_begun() {
+            self.abandon_job(job).await?;
+            return Err(first.into());
+        }
+        Err(self.partial_failure(job))
+    }
+
+    /// Runs the statement in parallel on the unfinished shards from index `from` on. Returns `None` if it has
+    /// to run on locking or pooled connections instead.
+    async fn run_on_remaining(
+        &mut self,
+        job: &ActiveJob,
+        from: usize,
+        sql: &str,
+    ) -> Result<Option<Vec<(usize, ShardResponse)>>, ExecError> {
+        if self.has_table_locks() || self.is_under_locks() {
+            return Ok(None);
+        }
+        let rest = job.shards.iter().enumerate().skip(from);
+        let rest = rest.filter(|(_, (_, progress))| *progress != ShardProgress::Done);
+        let mut logins = Vec::new();
+        for (i, (shard, _)) in rest {
+            let Some(login) = self.statement_login(*shard) else {
+                return Ok(None);
+            };
+            logins.push((i, login));
+        }
+        for (i, _) in &logins {
+            self.record_sent(job, *i).await?;
+        }
+        let run = logins.iter().map(async |(i, login)| {
+            let response = match login {
+                Ok(login) => self.run_as(login, sql, CancelOn::Kill).await,
+                Err(e) => Err(e.clone()),
+            };
+            (*i, response)
+        });
+        Ok(Some(join_all(run).await))
+    }
+
+    /// Records, in the catalog only, that the statement is about to be sent to the shard at index `i`.
+    pub(crate) async fn record_sent(&mut self, job: &ActiveJob, i: usize) -> Result<(), ExecError> {
+        let note = Command::Progress {
+            job: job.id,
+            shard: job.shards[i].0,
+            progress: job.sent(i, "no response yet"),
+        };
+        self.propose(note).await.map(drop)
+    }
+
+    /// Records a shard's response.
+    async fn record_response(
+        &mut self,
+        job: &mut ActiveJob,
+        i: usize,
+        (mut response, sql): (ShardResponse, &str),
+    ) -> Result<(), ExecError> {
+        let shard = job.shards[i].0;
+        self.qualify_row_numbers(job, shard, &mut response);
+        if let Ok(success) = &mut response {
+            let on_database = job.objects.iter().any(|o| o.table.is_empty());
+            let is_reference = |o| {
+                self.find(o)
+                    .is_some_and(|t| t.placement == Placement::Reference)
+            };
+            let once = on_database || job.objects.iter().all(is_reference);
+            self.add_to_totals(success, (once, job.has_begun()), sql);
+        }
+        let progress = progress_of(job, i, &response);
+        if progress != ShardProgress::Done {
+            job.failures.extend(response.err());
+        }
+        self.record_progress(job, i, progress).await
+    }
+
+    /// Adds the shard's name to messages like "at row 2", since row numbers of a sharded table are per shard.
+    fn qualify_row_numbers(&self, job: &ActiveJob, shard: ShardId, response: &mut ShardResponse) {
+        let catalog = self.worker.catalog();
+        let mut tables = job
+            .objects
+            .iter()
+            .filter_map(|name| catalog.tables.get(name));
+        if job.shards.len() < 2 || !tables.any(|t| t.sharding().is_some()) {
+            return;
+        }
+        let name = catalog.shard_name(shard);
+        match response {
+            Ok((_, warnings)) => row_numbers::add_shard_to_warnings(warnings, name),
+            Err(ShardError::Server { err, .. }) => row_numbers::add_shard_to_error(err, name),
+            Err(_) => {}
+        }
+    }
+
+    /// Adds a shard's OK packet and warnings to the totals. With `once` (a database or a reference table)
+    /// only one shard counts. Warnings that all shards repeat are kept once; the job reports missing names
+    /// itself.
+    fn add_to_totals(
+        &mut self,
+        (ok, warnings): &mut (OkPacket, Diagnostics),
+        (once, begun): (bool, bool),
+        sql: &str,
+    ) {
+        let mut warnings = std::mem::take(warnings);
+        if begun {
+            // Keep warnings about the table from the first shard, and warnings about rows from all.
+            warnings
+                .conditions
+                .retain(|(_, code, _)| DATA_WARNING_CODES.contains(&&**code));
+        }
+        let row_warnings = warnings.conditions.len();
+        if !["DROP", "RENAME"].iter().any(|w| sql.starts_with(w)) {
+            self.notes.add(warnings);
+        }
+        let sum = &mut self.ok;
+        if once && *sum != OkPacket::default() {
+            return;
+        }
+        sum.affected_rows = sum.affected_rows.saturating_add(ok.affected_rows);
+        sum.info = match begun {
+            false => add_info(&sum.info, &ok.info),
+            true => add_info(&sum.info, &with_warnings(&ok.info, row_warnings)),
+        };
+    }
+
+    fn is_truncate(&self, statement: &str) -> bool {
+        let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
+        let lexed = Lexed::new(statement.as_bytes(), mode, flavor).unwrap_or_default();
+        let first = lexed.tokens.first();
+        first.is_some_and(|t| is_word(statement.as_bytes(), *t, b"TRUNCATE"))
+    }
+
+    pub(crate) fn partial_failure(&self, job: &ActiveJob) -> ExecError {
+        let catalog = self.worker.catalog();
+        let (mut failed, mut pending, mut done) = (Vec::new(), Vec::new(), Vec::new());
+        for (shard, progress) in &job.shards {
+            let name = catalog.shard_name(*shard);
+            match progress {
+                ShardProgress::Failed(why) => failed.push(format!("{name}: {why}")),
+                ShardProgress::Sent { last, .. } => {
+                    failed.push(format!("{name}: outcome unknown, {last}"))
+                }
+                ShardProgress::Pending => pending.push(format!("{name}: not started")),
+                ShardProgress::Done => done.push(format!("{name}: done")),
+            }
+        }
+        // Clients show at most 512 bytes, so list failures first and summarize long lists.
+        let count = |names: Vec<String>, what| match names.len() {
+            0..=NAMED_MAX => names,
+            n => vec![format!("{n} shards: {what}")],
+        };
+        failed.extend(count(pending, "not started"));
+        failed.extend(count(done, "done"));
+        DdlError::JobPartiallyApplied {
+            job: job.id.0,
+            progress: failed.join("; "),
+        }
+        .into()
+    }
+
+    /// Records the progress of the job's shard at index `i`.
+    pub(crate) async fn record_progress(
+        &mut self,
+        job: &mut ActiveJob,
+        i: usize,
+        progress: ShardProgress,
+    ) -> Result<(), ExecError> {
+        job.shards[i].1 = progress.clone();
+        let (job, shard) = (job.id, job.shards[i].0);
+        self.propose(Command::Progress {
+            job,
+            shard,
+            progress,
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Finishes a job that all shards have applied, and applies `effect` to the catalog.
+    pub(crate) async fn finish_job(&mut self, job: &ActiveJob, effect: Effect) -> Result<(), ExecError> {
+        let catalog = self
+            .propose(Command::FinishJob {
+                job: job.id,
+                effect,
+            })
+            .await?;
+        self.await_propagation(catalog.epoch).await;
+        self.client
+            .ddl
+            .changed
+            .extend(job.objects.iter().cloned());
+        job.ddl_lock.release().await;
+        Ok(())
+    }
+
+    /// Abandons a job. Its changes on the shards must already be undone.
+    pub(crate) async fn abandon_job(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
+        // Tie it to an epoch: if the proposal is delayed, the job may have been resumed by then.
+        let precondition = Precondition {
+            epoch: self.worker.catalog().epoch,
+            holds: |_: &Catalog| true,
+            timeout: self.ddl_timeout(),
+        };
+        let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+        let abandon = Command::AbandonJob { job: job.id };
+        let catalog = precondition.propose(&**meta, user, abandon).await?;
+        self.worker.set_catalog(catalog.clone());
+        // The next session must not mistake the job for an interrupted one.
+        self.await_propagation(catalog.epoch).await;
+        job.ddl_lock.release().await;
+        Ok(())
+    }
+
+    /// Abandons a job before anything is sent. A resumed job is kept until all shards have applied it.
+    pub(crate) async fn abandon_unless_begun(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
+        match job.resumed {
+            true => Ok(()),
+            false => self.abandon_job(job).await,
+        }
+    }
+
+    /// Runs `sql` to undo the job on the shards that applied it. Returns false if that fails on any shard.
+    pub(crate) async fn undo_job(&mut self, job: &mut ActiveJob, sql: &str) -> bool {
+        let mut undone = true;
+        for i in 0..job.shards.len() {
+            if job.shards[i].1 != ShardProgress::Done {
+                continue;
+            }
+            // If this proxy crashes now, a retry of the statement must not skip this shard.
+            let undoing = job.sent(i, "undo was started");
+            if self.record_progress(job, i, undoing).await.is_err() {
+                return false;
+            }
+            if let Err(e) = self.run_on(job.shards[i].0, sql, CancelOn::Kill).await {
+                tracing::warn!(error = %e, sql, "cannot undo a DDL statement on a shard");
+                undone = false;
+            }
+        }
+        undone
+    }
+
+    /// Starts, runs and finishes a job that needs no special handling.
+    pub(crate) async fn step(&mut self, step: JobStep, effect: Effect) -> Result<(), ExecError> {
+        let JobStep {
+            objects,
+            shards,
+            sql,
+        } = step;
+        let mut job = self.start_job(&sql, objects, &shards).await?;
+        self.run_job(&mut job, &sql).await?;
+        self.finish_job(&job, effect).await
+    }
+}

@@ -1,0 +1,142 @@
+//! The progress of a DDL job on each shard, and what a retry may infer from it.
+//!
+//! A shard is recorded as [`ShardProgress::Sent`] before it receives the statement, so a pending shard has
+//! certainly not applied it. On a shard marked as sent, an error such as "already exists" means that it has.
+
+use crate::ddl::lock::ddl_lock::DdlLock;
+use catalog::{JobId, ShardId, ShardProgress, TableName};
+use errors::AvailabilityError;
+use shard::ShardError;
+use std::collections::BTreeMap;
+use wire::reply::ErrPacket;
+
+/// Error codes that, when a job is resumed, mean that the statement was already applied.
+const ALREADY_APPLIED_CODES: [u16; 12] = [
+    1007, 1008, 1050, 1051, 1060, 1061, 1091, 1146, 1017, 1359, 1360, 1826,
+];
+
+/// A DDL job that this session has started or resumed.
+pub(crate) struct ActiveJob {
+    pub id: JobId,
+    pub shards: Vec<(ShardId, ShardProgress)>,
+    /// The shard errors of this attempt.
+    pub failures: Vec<ShardError>,
+    /// Checksums of the table definition, taken before the statement was sent to each shard.
+    pub before: BTreeMap<ShardId, u32>,
+    /// An earlier attempt has changed a shard, or may have.
+    pub resumed: bool,
+    /// The tables or databases that the job changes.
+    pub objects: Vec<TableName>,
+    /// Keeps other sessions from running DDL on `objects`.
+    pub ddl_lock: DdlLock,
+}
+
+impl ActiveJob {
+    pub(crate) fn new(
+        id: JobId,
+        shards: Vec<(ShardId, ShardProgress)>,
+        objects: Vec<TableName>,
+        ddl_lock: DdlLock,
+    ) -> Self {
+        let before = shards
+            .iter()
+            .filter_map(|(shard, progress)| match progress {
+                ShardProgress::Sent { before, .. } => Some((*shard, (*before)?)),
+                _ => None,
+            });
+        let mut job = ActiveJob {
+            id,
+            before: before.collect(),
+            shards,
+            failures: Vec::new(),
+            resumed: false,
+            objects,
+            ddl_lock,
+        };
+        job.resumed = job.may_have_begun();
+        job
+    }
+
+    /// Returns all shards in execution order, or none if the job was resumed.
+    pub(crate) fn pending(&self) -> Vec<ShardId> {
+        match self.resumed {
+            true => Vec::new(),
+            false => self.shards.iter().map(|(s, _)| *s).collect(),
+        }
+    }
+
+    /// Moves a shard to the front of the execution order.
+    pub(crate) fn put_first(&mut self, shard: ShardId) {
+        self.shards.sort_by_key(|(s, _)| *s != shard);
+    }
+
+    /// The in-doubt state for the shard at index `n`; `last` describes the last known event.
+    pub(crate) fn sent(&self, n: usize, last: &str) -> ShardProgress {
+        let (last, before) = (
+            last.to_string(),
+            self.before.get(&self.shards[n].0).copied(),
+        );
+        ShardProgress::Sent { last, before }
+    }
+
+    /// Returns true if any shard has applied the statement.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.shards.iter().any(|(_, p)| *p == ShardProgress::Done)
+    }
+
+    /// Returns the indexes of the shards whose outcome is unknown.
+    pub(crate) fn in_doubt(&self) -> Vec<usize> {
+        let is_sent = |n: &usize| matches!(self.shards[*n].1, ShardProgress::Sent { .. });
+        (0..self.shards.len()).filter(is_sent).collect()
+    }
+
+    /// Returns false if it is certain that no shard has applied the statement.
+    pub(crate) fn may_have_begun(&self) -> bool {
+        self.has_begun() || !self.in_doubt().is_empty()
+    }
+}
+
+/// Returns true for a server error caused by row data: duplicates, NULLs, values out of range, or failed
+/// constraints.
+pub(crate) fn is_data_error(err: &ErrPacket) -> bool {
+    /// Such errors without a specific SQLSTATE class.
+    const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
+    matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
+}
+
+/// Derives the progress of the shard at index `n` from its response and its previous progress.
+pub(crate) fn progress_of<T>(
+    job: &ActiveJob,
+    n: usize,
+    response: &Result<T, ShardError>,
+) -> ShardProgress {
+    use AvailabilityError::{AccountRefused, Down, Unreachable};
+    let Err(error) = response else {
+        return ShardProgress::Done;
+    };
+    let was_sent = matches!(job.shards[n].1, ShardProgress::Sent { .. });
+    let is_in_doubt = match error {
+        ShardError::Server { err, .. } if was_sent && ALREADY_APPLIED_CODES.contains(&err.code) => {
+            return ShardProgress::Done;
+        }
+        // A data error would have failed the earlier attempt too; a lock timeout says nothing about it.
+        ShardError::Server { err, .. } => was_sent && !is_data_error(err),
+        ShardError::Unusable(Unreachable { .. } | AccountRefused { .. } | Down { .. }) => was_sent,
+        ShardError::Unusable(_) => was_sent || !error.is_exhaustion(),
+    };
+    match is_in_doubt {
+        true => job.sent(n, &error.to_string()),
+        false => ShardProgress::Failed(error.to_string()),
+    }
+}
+
+/// Returns true if the same names exist before and after these renames, so that a server would repeat them.
+pub(crate) fn exchanges_names(renames: &[(TableName, TableName)]) -> bool {
+    // For each name: whether it exists before the first rename, and whether it exists now.
+    let mut taken = BTreeMap::new();
+    for (from, to) in renames {
+        taken.entry(from).or_insert((true, true)).1 = false;
+        taken.entry(to).or_insert((false, false)).1 = true;
+    }
+    taken.values().all(|(before, now)| before == now)
+}

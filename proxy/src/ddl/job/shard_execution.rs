@@ -1,0 +1,258 @@
+//! Executes a DDL statement on one shard: chooses the account and the connection.
+
+use crate::ddl::{DdlExecutor, DefinerMode};
+use crate::exec::Run;
+use crate::session::ExecError;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::cancellation::StatementCanceller;
+use catalog::ShardId;
+use errors::AvailabilityError;
+use shard::{Login, ServerConn, ShardError};
+use sql::ObjectName;
+use wire::reply::OkPacket;
+
+/// Pairs an OK packet with its warnings, fetching them if there are any.
+async fn attach_warnings(
+    conn: &mut ServerConn,
+    ok: OkPacket,
+) -> Result<(OkPacket, Diagnostics), ShardError> {
+    let warnings = match ok.warnings {
+        0 => Diagnostics::default(),
+        _ => diagnostics::fetch(conn).await?,
+    };
+    Ok((ok, warnings))
+}
+
+/// A shard's response to a DDL statement, with its warnings.
+pub(crate) type ShardResponse = Result<(OkPacket, Diagnostics), ShardError>;
+
+/// The events that cancel a statement running on a shard.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum CancelOn {
+    /// A client disconnect or KILL.
+    DisconnectOrKill,
+    /// KILL only.
+    Kill,
+}
+
+impl CancelOn {
+    fn on(self, login: Login, thread_id: u32) -> StatementCanceller {
+        match self {
+            CancelOn::DisconnectOrKill => StatementCanceller::with_client(login, thread_id),
+            CancelOn::Kill => StatementCanceller::with_kill(login, thread_id),
+        }
+    }
+}
+
+impl DdlExecutor<'_> {
+    /// Runs a statement on a new connection with this login; returns the OK packet and the warnings.
+    pub(crate) async fn run_as(
+        &self,
+        login: &Login,
+        sql: &str,
+        cancel_on: CancelOn,
+    ) -> Result<(OkPacket, Diagnostics), ShardError> {
+        let mut conn = self.connect_for_ddl(login).await?;
+        self.run_on_connection(&mut conn, login, sql, cancel_on).await
+    }
+
+    /// Opens a connection with the session's settings and current database.
+    pub(crate) async fn connect_for_ddl(&self, login: &Login) -> Result<ServerConn, ShardError> {
+        let fresh = self.worker.fresh.clone();
+        let mut conn = ServerConn::connect(login, self.client.class, fresh, 1).await?;
+        let (settings, database) = (
+            self.client.settings.all.clone(),
+            self.client.database.on_servers(),
+        );
+        match conn.use_session(&settings, database).await {
+            // The current database is the one being created: run without it.
+            Err(ShardError::Server { err, .. }) if err.code == 1049 => Ok(conn),
+            done => done.map(|()| conn),
+        }
+    }
+
+    pub(crate) async fn run_on_connection(
+        &self,
+        conn: &mut ServerConn,
+        login: &Login,
+        sql: &str,
+        cancel_on: CancelOn,
+    ) -> Result<(OkPacket, Diagnostics), ShardError> {
+        self.plan_clock(conn);
+        let ending = cancel_on.on(login.clone(), conn.thread_id);
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run(sql))
+            .await;
+        attach_warnings(conn, response?.ok.unwrap_or_default()).await
+    }
+
+    fn plan_clock(&self, conn: &mut ServerConn) {
+        if let Some(time) = &self.clock {
+            conn.plan_clock(time);
+        }
+    }
+
+    /// Creates, alters or drops a stored program on one shard.
+    pub(crate) async fn define(
+        &self,
+        manager: &Login,
+        shard: ShardId,
+        name: &ObjectName,
+        run: Run<'_>,
+    ) -> Result<(OkPacket, Diagnostics), ExecError> {
+        if let Some(sql) = self.drop_trigger_sql(name, run)? {
+            return Ok(self.run_as(manager, &sql, CancelOn::DisconnectOrKill).await?);
+        }
+        if let Some((definer, text)) = self.with_definer(run)? {
+            self.ensure_definer(&definer, shard).await?;
+            let text = String::from_utf8_lossy(&text);
+            let login = match self.is_only_stored(run) {
+                true => manager.clone(),
+                false => self.definitions_login(shard)?,
+            };
+            return Ok(self.run_as(&login, &text, CancelOn::DisconnectOrKill).await?);
+        }
+        let text = String::from_utf8_lossy(run.text);
+        let login = self.ddl_login(shard)?;
+        Ok(self.run_as(&login, &text, CancelOn::DisconnectOrKill).await?)
+    }
+
+    /// The login for the user's DDL on a shard, which has no privileges beyond the user's.
+    fn ddl_login(&self, shard: ShardId) -> Result<Login, ShardError> {
+        let pool = self.worker.pool(shard)?;
+        Ok(pool
+            .login
+            .with_account(self.client.class.account.ddl()))
+    }
+
+    /// The login that creates objects which the server evaluates at creation. It may set a definer, and
+    /// otherwise has the user's privileges.
+    fn definitions_login(&self, shard: ShardId) -> Result<Login, ShardError> {
+        let pool = self.worker.pool(shard)?;
+        let account = self.client.class.account.definitions();
+        Ok(pool.login.with_account(account))
+    }
+
+    /// The login that runs this statement on a shard; `None` if the shard has a single account for
+    /// everything.
+    pub(crate) fn statement_login(&self, shard: ShardId) -> Option<Result<Login, ShardError>> {
+        let manager = self.management_login(shard)?;
+        Some(match self.definer_mode {
+            DefinerMode::NoDefiner => self.ddl_login(shard),
+            DefinerMode::Evaluated => self.definitions_login(shard),
+            DefinerMode::Stored => Ok(manager),
+        })
+    }
+
+    /// Connects with the management account, or with the shard's only account.
+    pub(crate) async fn connect_privileged(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
+        let login = match self.management_login(shard) {
+            Some(manager) => manager,
+            None => self.worker.pool(shard)?.login.clone(),
+        };
+        ServerConn::connect(&login, self.client.class, self.worker.fresh.clone(), 1).await
+    }
+
+    /// The login of a shard's management account, if it has one.
+    pub(crate) fn management_login(&self, shard: ShardId) -> Option<Login> {
+        let catalog = self.worker.catalog();
+        let shards = self.worker.shared.shards();
+        shards.get(catalog.shard_name(shard))?.manager.clone()
+    }
+
+    pub(crate) async fn run_on(
+        &mut self,
+        shard: ShardId,
+        sql: &str,
+        cancel_on: CancelOn,
+    ) -> Result<(OkPacket, Diagnostics), ShardError> {
+        if let Some(mut lock) = self.take_table_lock(shard) {
+            return match lock.runs_separately {
+                true => self.run_with_lock_handover(lock, sql, cancel_on).await,
+                false => {
+                    let (login, conn) = (&lock.login, &mut lock.conn);
+                    self.run_on_connection(conn, login, sql, cancel_on).await
+                }
+            };
+        }
+        if self.branches.locked().any(|s| s == shard) {
+            return self.run_under_locks(shard, sql, cancel_on).await;
+        }
+        if let Some(login) = self.statement_login(shard) {
+            let login = login?;
+            let mut conn = self.connect_for_ddl(&login).await?;
+            let done = self.run_on_connection(&mut conn, &login, sql, cancel_on).await;
+            self.sync_user_variables(&mut conn).await;
+            return done;
+        }
+        let pool = self.worker.pool(shard)?;
+        let mut lease = pool
+            .lease(
+                self.client.class,
+                &self.client.settings.all,
+                self.client.database.on_servers(),
+            )
+            .await?;
+        let settings = self.client.settings.all.clone();
+        let conn = lease.conn()?;
+        match conn
+            .use_session(&settings, self.client.database.on_servers())
+            .await
+        {
+            Ok(()) => {}
+            // The current database is the one being created: run without it.
+            Err(ShardError::Server { err, .. }) if err.code == 1049 => {}
+            Err(e) => return Err(e),
+        }
+        self.plan_clock(conn);
+        let ending = cancel_on.on(pool.login.with_account(conn.class.account), conn.thread_id);
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run(sql))
+            .await;
+        // DROP DATABASE may have dropped the current database.
+        conn.dirty |= response.is_err();
+        let done = attach_warnings(conn, response?.ok.unwrap_or_default()).await;
+        self.sync_user_variables(conn).await;
+        conn.dirty |= self.has_query;
+        done
+    }
+
+    /// Copies the user variables that the query assigned to the session. Errors are ignored, because the DDL
+    /// has already been applied.
+    async fn sync_user_variables(&mut self, conn: &mut ServerConn) {
+        if !self.has_query || conn.dirty {
+            return;
+        }
+        let mariadb = self.worker.flavor.get().mariadb;
+        let taken = async {
+            let names = conn.user_variable_names(mariadb).await?.unwrap_or_default();
+            crate::exec::session_state::user_variables::sync_from((&self.worker, self.client), conn, &names).await
+        };
+        if taken.await.is_err() {
+            tracing::debug!("cannot read user variables after CREATE TABLE ... SELECT");
+        }
+    }
+
+    /// Runs the statement on the session's connection that holds LOCK TABLES; any other would block.
+    async fn run_under_locks(
+        &mut self,
+        shard: ShardId,
+        sql: &str,
+        cancel_on: CancelOn,
+    ) -> Result<(OkPacket, Diagnostics), ShardError> {
+        let (settings, database) = (&self.client.settings.all, self.client.database.on_servers());
+        let lost = || ShardError::from(AvailabilityError::Disconnected);
+        let branch = self.branches.get(shard).ok_or_else(lost)?;
+        let login = branch.lease.login();
+        let conn = branch.conn()?;
+        conn.use_session(settings, database).await?;
+        if let Some(time) = &self.clock {
+            conn.plan_clock(time);
+        }
+        let ending = cancel_on.on(login, conn.thread_id);
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run(sql))
+            .await;
+        attach_warnings(conn, response?.ok.unwrap_or_default()).await
+    }
+}

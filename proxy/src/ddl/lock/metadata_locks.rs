@@ -1,0 +1,274 @@
+//! Locks tables on all shards before DROP, TRUNCATE or RENAME starts on any of them. Otherwise a transaction
+//! that uses the tables could see one shard changed and another unchanged.
+
+use crate::ddl::job::shard_execution::{ShardResponse, CancelOn};
+use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::{DdlExecutor, LockedTables};
+use crate::session::cancellation::StatementCanceller;
+use crate::session::{ExecError, err_packet};
+use catalog::job::Effect;
+use catalog::{ShardId, TableName};
+use errors::DdlError;
+use futures_util::future::join_all;
+use router::plan::ddl::steps::JobStep;
+use shard::{ServerConn, ShardError};
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Error codes of a lock wait that timed out or was interrupted. After any other error the DDL proceeds
+/// without the lock: the user may lack the privilege, or the table is missing or corrupt on that shard.
+const WAIT_ABORTED_CODES: [u16; 5] = [1205, 1213, 1317, 1969, 3024];
+/// ER_LOCK_WAIT_TIMEOUT.
+const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
+/// The timeout of the first locking attempt. Attempts are short because shards that are already locked block
+/// other sessions, and a transaction that uses the table on one shard may be waiting on another.
+const FIRST_WAIT: Duration = Duration::from_millis(100);
+/// The maximum timeout of a locking attempt.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long DDL probes for blocking transactions before it starts.
+const PROBE_MAX: Duration = Duration::from_secs(3);
+/// The pause between locking attempts.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// How often to poll whether the DDL statement is queued for the metadata lock.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// How long a RENAME may wait for its tables on the first shard after they were unlocked for it.
+const RENAME_WAIT_S: u32 = 3;
+
+impl DdlExecutor<'_> {
+    /// Runs TRUNCATE TABLE or DROP TABLE for one table, with the table locked on all its shards.
+    pub(crate) async fn step_with_locks(&mut self, step: JobStep, effect: Effect) -> Result<(), ExecError> {
+        let JobStep {
+            objects,
+            shards,
+            sql,
+        } = step;
+        let tables = objects.clone();
+        let mut job = self.start_job(&sql, objects, &shards).await?;
+        self.lock_for_job(&job, &tables, (&shards, false)).await?;
+        let done = self.run_job(&mut job, &sql).await;
+        self.table_locks.clear();
+        done?;
+        self.finish_job(&job, effect).await
+    }
+
+    /// Waits until no statement is using the table on these shards.
+    pub(crate) async fn wait_until_unused(
+        &mut self,
+        table: &TableName,
+        shards: &[ShardId],
+    ) -> Result<(), ShardError> {
+        // The session's own LOCK TABLES already guarantees that.
+        if self.is_under_locks() {
+            return Ok(());
+        }
+        let (groups, limit) = ([vec![table.clone()]], self.lock_wait_timeout());
+        let locked = self.lock_with_retries(&groups, (shards, false), limit).await;
+        self.table_locks.clear();
+        locked
+    }
+
+    async fn abandon_after_lock_error(&mut self, job: &ActiveJob, why: ShardError) -> ExecError {
+        self.table_locks.clear();
+        let ended = self.abandon_unless_begun(job).await;
+        ended.err().unwrap_or(why.into())
+    }
+
+    /// Locks the job's tables on all shards, or abandons the job. With `separate`, the DDL will run on
+    /// another connection than the locks.
+    pub(crate) async fn lock_for_job(
+        &mut self,
+        job: &ActiveJob,
+        tables: &[TableName],
+        (shards, separate): (&[ShardId], bool),
+    ) -> Result<(), ExecError> {
+        // This would wait for the session's own locks.
+        if shards.len() < 2 || self.is_under_locks() {
+            return Ok(());
+        }
+        // The server locks tables that are related by foreign keys together, whichever one is requested.
+        let has_keys = |t: &TableName| {
+            let known = self.find(t);
+            known.is_some_and(|t| !t.definition.foreign_keys.is_empty())
+        };
+        let groups: Vec<Vec<TableName>> = match separate && !tables.iter().any(has_keys) {
+            true => tables.iter().map(|t| vec![t.clone()]).collect(),
+            false => vec![tables.to_vec()],
+        };
+        let timeout = self.lock_wait_timeout();
+        match self.lock_with_retries(&groups, (shards, separate), timeout).await {
+            Ok(()) => Ok(()),
+            Err(why) => Err(self.abandon_after_lock_error(job, why).await),
+        }
+    }
+
+    /// Probes for a transaction that uses the table on some shard, where the DDL would block after other
+    /// shards have applied it. The lock is released at once, because ALTER TABLE can take long and usually
+    /// allows concurrent DML.
+    pub(crate) async fn probe_metadata_locks(
+        &mut self,
+        job: &mut ActiveJob,
+        table: &TableName,
+        may_wait: bool,
+    ) -> Result<(), ExecError> {
+        let shards = job.pending();
+        if shards.len() < 2 || self.is_under_locks() {
+            return Ok(());
+        }
+        let limit = match may_wait {
+            true => self.lock_wait_timeout(),
+            false => Duration::ZERO,
+        };
+        let groups = [vec![table.clone()]];
+        let found = self.lock_with_retries(&groups, (&shards, false), limit.min(PROBE_MAX));
+        let found = found.await;
+        self.table_locks.clear();
+        match found {
+            // Start on that shard: the DDL waits there for `lock_wait_timeout` with nothing applied.
+            Err(ShardError::Server { shard, err }) if err.code == ER_LOCK_WAIT_TIMEOUT && limit > PROBE_MAX => {
+                let catalog = self.worker.catalog();
+                if let Some(blocked) = catalog.shard_named(&shard) {
+                    job.put_first(blocked.id);
+                }
+                Ok(())
+            }
+            Err(why) => Err(self.abandon_after_lock_error(job, why).await),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    async fn lock_with_retries(
+        &mut self,
+        groups: &[Vec<TableName>],
+        shards: (&[ShardId], bool),
+        timeout: Duration,
+    ) -> Result<(), ShardError> {
+        let deadline = Instant::now() + timeout;
+        let mut wait = FIRST_WAIT;
+        loop {
+            match self.try_lock_all(groups, shards, wait).await? {
+                None => return Ok(()),
+                Some(shard) if Instant::now() >= deadline => {
+                    let shard = self.worker.catalog().shard_name(shard).to_string();
+                    let err = err_packet(&DdlError::MetadataLockTimeout.into());
+                    return Err(ShardError::Server { shard, err });
+                }
+                // Back off, so that longer transactions can finish.
+                Some(_) => wait = (wait * 2).min(WAIT_MAX),
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Locks the tables on all shards concurrently. If a shard times out, releases all locks and returns it.
+    async fn try_lock_all(
+        &mut self,
+        groups: &[Vec<TableName>],
+        (shards, runs_separately): (&[ShardId], bool),
+        wait: Duration,
+    ) -> Result<Option<ShardId>, ShardError> {
+        let mut all = Vec::new();
+        for (shard, tables) in shards
+            .iter()
+            .flat_map(|s| groups.iter().map(move |g| (s, g)))
+        {
+            if let Some(login) = self.statement_login(*shard) {
+                let login = login?;
+                all.push(LockedTables {
+                    shard: *shard,
+                    conn: self.connect_for_ddl(&login).await?,
+                    login,
+                    tables: tables.clone(),
+                    runs_separately,
+                });
+            }
+        }
+        let locking = all.into_iter().map(async |mut lock| {
+            let (login, thread_id) = (lock.login.clone(), lock.conn.thread_id);
+            let ending = StatementCanceller::with_client(login.clone(), thread_id);
+            let locked = ending.wait(
+                self.io,
+                &self.client.info,
+                lock.conn.lock_tables(&lock.tables),
+            );
+            match tokio::time::timeout(wait, locked).await {
+                Ok(locked) => (lock, Some(locked)),
+                Err(_) => {
+                    // Otherwise the server keeps waiting on behalf of the closed connection.
+                    let _ = shard::kill_query(&login, thread_id).await;
+                    (lock, None)
+                }
+            }
+        });
+        let (mut locked, mut timed_out) = (Vec::new(), None);
+        for (lock, done) in join_all(locking).await {
+            match done {
+                Some(Ok(_)) => locked.push(lock),
+                Some(Err(ShardError::Server { err, .. })) if err.code == ER_LOCK_WAIT_TIMEOUT => {
+                    timed_out = Some(lock.shard);
+                }
+                Some(Err(ShardError::Server { err, .. })) if !WAIT_ABORTED_CODES.contains(&err.code) => {}
+                Some(Err(e)) => return Err(e),
+                None => timed_out = Some(lock.shard),
+            }
+        }
+        if timed_out.is_none() {
+            self.table_locks = locked;
+        }
+        Ok(timed_out)
+    }
+
+    /// Runs a statement that is not allowed under LOCK TABLES. Each table is unlocked once the statement is
+    /// queued for it, in the server's locking order, so that no other statement can get in between.
+    pub(crate) async fn run_with_lock_handover(&mut self, first: LockedTables, sql: &str, cancel_on: CancelOn) -> ShardResponse {
+        let (shard, login) = (first.shard, first.login.clone());
+        let mut locks = vec![first];
+        while let Some(more) = self.take_table_lock(shard) {
+            locks.push(more);
+        }
+        locks.sort_by(|a, b| a.tables.cmp(&b.tables));
+        let mut conn = self.connect_for_ddl(&login).await?;
+        let thread_id = conn.thread_id;
+        if matches!(cancel_on, CancelOn::DisconnectOrKill) {
+            // Nothing is applied yet, and only the server can tell for sure that the statement gave up.
+            let limit = format!("lock_wait_timeout = {RENAME_WAIT_S}");
+            conn.set_session(&limit).await?;
+        }
+        let mut ddl = pin!(self.run_on_connection(&mut conn, &login, sql, cancel_on));
+        let unlock = async {
+            for mut lock in locks {
+                wait_until_queued(&mut lock.conn, thread_id).await;
+                // A lost connection has released its locks too.
+                let _ = lock.conn.unlock_tables().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            response = ddl.as_mut() => response,
+            () = unlock => ddl.await,
+        }
+    }
+
+    pub(crate) fn has_table_locks(&self) -> bool {
+        !self.table_locks.is_empty()
+    }
+
+    pub(crate) fn take_table_lock(&mut self, shard: ShardId) -> Option<LockedTables> {
+        let at = self.table_locks.iter().position(|h| h.shard == shard)?;
+        Some(self.table_locks.swap_remove(at))
+    }
+}
+
+/// Waits briefly until the connection `thread_id` is waiting for a metadata lock.
+async fn wait_until_queued(conn: &mut ServerConn, thread_id: u32) {
+    let deadline = Instant::now() + FIRST_WAIT;
+    while Instant::now() < deadline {
+        // Sleep first: the statement may not have noticed the previous unlock yet.
+        tokio::time::sleep(POLL_INTERVAL).await;
+        if conn.waits_for_table(thread_id).await.unwrap_or(true) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! CREATE, ALTER and DROP of procedures, functions, triggers and events.
+
+use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::{DdlExecutor, send_ok};
+use super::trigger;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::transaction::control;
+use crate::session::diagnostics::Diagnostics;
+use crate::session::outcome::Conditions;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::job::Effect;
+use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
+use errors::{ClientError, DdlError};
+use router::table_references::{CommonPlacement, referenced_tables};
+use router::plan::ddl::check::check_routine;
+use sql::ObjectName;
+use std::sync::Arc;
+
+/// Runs DDL for a stored program. It lives on its database's default shard and may use only tables there.
+pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> ExecResult {
+    if let Some(done) = trigger::run(s, name, run).await {
+        return done;
+    }
+    let database = name.database.as_deref().or(s.client.database.name());
+    let default_shard = run.catalog.default_shard(database);
+    let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
+    let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
+    if let Some(t) = &names.pending {
+        return Err(ClientError::no_such_table(&t.database, &t.table).into());
+    }
+    let common = names.common_placement();
+    let is_reference = |t: &&Arc<Table>| t.placement == Placement::Reference;
+    let mut reference_tables = names.tables.iter().filter(is_reference);
+    // The routine would change only its own shard's copy of the reference table.
+    let changes_copy =
+        reference_tables.any(|t| router::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
+    match common {
+        CommonPlacement::NoTables => {}
+        CommonPlacement::OneShard(shard) if shard == default_shard && !changes_copy => {}
+        _ => {
+            let routine = name.to_string();
+            return Err(DdlError::CrossShardRoutine { routine }.into());
+        }
+    }
+    check_routine(run.text, &run.lexed.tokens)?;
+    router::stored_locks::check(run.catalog, database, (run.text, &run.lexed.tokens))?;
+    // The routine would be created on a shard that is being removed.
+    let stable = run.catalog.check_no_shard_leaving();
+    stable.map_err(meta_client::MetaError::from)?;
+    control::commit_all(s).await?;
+    define(s, name, (default_shard, common != CommonPlacement::NoTables), run).await
+}
+
+async fn define(
+    s: &mut Session,
+    name: &ObjectName,
+    (default_shard, uses_tables): (ShardId, bool),
+    run: Run<'_>,
+) -> ExecResult {
+    let mut executor = DdlExecutor::of(s);
+    let tables = executor.tables_of_trigger(name, run);
+    if tables.is_empty() {
+        executor.drop_unknown_trigger(name, default_shard, run).await?;
+    }
+    let job = executor.start_trigger_job(&tables, default_shard, run).await?;
+    let Some(manager) = executor.management_login(default_shard) else {
+        let done = leased::run(s, default_shard, None, run).await;
+        let mut executor = DdlExecutor::of(s);
+        let is_done = done.as_ref().is_ok_and(|done| done.error.is_none());
+        executor.end_trigger_job(job, &tables, is_done).await;
+        let done = done?;
+        let already_existed = matches!(&done.conditions, Conditions::Known(notes) if existed(notes));
+        if is_done && !already_existed {
+            executor
+                .on_other_shards(name, (default_shard, uses_tables), run)
+                .await?;
+        }
+        executor.refresh_definitions(&tables).await;
+        return Ok(done);
+    };
+    let defined = executor.define(&manager, default_shard, name, run).await;
+    executor.end_trigger_job(job, &tables, defined.is_ok()).await;
+    let (ok, mut warnings) = defined?;
+    let mut executor = DdlExecutor::of(s);
+    if !existed(&warnings) {
+        executor
+            .on_other_shards(name, (default_shard, uses_tables), run)
+            .await?;
+    }
+    executor.refresh_definitions(&tables).await;
+    warnings.add(executor.notes);
+    Ok(send_ok(s, ok, warnings, run))
+}
+
+impl DdlExecutor<'_> {
+    /// Starts a job for a trigger's table, because the table's undo logging depends on its triggers.
+    async fn start_trigger_job(
+        &mut self,
+        tables: &[TableName],
+        default_shard: ShardId,
+        run: Run<'_>,
+    ) -> Result<Option<ActiveJob>, ExecError> {
+        let known = tables.iter().filter(|t| self.find(t).is_some());
+        let known: Vec<TableName> = known.cloned().collect();
+        if known.is_empty() {
+            return self.check_free(tables, run).await.map(|()| None);
+        }
+        let statement = String::from_utf8_lossy(run.text);
+        let job = self.start_job(&statement, known, &[default_shard]).await?;
+        self.record_sent(&job, 0).await?;
+        Ok(Some(job))
+    }
+
+    /// Finishes or abandons the job. Errors do not affect the statement's result; repeating the statement
+    /// resumes a job that is left over.
+    async fn end_trigger_job(&mut self, job: Option<ActiveJob>, tables: &[TableName], is_done: bool) {
+        let Some(mut job) = job else { return };
+        let ended = async {
+            // In a resumed job, the statement may have failed because an earlier attempt applied it.
+            if !is_done && !job.resumed {
+                return self.abandon_job(&job).await;
+            }
+            self.record_progress(&mut job, 0, ShardProgress::Done).await?;
+            // Update the definition atomically with the job, or plans could miss the trigger.
+            let table = tables.last().and_then(|name| self.find(name));
+            if let Some(table) = table
+                && self.finish_and_refresh(&job, &table).await.is_ok()
+            {
+                return Ok(());
+            }
+            self.finish_job(&job, Effect::Nothing).await
+        };
+        if ended.await.is_err() {
+            tracing::warn!(job = job.id.0, "cannot finish the DDL job of a trigger");
+        }
+    }
+}
+
+/// Returns true if IF NOT EXISTS left an existing routine unchanged (ER_SP_ALREADY_EXISTS).
+fn existed(warnings: &Diagnostics) -> bool {
+    warnings.conditions.iter().any(|(_, code, _)| code == "1304")
+}

@@ -1,0 +1,129 @@
+//! Creates stored functions that use no tables on every shard, so that a statement can call them wherever its
+//! rows are. Procedures without tables are treated alike, because such functions may call them.
+
+use crate::ddl::job::shard_execution::CancelOn;
+use crate::ddl::{DdlExecutor, DefinerMode};
+use crate::exec::Run;
+use crate::session::ExecError;
+use catalog::ShardId;
+use router::plan::ddl::text::SchemaObject;
+use router::statement_flags::is_word;
+use shard::ShardError;
+use sql::ObjectName;
+
+/// ER_SP_DOES_NOT_EXIST: an earlier version created the routine on one shard only.
+const ER_SP_DOES_NOT_EXIST: u16 = 1305;
+
+/// The operation that a statement performs on a routine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RoutineOperation {
+    /// Plain CREATE: the name is not in use.
+    Create,
+    /// CREATE OR REPLACE, or CREATE ... IF NOT EXISTS.
+    CreateOrReplace,
+    /// ALTER or DROP.
+    AlterOrDrop,
+}
+
+/// Returns the operation and whether it targets a FUNCTION or a PROCEDURE; `None` for other objects.
+fn verb(run: Run<'_>) -> Option<(RoutineOperation, SchemaObject)> {
+    let tokens = &run.lexed.tokens;
+    let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
+    let kinds: [&[u8]; 6] = [
+        b"PROCEDURE",
+        b"FUNCTION",
+        b"TRIGGER",
+        b"EVENT",
+        b"SEQUENCE",
+        b"PACKAGE",
+    ];
+    let kind = (0..tokens.len()).find(|i| kinds.iter().any(|k| is(*i, k)))?;
+    let routine = [SchemaObject::Function, SchemaObject::Procedure]
+        .into_iter()
+        .find(|k| is(kind, k.word().as_bytes()))?;
+    let verb = match is(0, b"CREATE") {
+        true if is(1, b"OR") || is(kind + 1, b"IF") => RoutineOperation::CreateOrReplace,
+        true => RoutineOperation::Create,
+        false => RoutineOperation::AlterOrDrop,
+    };
+    Some((verb, routine))
+}
+
+impl DdlExecutor<'_> {
+    /// Repeats on the other shards a routine statement that ran on the default shard. A routine that uses
+    /// tables stays on that shard only, so any earlier routine of its name is dropped from the others.
+    pub(crate) async fn on_other_shards(
+        &mut self,
+        name: &ObjectName,
+        (default_shard, uses_tables): (ShardId, bool),
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let Some((verb, kind)) = verb(run) else {
+            return Ok(());
+        };
+        let database = name.database.as_deref().or(self.client.database.name());
+        let (database, name) = (database.map(str::to_string), name.name.clone());
+        let drop = kind.drop_if_exists(&ObjectName { database, name }.quoted());
+        let mut shards = self.worker.catalog().shard_ids();
+        shards.retain(|s| *s != default_shard);
+        if uses_tables && verb != RoutineOperation::AlterOrDrop {
+            for shard in shards {
+                self.run_on(shard, &drop, CancelOn::Kill).await?;
+            }
+            return Ok(());
+        }
+        let defined = match self.management_login(default_shard) {
+            Some(_) => self.with_definer(run)?,
+            None => None,
+        };
+        self.definer_mode = match defined {
+            Some(_) => DefinerMode::Stored,
+            None => DefinerMode::NoDefiner,
+        };
+        let sql = defined.as_ref().map_or(run.text, |(_, text)| text);
+        let sql = String::from_utf8_lossy(sql).into_owned();
+        let mut done = vec![default_shard];
+        for shard in shards {
+            let ready = match &defined {
+                Some((definer, _)) => self.ensure_definer(definer, shard).await,
+                None => Ok(()),
+            };
+            let applied = match ready {
+                Ok(()) => self
+                    .routine_on(shard, verb, &sql, &drop)
+                    .await
+                    .map_err(ExecError::from),
+                Err(e) => Err(e),
+            };
+            if let Err(e) = applied {
+                // If only some shards had the function, results would depend on where the rows are.
+                for shard in done.into_iter().filter(|_| verb == RoutineOperation::Create) {
+                    if let Err(error) = self.run_on(shard, &drop, CancelOn::Kill).await {
+                        tracing::warn!(%error, drop, "cannot drop a routine that exists on some shards only");
+                    }
+                }
+                return Err(e);
+            }
+            done.push(shard);
+        }
+        Ok(())
+    }
+
+    async fn routine_on(
+        &mut self,
+        shard: ShardId,
+        verb: RoutineOperation,
+        sql: &str,
+        drop: &str,
+    ) -> Result<(), ShardError> {
+        if verb == RoutineOperation::Create {
+            self.run_on(shard, drop, CancelOn::Kill).await?;
+        }
+        match self.run_on(shard, sql, CancelOn::Kill).await {
+            Err(ShardError::Server { err, .. }) if verb == RoutineOperation::AlterOrDrop && err.code == ER_SP_DOES_NOT_EXIST => {
+                Ok(())
+            }
+            other => other.map(|_| ()),
+        }
+    }
+}

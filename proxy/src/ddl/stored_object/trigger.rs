@@ -1,0 +1,176 @@
+//! Triggers on sharded and reference tables. One job creates or drops the trigger on every shard.
+
+use crate::ddl::job::shard_execution::CancelOn;
+use crate::ddl::{DdlExecutor, DefinerMode, send_ok};
+use crate::exec::Run;
+use crate::exec::transaction::control;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::{Placement, ShardId, Table, TableName};
+use errors::{DdlError, NameError};
+use router::plan::ddl::check::check_routine;
+use router::plan::ddl::text::SchemaObject;
+use schema::{side_effects, trigger};
+use sql::cursor::Cursor;
+use sql::ddl::TriggerHead;
+use sql::ident::quote_qualified;
+use sql::{NonAscii, ObjectName};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The SQL that runs on each shard.
+struct TriggerSql {
+    text: String,
+    /// Undoes `text` if another shard rejects it; `None` if the trigger may have existed before, or is
+    /// dropped.
+    undo: Option<String>,
+}
+
+/// Creates or drops a trigger; `None` for other statements and for triggers on unsharded tables.
+pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Option<ExecResult> {
+    let executor = DdlExecutor::of(s);
+    let cursor = Cursor::new(run.text, &run.lexed.tokens, executor.client.settings.mode);
+    let head = sql::ddl::trigger(cursor);
+    let drops = executor.drop_trigger_sql(name, run).ok().flatten();
+    let mut tables = executor.tables_of_trigger(name, run);
+    if head.is_none() && drops.is_none() {
+        return None;
+    }
+    // The table named in CREATE TRIGGER comes last.
+    let table = executor.find(&tables.pop()?)?;
+    if !matches!(
+        table.placement,
+        Placement::Sharded(_) | Placement::Reference
+    ) {
+        return None;
+    }
+    let done = match (head, drops) {
+        (Some(head), _) => match validate(s, &table, &head, &tables, run) {
+            Ok(used) => on_each_shard(s, &table, TriggerAction::Create(head, used), run).await,
+            Err(stop) => Err(stop),
+        },
+        (None, text) => {
+            let text = text.unwrap_or_default();
+            on_each_shard(s, &table, TriggerAction::Drop(text), run).await
+        }
+    };
+    Some(done)
+}
+
+/// The requested operation.
+enum TriggerAction {
+    /// CREATE TRIGGER, with the other tables that the trigger uses.
+    Create(TriggerHead, Vec<TableName>),
+    /// DROP TRIGGER, with its SQL.
+    Drop(String),
+}
+
+/// Checks that a trigger accesses only its row's shard, and returns the other tables it uses. `others` are
+/// the tables that already have a trigger of this name.
+fn validate(
+    s: &Session,
+    table: &Table,
+    head: &TriggerHead,
+    others: &[TableName],
+    run: Run<'_>,
+) -> Result<Vec<TableName>, ExecError> {
+    check_routine(run.text, &run.lexed.tokens)?;
+    let name = head.name.name.clone();
+    if others.iter().any(|t| *t != table.name) {
+        return Err(DdlError::TriggerExists { trigger: name }.into());
+    }
+    let body = String::from_utf8_lossy(run.text.get(head.body..).unwrap_or_default());
+    let mode = s.client.settings.mode;
+    if !body.is_ascii() && mode.non_ascii != NonAscii::Utf8 {
+        return Err(NameError::IdentifierNotUtf8.into());
+    }
+    let with = (s.worker.flavor.get(), mode);
+    let read = trigger::read(name, head.event.clone(), &body, with);
+    let of = (&**run.catalog, &table.name);
+    let checked = side_effects::check_trigger(of, &table.placement, &table.definition, &read);
+    checked.map_err(|why| {
+        let table = table.name.to_string();
+        DdlError::UnsupportedTrigger { table, why }
+    })?;
+    let used = read.statements().iter().filter(|o| o.table != table.name.table);
+    let used: BTreeSet<_> = used
+        .map(|o| TableName::new(&table.name.database, &o.table))
+        .collect();
+    Ok(used.into_iter().collect())
+}
+
+async fn on_each_shard(s: &mut Session, table: &Arc<Table>, action: TriggerAction, run: Run<'_>) -> ExecResult {
+    let stable = run.catalog.check_no_shard_leaving();
+    stable.map_err(meta_client::MetaError::from)?;
+    control::commit_all(s).await?;
+    let mut executor = DdlExecutor::of(s);
+    let mut objects = vec![table.name.clone()];
+    let statement = match action {
+        TriggerAction::Create(head, used) => {
+            // These tables must not be resharded or altered during the job.
+            objects.extend(used);
+            executor.trigger_text(table, &head, run).await?
+        }
+        TriggerAction::Drop(text) => TriggerSql { text, undo: None },
+    };
+    executor.definer_mode = DefinerMode::Stored;
+    let shards = executor.shards_of(table);
+    let mut job = executor.start_job(&statement.text, objects, &shards).await?;
+    let undo = statement.undo.as_deref();
+    executor
+        .run_job_or_undo(&mut job, &statement.text, undo)
+        .await?;
+    executor.finish_and_refresh(&job, table).await?;
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
+}
+
+impl DdlExecutor<'_> {
+    /// Drops a trigger that is not in the catalog from all shards but the default one. A cancelled, partially
+    /// applied CREATE TRIGGER leaves such triggers behind.
+    pub(crate) async fn drop_unknown_trigger(
+        &mut self,
+        name: &ObjectName,
+        default_shard: ShardId,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        if self.drop_trigger_sql(name, run)?.is_none() {
+            return Ok(());
+        }
+        let name = self.full_name(name)?;
+        let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
+        for shard in run.catalog.shard_ids().into_iter().filter(|s| *s != default_shard) {
+            if let Some(manager) = self.management_login(shard) {
+                self.run_as(&manager, &drop, CancelOn::Kill).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Builds the CREATE TRIGGER statement, and creates its definer account on every shard.
+    async fn trigger_text(
+        &mut self,
+        table: &Table,
+        head: &TriggerHead,
+        run: Run<'_>,
+    ) -> Result<TriggerSql, ExecError> {
+        let shards = self.shards_of(table);
+        let managed = shards.iter().any(|s| self.management_login(*s).is_some());
+        let defined = if managed {
+            self.with_definer(run)?
+        } else {
+            None
+        };
+        if let Some((definer, _)) = &defined {
+            for shard in shards {
+                self.ensure_definer(definer, shard).await?;
+            }
+        }
+        let text = defined.map_or_else(|| run.text.to_vec(), |(_, text)| text);
+        let name = quote_qualified(&table.name.database, &head.name.name);
+        let drop = SchemaObject::Trigger.drop_if_exists(&name);
+        Ok(TriggerSql {
+            text: String::from_utf8_lossy(&text).into_owned(),
+            undo: (!head.may_exist).then_some(drop),
+        })
+    }
+}

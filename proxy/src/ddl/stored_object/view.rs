@@ -1,0 +1,242 @@
+//! CREATE VIEW and DROP VIEW. A view is created on one shard, or on all if each can evaluate it for its own
+//! rows.
+
+use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::{DdlExecutor, DefinerMode};
+use crate::exec::Run;
+use crate::session::ExecError;
+use catalog::job::Effect;
+use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
+use errors::{DdlError, ErrorClass, NameError};
+use meta_client::MetaError;
+use router::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
+use router::plan::ddl::steps;
+use router::plan::ddl::text::SchemaObject;
+use router::views::{self, ViewRows};
+use router::{PlanContext, StatementFlags};
+use sql::ObjectName;
+use std::sync::Arc;
+
+/// The shards on which a new view is created.
+struct ViewLocation {
+    shards: Vec<ShardId>,
+    /// How the view's rows are distributed; `None` if one shard has all its tables.
+    rows: Option<ViewRows>,
+}
+
+/// Returns true if the server did respond, but could not show the view: it can create views that it cannot
+/// read.
+fn is_rejection(stop: &ExecError) -> bool {
+    match stop {
+        ExecError::Error(error) => error.class() == ErrorClass::Mistake,
+        ExecError::Server(_) => true,
+        ExecError::Gone => false,
+    }
+}
+
+impl DdlExecutor<'_> {
+    pub(crate) async fn create_view(
+        &mut self,
+        view: &ObjectName,
+        replace: bool,
+        query: usize,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let name = self.full_name(view)?;
+        let old = self.find(&name);
+        if old.as_ref().is_some_and(|t| !replace || !t.is_view()) {
+            return Err(crate::ddl::table_exists_error(&name).into());
+        }
+        let ViewLocation { shards, rows } = self.locate_view(&name, query, run)?;
+        let first = shards
+            .first()
+            .copied()
+            .ok_or_else(router::plan::no_shards)?;
+        let sql = String::from_utf8_lossy(run.text).into_owned();
+        let defined = match self.management_login(first) {
+            Some(_) => self.with_definer(run)?,
+            None => None,
+        };
+        let mut text = sql.clone();
+        if let Some((definer, with_definer)) = defined {
+            self.check_view_privileges(query, first, run).await?;
+            for shard in &shards {
+                self.ensure_definer(&definer, *shard).await?;
+            }
+            text = String::from_utf8_lossy(&with_definer).into_owned();
+            self.definer_mode = DefinerMode::Evaluated;
+        }
+        let mut job = self.start_job(&sql, vec![name.clone()], &shards).await?;
+        let drop = SchemaObject::View.drop_if_exists(&name.quoted());
+        let undo = old.is_none().then_some(drop.as_str());
+        self.run_job_or_undo(&mut job, &text, undo).await?;
+        let definition = match self.read_definition(&name, first).await {
+            Ok(definition) => definition,
+            // If the shard did not respond, keep the job; repeating the statement reads the view again.
+            Err(e) if !is_rejection(&e) => return Err(e),
+            Err(e) => return Err(self.undo_view(&mut job, (name, old), (&drop, e)).await),
+        };
+        if rows.is_some() && definition.view.is_none() {
+            // Without the view's query, the proxy cannot plan statements on it.
+            self.abandon_job(&job).await?;
+            self.step(steps::drop_view(&name, shards), Effect::Nothing)
+                .await?;
+            let table = name.to_string();
+            return Err(DdlError::UnsupportedView { table }.into());
+        }
+        let table = Table {
+            id: TableId(0),
+            name: name.clone(),
+            placement: self.placement_of_view(first, rows, &definition),
+            definition: definition.into(),
+            auto_increment: None,
+        };
+        self.finish_job(&job, Effect::put_table(&table)).await?;
+        let mut before = old.map_or_else(Vec::new, |t| self.shards_of(&t));
+        before.retain(|s| !shards.contains(s));
+        match before.is_empty() {
+            true => Ok(()),
+            false => {
+                let step = steps::drop_view(&name, before);
+                self.step(step, Effect::Nothing).await
+            }
+        }
+    }
+
+    /// Drops a new view that cannot be read, because one of its tables was dropped in the meantime.
+    async fn undo_view(
+        &mut self,
+        job: &mut ActiveJob,
+        (name, old): (TableName, Option<Arc<Table>>),
+        (drop, why): (&str, ExecError),
+    ) -> ExecError {
+        self.undo_job(job, drop).await;
+        let ended = async {
+            if old.is_none() {
+                return self.abandon_job(job).await;
+            }
+            // The replaced view is gone too, so the job's effect is a drop.
+            for i in 0..job.shards.len() {
+                self.record_progress(job, i, ShardProgress::Done).await?;
+            }
+            self.finish_job(job, Effect::DropTables(vec![name])).await
+        };
+        ended.await.err().unwrap_or(why)
+    }
+
+    fn locate_view(&self, name: &TableName, query: usize, run: Run<'_>) -> Result<ViewLocation, ExecError> {
+        let catalog = self.worker.catalog();
+        let database = self.client.database.name();
+        let tokens = run.lexed.tokens.get(query..).unwrap_or_default();
+        let names = referenced_tables(&catalog, database, run.text, tokens);
+        if names.information_schema {
+            return Err(DdlError::InformationSchemaInDdl { what: "a view" }.into());
+        }
+        let flags = StatementFlags::of(run.text, tokens);
+        let of_connection = flags.named_locks || flags.last_insert_id;
+        if of_connection || flags.session_values {
+            return Err(DdlError::SessionFunctionInView.into());
+        }
+        router::stored_locks::check(&catalog, database, (run.text, tokens))?;
+        // A resharding job has placed only the views that existed when it started.
+        let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();
+        catalog
+            .check_not_resharding(&tables)
+            .map_err(MetaError::Rejected)?;
+        let default_shard = catalog.default_shard(Some(&name.database));
+        let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
+        let one = |shard| ViewLocation {
+            shards: vec![shard],
+            rows: None,
+        };
+        match names.common_placement() {
+            CommonPlacement::OneShard(shard) => return Ok(one(shard)),
+            CommonPlacement::NoTables => return Ok(one(default_shard)),
+            CommonPlacement::Reference | CommonPlacement::Sharded(_) => {}
+            CommonPlacement::DifferentShards(t, _) => {
+                let table = t.to_string();
+                return Err(DdlError::UnsupportedView { table }.into());
+            }
+        }
+        let ctx = PlanContext {
+            in_virtual_database: false,
+            catalog: &catalog,
+            database,
+            mode: self.client.settings.mode,
+            flavor: self.worker.flavor.get(),
+        };
+        let rows = ViewRows::of(ctx, super::definer::query_of_view(query, run))?;
+        let shards = match rows {
+            ViewRows::Sharded(_) | ViewRows::Reference => catalog.shard_ids(),
+            // The view can only be created on a server that has all its tables.
+            ViewRows::Gathered => vec![shard_of_unsharded_tables(&names)?.unwrap_or(default_shard)],
+        };
+        Ok(ViewLocation {
+            shards,
+            rows: Some(rows),
+        })
+    }
+
+    fn placement_of_view(
+        &self,
+        shard: ShardId,
+        rows: Option<ViewRows>,
+        definition: &TableDefinition,
+    ) -> Placement {
+        let catalog = self.worker.catalog();
+        let ctx = PlanContext {
+            in_virtual_database: false,
+            catalog: &catalog,
+            database: None,
+            mode: self.client.settings.mode,
+            flavor: self.worker.flavor.get(),
+        };
+        match rows {
+            Some(ViewRows::Reference) => Placement::Reference,
+            Some(ViewRows::Sharded(like)) => match views::sharding(ctx, definition, &like) {
+                Some(sharding) => Placement::Sharded(Box::new(sharding)),
+                None => Placement::View(shard),
+            },
+            Some(ViewRows::Gathered) | None => Placement::View(shard),
+        }
+    }
+
+    pub(crate) async fn drop_views(
+        &mut self,
+        views: &[ObjectName],
+        if_exists: bool,
+    ) -> Result<(), ExecError> {
+        let mut missing = Vec::new();
+        for name in self.names_to_drop(views, true, if_exists)? {
+            let Some(entry) = self.find(&name).filter(|t| t.is_view()) else {
+                missing.push(name);
+                continue;
+            };
+            let step = steps::drop_view(&name, self.shards_of(&entry));
+            self.step(step, Effect::DropTables(vec![name])).await?;
+        }
+        let mariadb = self.worker.flavor.get().mariadb;
+        self.report_missing(&missing, if_exists, |names| match mariadb {
+            true => NameError::UnknownViews { views: names },
+            false => NameError::UnknownTables { tables: names },
+        })
+    }
+}
+
+/// Returns the shard of the unsharded tables in `names`, if any; fails if they are on different shards.
+fn shard_of_unsharded_tables(names: &ReferencedTables) -> Result<Option<ShardId>, ExecError> {
+    let mut found: Option<(ShardId, &TableName)> = None;
+    for t in &names.tables {
+        let (Placement::Single(shard) | Placement::View(shard)) = t.placement else {
+            continue;
+        };
+        match found {
+            Some((other, name)) if other != shard => {
+                let table = name.to_string();
+                return Err(DdlError::UnsupportedView { table }.into());
+            }
+            _ => found = Some((shard, &t.name)),
+        }
+    }
+    Ok(found.map(|h| h.0))
+}

@@ -1,0 +1,356 @@
+//! CREATE TABLE: chooses the placement, validates the keys against it, and builds the catalog entry.
+
+use crate::ddl::{DdlExecutor, table_exists_error};
+use crate::exec::Run;
+use crate::session::ExecError;
+use crate::session::cancellation::cancellable;
+use catalog::job::Effect;
+use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
+use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
+use futures_util::future::try_join_all;
+use router::table_references::{CommonPlacement, referenced_tables};
+use router::plan::ddl::check::{check_definition, check_replaced};
+use router::plan::ddl::steps::JobStep;
+use router::plan::ddl::text::SchemaObject;
+use schema::size::table_size;
+use schema::dependents::TableDistribution;
+use schema::{key, read, rule, side_effects};
+use shard::{ServerConn, ShardError};
+use sql::cursor::Cursor;
+use sql::ddl::CreateTable;
+use sql::mode::CLAUSE_VERSION;
+use sql::shard_by::{Rule, ShardBy, parse_rule};
+use sql::splice::Splices;
+use sql::{LexMode, Lexed};
+
+/// The error for a sharding rule that is not valid for the table.
+pub(crate) fn invalid_rule(table: &TableName, why: RuleObstacle) -> ExecError {
+    let table = table.to_string();
+    DdlError::InvalidShardingRule { table, why }.into()
+}
+
+/// The error for a sharding rule that cannot be parsed.
+fn unparsable_rule(table: &TableName, why: impl ToString) -> ExecError {
+    let why = why.to_string();
+    invalid_rule(table, RuleObstacle::Rule { why })
+}
+
+impl DdlExecutor<'_> {
+    pub(crate) async fn create_table(&mut self, t: &CreateTable, run: Run<'_>) -> Result<(), ExecError> {
+        let name = self.full_name(&t.table)?;
+        let catalog = self.worker.catalog();
+        if !catalog.databases.contains_key(&name.database) {
+            return Err(ClientError::unknown_database(&name.database).into());
+        }
+        if let Some(old) = self.find(&name) {
+            if t.if_not_exists {
+                self.notes.note(&table_exists_error(&name).into());
+                return Ok(());
+            }
+            if !t.or_replace {
+                return Err(table_exists_error(&name).into());
+            }
+            if let Some(external) = catalog.external_server_of(&old.placement) {
+                let server = external.name.clone();
+                return Err(AvailabilityError::OnExternalServer { server }.into());
+            }
+            if !matches!(old.placement, Placement::Single(_)) {
+                let table = name.to_string();
+                return Err(DdlError::ReplaceSharded { table }.into());
+            }
+        }
+        let (sql, placed) = self.sql_and_placement(t, &name, run).await?;
+        self.run_create_job(t, (name, &sql), placed, run).await
+    }
+
+    /// Validates the statement. Returns the SQL for the shards, the target shards, and the placement.
+    pub(crate) async fn sql_and_placement(
+        &mut self,
+        t: &CreateTable,
+        name: &TableName,
+        run: Run<'_>,
+    ) -> Result<(String, (Vec<ShardId>, TargetPlacement)), ExecError> {
+        let rule = self.rule_for(t, name, run.text)?;
+        let (shards, target) = self.placement_for(t, name, rule, run)?;
+        if let Some(old) = self.find(name) {
+            check_replaced(&old, &shards)?;
+        }
+        for fk in &t.foreign_keys {
+            self.check_new_reference(name, &target, fk)?;
+        }
+        let is_reference = matches!(target, TargetPlacement::Fixed(Placement::Reference));
+        check_definition(run.text, &run.lexed.tokens, is_reference)?;
+        let mut splices = Splices::default();
+        if let Some(range) = t.clause.clone() {
+            splices.replace(range, "");
+        }
+        let sql = match self.expand_like(t, name, &shards).await? {
+            Some(sql) => sql,
+            None => String::from_utf8_lossy(&splices.apply(run.text)).into_owned(),
+        };
+        Ok((sql, (shards, target)))
+    }
+
+    /// Runs the job that creates the table with this SQL on these shards.
+    async fn run_create_job(
+        &mut self,
+        t: &CreateTable,
+        (name, sql): (TableName, &str),
+        (shards, target): (Vec<ShardId>, TargetPlacement),
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        let statement = String::from_utf8_lossy(run.text).into_owned();
+        let mut job = self
+            .start_job(&statement, vec![name.clone()], &shards)
+            .await?;
+        self.check_dependents(&job, &name, target.spread(), &shards).await?;
+        let mut is_new = !job.resumed;
+        if is_new && t.if_not_exists {
+            let found = self.shards_with_table(&name, &shards).await;
+            is_new = found.as_ref().is_ok_and(Vec::is_empty);
+            if !is_new && (found.is_err() || target.spread().is_some()) {
+                // The existing table's rows do not follow the rule. On the default shard it is usable as is.
+                self.abandon_job(&job).await?;
+                let default_shard = catalog
+                    .databases
+                    .get(&name.database)
+                    .map(|d| d.default_shard);
+                if !found?.into_iter().any(|shard| Some(shard) == default_shard) {
+                    return Err(table_exists_error(&name).into());
+                }
+                self.notes.note(&table_exists_error(&name).into());
+                return Ok(());
+            }
+        }
+        // Never drop a table that existed before this statement.
+        let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
+        let undo = (is_new && !t.or_replace).then_some(drop.as_str());
+        if let Err(stop) = self.run_job_or_undo(&mut job, sql, undo).await {
+            if t.or_replace && !job.may_have_begun() {
+                self.remove_if_dropped(&name).await;
+            }
+            return Err(stop);
+        }
+        let entry = self.table_entry(&name, target, shards[0], None).await;
+        let table = match entry.and_then(|t| self.check_references(&t).map(|()| t)) {
+            Ok(table) => table,
+            Err(stop) => {
+                // If the drop fails, the table is left behind.
+                if is_new {
+                    self.undo_job(&mut job, &drop).await;
+                }
+                self.abandon_job(&job).await?;
+                return Err(stop);
+            }
+        };
+        self.finish_job(&job, Effect::put_table(&table)).await?;
+        self.raise_auto_increment(&table, run).await
+    }
+
+    /// Removes the old table from the catalog if a failed CREATE OR REPLACE has already dropped it.
+    async fn remove_if_dropped(&mut self, name: &TableName) {
+        let Some(old) = self.find(name) else { return };
+        let shards = self.shards_of(&old);
+        let found = self.shards_with_table(name, &shards).await;
+        if found.is_ok_and(|found| found.is_empty()) {
+            let objects = vec![name.clone()];
+            let sql = SchemaObject::Table.drop_if_exists(&name.quoted());
+            let step = JobStep {
+                objects: objects.clone(),
+                shards,
+                sql,
+            };
+            // The client must get the server's error. If this fails too, the drift check reports the table.
+            let _ = self.step(step, Effect::DropTables(objects)).await;
+        }
+    }
+
+    /// Returns the shards on which a table of this name exists, regardless of the catalog.
+    pub(crate) async fn shards_with_table(
+        &self,
+        name: &TableName,
+        shards: &[ShardId],
+    ) -> Result<Vec<ShardId>, ExecError> {
+        let query_shard = async |shard: &ShardId| {
+            let mut conn = self.connect_privileged(*shard).await?;
+            let found = table_size(&mut conn, name).await?;
+            Ok::<_, ShardError>(found.map(|_| *shard))
+        };
+        let queries = try_join_all(shards.iter().map(query_shard));
+        let found = cancellable(&self.worker, self.io, &self.client.info, queries).await??;
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    /// Returns the sharding rule from the statement, or else the pending rule from the catalog. A pending
+    /// rule takes precedence over the clause that a dump recorded for the old table.
+    fn rule_for(
+        &self,
+        t: &CreateTable,
+        name: &TableName,
+        text: &[u8],
+    ) -> Result<Option<Rule>, ExecError> {
+        let before = t.clause.as_ref().and_then(|c| text.get(..c.start));
+        let dumped = format!("/*!{CLAUSE_VERSION}");
+        let is_dumped = before.is_some_and(|b| b.trim_ascii_end().ends_with(dumped.as_bytes()));
+        let catalog = self.worker.catalog();
+        let pending = catalog.rules.get(name);
+        if let Some(rule) = &t.rule
+            && !(is_dumped && pending.is_some())
+        {
+            return Ok(Some(rule.clone()));
+        }
+        let Some(pending) = pending else {
+            return Ok(None);
+        };
+        let text = pending.clause.as_bytes();
+        let mode = LexMode::default();
+        let lexed =
+            Lexed::new(text, mode, self.worker.flavor.get()).map_err(|e| unparsable_rule(name, e))?;
+        let rule = parse_rule(&mut Cursor::new(text, &lexed.tokens, mode));
+        rule.map(Some).map_err(|e| unparsable_rule(name, e))
+    }
+
+    /// Returns the shards that get the table, and the placement to resolve once its columns are known.
+    fn placement_for(
+        &self,
+        t: &CreateTable,
+        name: &TableName,
+        rule: Option<Rule>,
+        run: Run<'_>,
+    ) -> Result<(Vec<ShardId>, TargetPlacement), ExecError> {
+        let catalog = self.worker.catalog();
+        let all = catalog.shard_ids();
+        let default_shard = catalog.default_shard(Some(&name.database));
+        let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
+        if let (Some(like), None) = (&t.like, &rule) {
+            let (_, like) = self.table(like)?;
+            let target = TargetPlacement::Fixed(like.placement.clone());
+            return Ok((self.shards_of(&like), target));
+        }
+        let Some(rule) = rule else {
+            if t.query.is_some() {
+                self.check_query_placement(default_shard, run)?;
+            }
+            return Ok((vec![default_shard], TargetPlacement::Fixed(Placement::Single(default_shard))));
+        };
+        if t.query.is_some() {
+            let table = name.to_string();
+            return Err(DdlError::SelectIntoSharded { table }.into());
+        }
+        self.check_shard_names(&rule.by)?;
+        if let ShardBy::Single { shard } = &rule.by {
+            let shard = match shard {
+                Some(n) => catalog.shard_named(n).map_or(default_shard, |s| s.id),
+                None => default_shard,
+            };
+            return Ok((vec![shard], TargetPlacement::Fixed(Placement::Single(shard))));
+        }
+        router::plan::ddl::check::check_sequences(run.text, &run.lexed.tokens)?;
+        if rule.by == ShardBy::Reference {
+            return Ok((all, TargetPlacement::Fixed(Placement::Reference)));
+        }
+        Ok((all, TargetPlacement::Rule(rule)))
+    }
+
+    fn check_query_placement(&self, default_shard: ShardId, run: Run<'_>) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        let database = self.client.database.name();
+        let names = referenced_tables(&catalog, database, run.text, &run.lexed.tokens);
+        if names.information_schema {
+            let what = "CREATE TABLE ... SELECT";
+            return Err(DdlError::InformationSchemaInDdl { what }.into());
+        }
+        match names.common_placement() {
+            CommonPlacement::NoTables | CommonPlacement::Reference => Ok(()),
+            CommonPlacement::OneShard(s) if s == default_shard => Ok(()),
+            _ => Err(DdlError::SelectFromOtherShards.into()),
+        }
+    }
+
+    /// Checks that every shard named in a sharding rule exists.
+    pub(crate) fn check_shard_names(&self, by: &ShardBy) -> Result<(), ExecError> {
+        Ok(rule::check_shard_names(&self.worker.catalog(), by)?)
+    }
+
+    /// Builds the catalog entry for a table that exists on its shards; fails if the table violates its rule.
+    pub(crate) async fn table_entry(
+        &mut self,
+        name: &TableName,
+        target: TargetPlacement,
+        shard: ShardId,
+        before: Option<&Table>,
+    ) -> Result<Table, ExecError> {
+        let info = self.read_definition(name, shard).await?;
+        let placement = match target {
+            TargetPlacement::Fixed(Placement::Sharded(s)) if before.is_some() => {
+                Placement::Sharded(Box::new(key::widen_key_types(*s, &info)))
+            }
+            TargetPlacement::Fixed(p) => p,
+            TargetPlacement::Rule(rule) => {
+                let catalog = self.worker.catalog();
+                let placed = rule::placement(&catalog, self.client.database.name(), &rule, &info);
+                placed.map_err(|e| invalid_rule(name, e))?
+            }
+        };
+        if before.is_none() {
+            let checked = side_effects::check_defaults(&placement, &info);
+            checked.map_err(|e| invalid_rule(name, e))?;
+        }
+        if let Placement::Sharded(s) = &placement {
+            let auto = key::auto_increment(&info);
+            // In a new table, all AUTO_INCREMENT values will come from the cluster's sequence.
+            let ids = match before {
+                None => auto.as_ref().map(|a| &*a.column),
+                Some(before) => before.sequence_key(),
+            };
+            key::check_unique_keys(&info, &s.key, ids).map_err(|e| invalid_rule(name, e))?;
+        }
+        Ok(Table {
+            id: TableId(0),
+            name: name.clone(),
+            placement,
+            auto_increment: key::auto_increment(&info),
+            definition: info.into(),
+        })
+    }
+
+    /// Reads a table's definition from a shard. Uses the management account, because other accounts may not
+    /// see triggers.
+    pub(crate) async fn read_definition(
+        &mut self,
+        name: &TableName,
+        shard: ShardId,
+    ) -> Result<TableDefinition, ExecError> {
+        let (class, fresh) = (self.client.class, self.worker.fresh.clone());
+        let found = if let Some(manager) = self.management_login(shard) {
+            let mut conn = ServerConn::connect(&manager, class, fresh, 1).await?;
+            read::table(&mut conn, name).await?
+        } else {
+            let pool = self.worker.pool(shard)?;
+            let mut lease = pool.lease(class, &fresh, None).await?;
+            let conn = lease.conn()?;
+            conn.plan_session(&fresh, None);
+            read::table(conn, name).await?
+        };
+        let missing = || ClientError::no_such_table(&name.database, &name.table);
+        Ok(found.ok_or_else(missing)?.definition)
+    }
+}
+
+/// The placement requested for a table.
+pub(crate) enum TargetPlacement {
+    /// A placement that is already known.
+    Fixed(Placement),
+    /// A sharding rule, resolved to a placement once the columns are known.
+    Rule(Rule),
+}
+
+impl TargetPlacement {
+    pub(crate) fn spread(&self) -> Option<TableDistribution> {
+        match self {
+            TargetPlacement::Fixed(placement) => TableDistribution::of(placement),
+            TargetPlacement::Rule(_) => Some(TableDistribution::Sharded),
+        }
+    }
+}

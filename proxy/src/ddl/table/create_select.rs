@@ -1,0 +1,346 @@
+//! Cross-shard CREATE TABLE ... SELECT. A server derives the table definition from the query; the proxy then
+//! creates the table and fills it with INSERT ... SELECT.
+
+use crate::ddl::DdlExecutor;
+use super::create_select_job::PendingTable;
+use crate::exec::read::gather::result_metadata;
+use crate::exec::session_state::statement_variables::run_with_variables;
+use crate::exec;
+use crate::exec::Run;
+use crate::exec::dispatch::statement;
+use crate::session::diagnostics::Diagnostics;
+use crate::session::{ExecResult, Session, ExecError};
+use crate::worker::text_caches::Assigned;
+use catalog::{ShardId, TableName};
+use errors::DdlError;
+use router::table_references::{CommonPlacement, referenced_tables};
+use router::plan::ddl::text::NewTable;
+use router::statement_flags::is_word;
+use router::{Plan, Refusal};
+use sql::cursor::Cursor;
+use sql::ddl::{CreateTable, Ddl};
+use sql::insert::InsertVerb;
+use sql::splice::{Splices, excerpt, without_version_delimiters};
+use sql::{LexMode, Lexed, TokenRange};
+use std::borrow::Cow;
+use wire::reply::OkPacket;
+
+/// Server error codes for a temporary table that uses one of [`PERMANENT_ONLY_OPTIONS`].
+const TEMPORARY_TABLE_ERRORS: [u16; 7] = [1005, 1031, 1478, 1796, 3500, 3833, 4047];
+
+/// Keywords of the options that only permanent tables support.
+const PERMANENT_ONLY_OPTIONS: [&str; 9] = [
+    "FULLTEXT",
+    "COMPRESSED",
+    "KEY_BLOCK_SIZE",
+    "TABLESPACE",
+    "COMPRESSION",
+    "ENCRYPTION",
+    "ENCRYPTED",
+    "PAGE_COMPRESSED",
+    "DIRECTORY",
+];
+
+/// A CREATE TABLE ... SELECT statement, split at its query.
+pub(crate) struct CreateSelect {
+    pub name: TableName,
+    /// The byte offset at which the query starts.
+    query: usize,
+    /// How duplicate keys are handled: INSERT, INSERT IGNORE or REPLACE.
+    verb: InsertVerb,
+}
+
+/// Creates and fills the table. Returns `None` if a single shard can run the statement, or if this path does
+/// not support it.
+pub(crate) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<ExecResult> {
+    if t.temporary {
+        return None;
+    }
+    let (parts, at) = split_statement(s, t, run)?;
+    let name = &parts.name;
+    if run.catalog.tables.contains_key(name) || is_single_shard(s, t, (name, at), run) {
+        return None;
+    }
+    let head = &run.lexed.tokens[..at];
+    if head
+        .windows(2)
+        .any(|w| is_word(run.text, w[0], b"PARTITION") && is_word(run.text, w[1], b"BY"))
+    {
+        // The definition would be derived from a temporary table, which cannot be partitioned.
+        let table = name.to_string();
+        return Some(Err(DdlError::SelectIntoPartitioned { table }.into()));
+    }
+    let (text, settings) = (parts.splittable_text(run), definition_settings(s, true));
+    let run = Run { text: &text, ..run };
+    Some(run_with_variables(s, &settings, async |s| create_and_fill(s, t, &parts, run).await).await)
+}
+
+impl CreateSelect {
+    /// Returns the statement text such that no versioned comment spans the point where it is split.
+    pub(crate) fn splittable_text<'t>(&self, run: Run<'t>) -> Cow<'t, [u8]> {
+        let without = without_version_delimiters(run.text, &run.lexed.tokens);
+        // Comments that lie within the query are kept: they become part of column names.
+        match without.get(..self.query) == run.text.get(..self.query) {
+            true => run.text.into(),
+            false => without,
+        }
+    }
+
+    /// Replaces a server error about the temporary table, which only models the new table, with a refusal.
+    pub(crate) fn map_error(&self, stop: ExecError, run: Run<'_>) -> ExecError {
+        let head = run.lexed.tokens.iter();
+        let head = head.take_while(|t| (t.start as usize) < self.query);
+        let has = |word: &&str| head.clone().any(|t| is_word(run.text, *t, word.as_bytes()));
+        match (&stop, PERMANENT_ONLY_OPTIONS.into_iter().find(has)) {
+            (ExecError::Server(err), Some(option)) if TEMPORARY_TABLE_ERRORS.contains(&err.code) => {
+                let table = self.name.to_string();
+                DdlError::SelectWithOption { table, option }.into()
+            }
+            _ => stop,
+        }
+    }
+}
+
+/// Session settings under which a temporary table's definition can be used to create another table.
+pub(crate) fn definition_settings(s: &Session, is_permanent: bool) -> Assigned {
+    let engine = s.client.settings.all.get("default_storage_engine");
+    let engine = engine.unwrap_or("@@GLOBAL.default_storage_engine");
+    let engine = is_permanent.then_some(("default_tmp_storage_engine", engine));
+    let all = engine.into_iter().chain([("sql_quote_show_create", "1")]);
+    all.map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect()
+}
+
+/// Returns true if the new table, and all that the query at token `at` reads, are on the default shard.
+pub(crate) fn is_single_shard(
+    s: &Session,
+    t: &CreateTable,
+    (name, at): (&TableName, usize),
+    run: Run<'_>,
+) -> bool {
+    let names = referenced_tables(
+        run.catalog,
+        s.client.database.name(),
+        run.text,
+        &run.lexed.tokens[at..],
+    );
+    let has_rule = t.rule.is_some() || run.catalog.rules.contains_key(name);
+    let is_local = match names.common_placement() {
+        CommonPlacement::NoTables | CommonPlacement::Reference => true,
+        CommonPlacement::OneShard(shard) => Some(shard) == run.catalog.default_shard(Some(&name.database)),
+        _ => false,
+    };
+    is_local && !has_rule
+}
+
+/// Like [`run`], for a temporary table, which lives on the session's connection to shard `owner`.
+pub(crate) async fn run_temporary(
+    s: &mut Session,
+    t: &CreateTable,
+    owner: ShardId,
+    run: Run<'_>,
+) -> Option<ExecResult> {
+    let (parts, _) = split_statement(s, t, run)?;
+    if t.if_not_exists || t.or_replace {
+        return None;
+    }
+    let (text, settings) = (parts.splittable_text(run), definition_settings(s, false));
+    let run = Run { text: &text, ..run };
+    Some(
+        run_with_variables(s, &settings, async |s| {
+            create_and_fill_temporary(s, &parts, owner, run).await
+        })
+        .await,
+    )
+}
+
+/// Splits the statement, and returns the token index at which its query starts. `None` if unsupported.
+pub(crate) fn split_statement(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(CreateSelect, usize)> {
+    let plain = s.client.settings.is_utf8() || run.text.is_ascii();
+    let possible = t.foreign_keys.is_empty() && plain;
+    if !possible || run.bound.is_some() {
+        return None;
+    }
+    let name = DdlExecutor::of(s).full_name(&t.table).ok()?;
+    let at = t.query?;
+    let query = &run.lexed.tokens[at..];
+    if referenced_tables(run.catalog, s.client.database.name(), run.text, query).information_schema {
+        return None;
+    }
+    let before = |word: &[u8]| {
+        let mut near = run.lexed.tokens[at.saturating_sub(3)..at].iter();
+        near.any(|t| is_word(run.text, *t, word))
+    };
+    let parts = CreateSelect {
+        name,
+        query: run.lexed.tokens[at].start as usize,
+        verb: InsertVerb::of(before(b"REPLACE"), before(b"IGNORE")),
+    };
+    Some((parts, at))
+}
+
+async fn create_and_fill_temporary(s: &mut Session, parts: &CreateSelect, owner: ShardId, run: Run<'_>) -> ExecResult {
+    let create_sql = String::from_utf8_lossy(run.text);
+    let (definition, columns) = definition_of(s, parts, &create_sql, run).await?;
+    let table = parts.name.quoted();
+    let acquired = s.branches.acquire(&s.worker, &s.client, owner, false);
+    let branch = acquired.await?;
+    let conn = branch.conn()?;
+    conn.create_temporary_table(&table, &definition).await?;
+    branch.pins.temporary_tables = true;
+    let filled = fill(s, parts, &columns, run).await;
+    if !filled.as_ref().is_ok_and(|outcome| outcome.error.is_none())
+        && let Ok(branch) = s.branches.held(owner)
+    {
+        // If the connection was lost, the table is gone with it.
+        let _ = branch.conn()?.drop_temporary_tables(&[table]).await;
+    }
+    filled
+}
+
+async fn create_and_fill(s: &mut Session, t: &CreateTable, parts: &CreateSelect, run: Run<'_>) -> ExecResult {
+    let found = definition_of(s, parts, &as_temporary_table(t, run), run).await;
+    let (definition, columns) = found.map_err(|stop| parts.map_error(stop, run))?;
+    let definition = with_rule(&definition, t, run);
+    let text = NewTable::default().text(&parts.name.quoted(), &definition);
+    let pending = create_pending(s, &text, run).await?;
+    pending.fill(s, async |s| fill(s, parts, &columns, run).await)
+        .await
+}
+
+/// Returns the definition of the temporary table that `create` produces, and the query's column list.
+async fn definition_of(
+    s: &mut Session,
+    parts: &CreateSelect,
+    create: &str,
+    run: Run<'_>,
+) -> Result<(String, String), ExecError> {
+    let query = without_parentheses(parts, run);
+    let written = String::from_utf8_lossy(run.text.get(parts.query..).unwrap_or_default());
+    let create = match create.strip_suffix(&*written) {
+        Some(head) => format!("{head} {}", String::from_utf8_lossy(&query)),
+        None => create.to_string(),
+    };
+    result_metadata::table_from_query(s, (run.catalog, &parts.name), &query, &create).await
+}
+
+/// Appends the statement's sharding clause to a table definition.
+pub(crate) fn with_rule(definition: &str, t: &CreateTable, run: Run<'_>) -> String {
+    let clause = t.clause.clone().and_then(|range| run.text.get(range));
+    let clause = String::from_utf8_lossy(clause.unwrap_or_default());
+    format!("{definition} {clause}")
+}
+
+/// Fills these columns of the new table, as if the client had sent an INSERT ... SELECT.
+async fn fill(s: &mut Session, parts: &CreateSelect, columns: &str, run: Run<'_>) -> ExecResult {
+    let mut insert = parts
+        .verb
+        .text(&parts.name.quoted(), columns, "")
+        .into_bytes();
+    insert.extend_from_slice(&without_parentheses(parts, run));
+    with_plan(s, &insert, run, async |s, run| {
+        Box::pin(statement::run(s, run)).await
+    })
+    .await
+}
+
+/// Returns the query, without enclosing parentheses if it starts with WITH: MariaDB accepts those only in
+/// CREATE TABLE.
+fn without_parentheses<'a>(parts: &CreateSelect, run: Run<'a>) -> Cow<'a, [u8]> {
+    let tokens = &run.lexed.tokens;
+    let mut c = Cursor::new(run.text, tokens, LexMode::default());
+    c.index = tokens.partition_point(|t| (t.start as usize) < parts.query);
+    let open = c.index as u32;
+    match c.is_word_at(1, "WITH") && c.skip_group().is_some() && c.at_end() {
+        true => excerpt(
+            run.text,
+            tokens,
+            TokenRange::new(open + 1, c.index as u32 - 1),
+        ),
+        false => run.text.get(parts.query..).unwrap_or_default().into(),
+    }
+}
+
+/// Creates the pending table from `text`, a CREATE TABLE without the query.
+pub(crate) async fn create_pending(
+    s: &mut Session,
+    text: &str,
+    run: Run<'_>,
+) -> Result<PendingTable, ExecError> {
+    let statement = run.text;
+    with_plan(s, text.as_bytes(), run, async |s, run| {
+        match &run.plan.plan {
+            Plan::Ddl(d) => {
+                let Ddl::CreateTable(t) = &d.ddl else {
+                    return Err(Refusal::syntax("expected CREATE TABLE").into());
+                };
+                s.client.authorize(run.catalog, &run.plan.privileges)?;
+                Box::pin(DdlExecutor::of(s).start_pending_table(t, statement, run)).await
+            }
+            Plan::Refuse(r) => Err(r.clone().into()),
+            _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
+        }
+    })
+    .await
+}
+
+/// Creates the table from `text` instead of the client's statement; returns the shards' response.
+pub(crate) async fn create(
+    s: &mut Session,
+    text: &str,
+    run: Run<'_>,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    with_plan(s, text.as_bytes(), run, async |s, run| {
+        match &run.plan.plan {
+            Plan::Ddl(d) => {
+                s.client.authorize(run.catalog, &run.plan.privileges)?;
+                let mut executor = DdlExecutor::of(s);
+                executor.run(&d.ddl, run).await?;
+                Ok((executor.ok, executor.notes))
+            }
+            Plan::Refuse(r) => Err(r.clone().into()),
+            _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
+        }
+    })
+    .await
+}
+
+/// Plans `text` and runs `work` with it in place of the client's statement.
+async fn with_plan<T>(
+    s: &mut Session,
+    text: &[u8],
+    run: Run<'_>,
+    work: impl AsyncFnOnce(&mut Session, Run<'_>) -> Result<T, ExecError>,
+) -> Result<T, ExecError> {
+    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let mut lexed = Lexed::default();
+    let read = lexed.read(text, mode, flavor);
+    read.map_err(Refusal::syntax)?;
+    let catalog = s.client.catalog(&s.worker);
+    let plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
+    let inner = Run {
+        text,
+        lexed: &lexed,
+        plan: &plan,
+        catalog: &catalog,
+        ..run
+    };
+    let done = work(s, inner).await;
+    // Attribute the work to the statement that the client sent.
+    s.client.set_plan(run.plan);
+    done
+}
+
+/// Rewrites the statement to CREATE TEMPORARY TABLE, without the sharding clause.
+fn as_temporary_table(t: &CreateTable, run: Run<'_>) -> String {
+    let mut splices = Splices::default();
+    let mut tokens = run.lexed.tokens.iter();
+    if let Some(word) = tokens.find(|t| is_word(run.text, **t, b"TABLE")) {
+        let at = word.start as usize;
+        splices.replace(at..at, "TEMPORARY ");
+    }
+    if let Some(range) = t.clause.clone() {
+        splices.replace(range, "");
+    }
+    String::from_utf8_lossy(&splices.apply(run.text)).into_owned()
+}

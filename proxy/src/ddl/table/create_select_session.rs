@@ -1,0 +1,144 @@
+//! CREATE TABLE ... SELECT whose query must run on the session's own connection, because it reads temporary
+//! tables or assigns user variables. That connection may not create permanent tables, so the statement runs
+//! there once into a temporary table, whose definition and rows are then copied.
+
+use super::create_select::{create_pending, definition_settings, is_single_shard, split_statement};
+use crate::ddl::{DdlExecutor, send_ok};
+use crate::exec::session_state::statement_variables::run_with_variables;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::transaction::control;
+use crate::exec::session_state::user_variables;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{ShardId, TableName};
+use router::plan::ddl::check::check_definition;
+use router::plan::ddl::text::NewTable;
+use sql::Op;
+use sql::cursor::Cursor;
+use sql::ddl::CreateTable;
+use sql::ident::{quote_names, quote_qualified};
+use wire::reply::OkPacket;
+
+/// The name of the intermediate temporary table.
+const INTERIM: &str = "__shardwright_new";
+
+/// Runs the statement on the session's connection to shard `owner`. Returns `None` unless the new table and
+/// all source tables are on that shard.
+pub(crate) async fn run(
+    s: &mut Session,
+    t: &CreateTable,
+    owner: ShardId,
+    run: Run<'_>,
+) -> Option<ExecResult> {
+    let (parts, at) = split_statement(s, t, run)?;
+    let name = &parts.name;
+    if run.catalog.default_shard(Some(&name.database)) != Some(owner)
+        || run.catalog.tables.contains_key(name)
+        || !is_single_shard(s, t, (name, at), run)
+        || run.plan.flags.uses_session_values()
+        || run.plan.flags.named_locks
+        || s.branches.locked().next().is_some()
+    {
+        return None;
+    }
+    let (text, settings) = (parts.splittable_text(run), definition_settings(s, true));
+    let run = Run { text: &text, ..run };
+    let interim = quote_qualified(&name.database, INTERIM);
+    let new = NewTable {
+        temporary: true,
+        ..NewTable::default()
+    };
+    let text = new.text(&interim, behind_name(s, run)?);
+    let create = async |s: &mut Session| {
+        check_definition(run.text, &run.lexed.tokens, false)?;
+        control::commit_all(s).await?;
+        let ran = run_query(s, owner, &text, run).await;
+        let (ok, warnings) = ran.map_err(|stop| parts.map_error(stop, run))?;
+        let insert_id = s.branches.held(owner)?.conn()?.last_insert_id().await?;
+        let copied = copy(s, t, (owner, &interim), run).await;
+        s.branches
+            .held(owner)?
+            .idle_conn()?
+            .drop_temporary_tables(&[interim])
+            .await?;
+        control::commit_all(s).await?;
+        copied.map(|_| Outcome {
+            insert_id,
+            ..send_ok(s, ok, warnings, run)
+        })
+    };
+    Some(run_with_variables(s, &settings, create).await)
+}
+
+/// Returns the text that follows the name of the new table.
+fn behind_name<'t>(s: &Session, run: Run<'t>) -> Option<&'t str> {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    while !c.eat("TABLE") {
+        c.next()?;
+    }
+    c.eat_all(&["IF", "NOT", "EXISTS"]);
+    c.name()?;
+    if c.eat_op(Op::Dot) {
+        c.name()?;
+    }
+    let end = run.lexed.tokens.get(c.index - 1)?.end as usize;
+    std::str::from_utf8(&run.text[end..]).ok()
+}
+
+async fn run_query(
+    s: &mut Session,
+    owner: ShardId,
+    text: &str,
+    run: Run<'_>,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let branch = s.branches.acquire(&s.worker, &s.client, owner, true).await?;
+    branch.pins.temporary_tables = true;
+    branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
+    let ok = leased::run_internal(s, owner, text)
+        .await
+        .map(|a| a.ok.unwrap_or_default());
+    let warnings = diagnostics::fetch(s.branches.held(owner)?.idle_conn()?).await?;
+    user_variables::sync(s, owner, &user_variables::names_in(run)).await?;
+    let ok = ok?;
+    let ok = OkPacket {
+        affected_rows: ok.affected_rows,
+        last_insert_id: ok.last_insert_id,
+        info: ok.info,
+        ..OkPacket::default()
+    };
+    Ok((ok, warnings))
+}
+
+/// Creates the new table with the definition and rows of the temporary table.
+async fn copy(
+    s: &mut Session,
+    t: &CreateTable,
+    (owner, interim): (ShardId, &str),
+    run: Run<'_>,
+) -> ExecResult {
+    let source = TableName::new(DdlExecutor::of(s).full_name(&t.table)?.database, INTERIM);
+    let conn = s.branches.held(owner)?.conn()?;
+    let definition = schema::exact_definition::definition(conn, &source).await?;
+    let table = t.table.quoted();
+    let definition = schema::for_mode(
+        schema::show_create::table_body(&definition),
+        s.client.settings.mode,
+    );
+    let pending = create_pending(s, &NewTable::default().text(&table, &definition), run).await?;
+    let columns = pending.table.definition.columns.iter();
+    let stored = quote_names(columns.filter(|c| c.generated.is_none()).map(|c| &c.name));
+    let rows = async |s: &mut Session| {
+        let copied = leased::run_command(s, owner, async |conn| {
+            conn.copy_rows(interim, &table, &stored).await
+        });
+        if let Err(e) = copied.await {
+            s.check_after_error(&[owner]).await;
+            return Err(e.into());
+        }
+        // With autocommit off, the copy has started a transaction.
+        s.branches.release_idle();
+        Ok(Outcome::nothing())
+    };
+    pending.fill(s, rows).await
+}

@@ -1,0 +1,350 @@
+//! DROP, RENAME and TRUNCATE TABLE, and CREATE, ALTER and DROP DATABASE.
+
+use crate::ddl::DdlExecutor;
+use crate::ddl::job::progress::exchanges_names;
+use crate::ddl::job::catalog_refresh::child_tables;
+use crate::exec::Run;
+use crate::session::ExecError;
+use catalog::job::Effect;
+use catalog::{Placement, ShardId, TableName};
+use errors::{ClientError, DdlError, NameError, PrivilegeError};
+use router::plan::ddl::alter::check_not_used_by_triggers;
+use router::plan::ddl::rename::Renames;
+use router::plan::ddl::steps::{self, JobStep};
+use schema::dependents::TableDistribution;
+use shard::account::ManagementConn;
+use sql::ObjectName;
+use sql::splice::Splices;
+use std::ops::Range;
+
+/// Orders tables so that each is dropped after the tables whose triggers use it. A DROP can stop midway, and
+/// must not leave a trigger that refers to a name another table could take.
+fn order_by_triggers(
+    catalog: &catalog::Catalog,
+    mut remaining: Vec<TableName>,
+) -> Result<Vec<TableName>, ExecError> {
+    let mut order = Vec::new();
+    while let Some(first) = remaining.first() {
+        let unused = |name: &TableName| {
+            let gone = [&order[..], std::slice::from_ref(name)].concat();
+            check_not_used_by_triggers(catalog, name, &gone)
+        };
+        let next = remaining.iter().position(|name| unused(name).is_ok());
+        if next.is_none() {
+            unused(first)?;
+        }
+        order.push(remaining.remove(next.unwrap_or(0)));
+    }
+    Ok(order)
+}
+
+/// Orders tables to imitate MySQL, which drops all or none regardless of foreign keys among them. Tables
+/// referenced by a table that stays come first, so they fail early; then children precede their parents.
+fn order_by_foreign_keys(catalog: &catalog::Catalog, mut remaining: Vec<TableName>) -> Vec<TableName> {
+    let children = |name: &TableName| child_tables(catalog, std::slice::from_ref(name));
+    let is_referenced = |name: &TableName| children(name).iter().any(|c| !remaining.contains(c));
+    let mut order: Vec<TableName> = remaining.iter().filter(|n| is_referenced(n)).cloned().collect();
+    remaining.retain(|name| !order.contains(name));
+    while !remaining.is_empty() {
+        let is_free = |name: &TableName| {
+            children(name)
+                .iter()
+                .all(|c| c == name || !remaining.contains(c))
+        };
+        let next = remaining.iter().position(is_free).unwrap_or(0);
+        order.push(remaining.remove(next));
+    }
+    order
+}
+
+impl DdlExecutor<'_> {
+    /// Resolves the names in DROP TABLE or (with `views`) DROP VIEW. Like the server, fails before dropping
+    /// anything if a name is repeated or, on MySQL, missing.
+    pub(crate) fn names_to_drop(
+        &self,
+        objects: &[ObjectName],
+        views: bool,
+        if_exists: bool,
+    ) -> Result<Vec<TableName>, ExecError> {
+        let mut names = Vec::new();
+        for object in objects {
+            let name = self.full_name(object)?;
+            if names.contains(&name) {
+                return Err(NameError::DuplicateTableName { table: name.table }.into());
+            }
+            names.push(name);
+        }
+        let is_missing = |name: &&TableName| self.find(name).is_none_or(|t| t.is_view() != views);
+        let missing = Vec::from_iter(names.iter().filter(is_missing).map(|n| n.to_string()));
+        if if_exists || missing.is_empty() || self.worker.flavor.get().mariadb {
+            return Ok(names);
+        }
+        let tables = missing.join(",");
+        Err(NameError::UnknownTables { tables }.into())
+    }
+
+    pub(crate) async fn drop_tables(
+        &mut self,
+        tables: &[ObjectName],
+        if_exists: bool,
+    ) -> Result<(), ExecError> {
+        let mut names = self.names_to_drop(tables, false, if_exists)?;
+        let mariadb = self.worker.flavor.get().mariadb;
+        if !mariadb {
+            names = order_by_foreign_keys(&self.worker.catalog(), names);
+        }
+        let (mut missing, mut views) = (Vec::new(), Vec::new());
+        for name in order_by_triggers(&self.worker.catalog(), names)? {
+            let Some(entry) = self.find(&name) else {
+                if !self.drop_sequence(&name).await? {
+                    missing.push(name);
+                }
+                continue;
+            };
+            if entry.is_view() {
+                match mariadb {
+                    true => views.push(name),
+                    false => missing.push(name),
+                }
+                continue;
+            }
+            let step = steps::drop_table(&self.worker.catalog(), &entry);
+            self.step_with_locks(step, Effect::DropTables(vec![name]))
+                .await?;
+        }
+        self.report_missing(&views, if_exists, |view| NameError::IsView { view })?;
+        self.report_missing(&missing, if_exists, |tables| NameError::UnknownTables {
+            tables,
+        })
+    }
+
+    /// Fails if any names are missing or, with IF EXISTS, adds a note for each.
+    pub(crate) fn report_missing(
+        &mut self,
+        missing: &[TableName],
+        if_exists: bool,
+        error: impl Fn(String) -> NameError,
+    ) -> Result<(), ExecError> {
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let names = missing.iter().map(|n| n.to_string());
+        if if_exists {
+            names.for_each(|name| self.notes.note(&error(name).into()));
+            return Ok(());
+        }
+        Err(error(names.collect::<Vec<_>>().join(",")).into())
+    }
+
+    pub(crate) async fn truncate(&mut self, table: &ObjectName) -> Result<(), ExecError> {
+        let (_, entry) = self.table(table)?;
+        let step = steps::truncate(&self.worker.catalog(), &entry);
+        self.step_with_locks(step, Effect::Nothing).await
+    }
+
+    pub(crate) async fn rename_tables(
+        &mut self,
+        pairs: &[(ObjectName, ObjectName)],
+        if_exists: bool,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        if let [pair] = pairs
+            && self.rename_sequence(pair, run).await?
+        {
+            return Ok(());
+        }
+        let named = pairs
+            .iter()
+            .map(|(from, to)| Ok((self.full_name(from)?, self.full_name(to)?)));
+        let named = named.collect::<Result<_, ExecError>>()?;
+        let Renames {
+            pairs: renames,
+            placements,
+            shards,
+            missing,
+        } = Renames::of(&self.worker.catalog(), named, if_exists)?;
+        missing.iter().for_each(|m| self.notes.note(m));
+        if renames.is_empty() {
+            return Ok(());
+        }
+        let objects = renames
+            .iter()
+            .flat_map(|(a, b)| [a.clone(), b.clone()])
+            .collect();
+        let sql = String::from_utf8_lossy(run.text).into_owned();
+        let names = renames.iter().map(|(_, to)| to.clone()).collect();
+        let step = JobStep {
+            objects,
+            shards,
+            sql,
+        };
+        self.rename(step, renames, &placements).await?;
+        self.refresh_renamed(names).await;
+        Ok(())
+    }
+
+    /// Runs a RENAME job. Fails if an existing view or stored program would be broken by one of the new
+    /// names.
+    pub(crate) async fn rename(
+        &mut self,
+        step: JobStep,
+        renames: Vec<(TableName, TableName)>,
+        placements: &[(TableName, Placement)],
+    ) -> Result<(), ExecError> {
+        let mut job = self
+            .start_job(&step.sql, step.objects, &step.shards)
+            .await?;
+        if let Some(&n) = job.in_doubt().first().filter(|_| exchanges_names(&renames)) {
+            return Err(self.exchange_in_doubt(&job, n));
+        }
+        for (name, placement) in placements {
+            let spread = TableDistribution::of(placement);
+            self.check_dependents(&job, name, spread, &step.shards).await?;
+        }
+        let tables = renames.iter().map(|(from, _)| from).filter(|t| {
+            let known = self.find(t);
+            known.is_some_and(|t| !t.is_view())
+        });
+        let tables: Vec<_> = tables.cloned().collect();
+        // With NOWAIT, the proxy must not wait for locks either.
+        let waits = !step.sql.to_ascii_uppercase().contains("NOWAIT");
+        if waits && !tables.is_empty() {
+            self.lock_for_job(&job, &tables, (&step.shards, true)).await?;
+        }
+        let done = self.run_job(&mut job, &step.sql).await;
+        self.table_locks.clear();
+        done?;
+        self.finish_job(&job, Effect::Rename(renames)).await
+    }
+
+    /// Refreshes renamed tables and their children: the server also renames auto-named foreign keys.
+    pub(crate) async fn refresh_renamed(&mut self, mut names: Vec<TableName>) {
+        names.extend(child_tables(&self.worker.catalog(), &names));
+        self.refresh_definitions(&names).await;
+    }
+
+    pub(crate) async fn create_database(
+        &mut self,
+        name: &str,
+        if_not_exists: bool,
+        shard: Option<&(Range<usize>, String)>,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        let is_own =
+            router::scope::is_reserved_database(name) || router::virtual_tables::is_own(&catalog, name);
+        if is_own || catalog.databases.contains_key(name) {
+            let database = name.to_string();
+            let exists = NameError::DatabaseExists { database };
+            if if_not_exists {
+                self.notes.note(&exists.into());
+                // MySQL reports one affected row here, MariaDB none.
+                self.ok.affected_rows = u64::from(!self.worker.flavor.get().mariadb);
+                return Ok(());
+            }
+            return Err(exists.into());
+        }
+        catalog::user::check_database(name).map_err(|why| DdlError::DatabaseName { why })?;
+        let mut splices = Splices::default();
+        let default_shard = match shard {
+            Some((range, shard)) => {
+                splices.replace(range.clone(), "");
+                let found = catalog.shard_named(shard).map(|s| s.id);
+                found.ok_or_else(|| schema::rule::unknown_shard(&catalog, shard))?
+            }
+            None => catalog
+                .default_shard(None)
+                .ok_or_else(router::plan::no_shards)?,
+        };
+        let sql = String::from_utf8_lossy(&splices.apply(run.text)).into_owned();
+        let effect = Effect::CreateDatabase {
+            name: name.to_string(),
+            default_shard,
+        };
+        let objects = vec![TableName::new(name, "")];
+        let shards = catalog.shard_ids();
+        let mut job = self.start_job(&sql, objects, &shards).await?;
+        // A proxy that starts now sees the job in the catalog and treats the database as existing.
+        if let Err(e) = self.grant_to_accounts(&shards, name).await {
+            self.abandon_unless_begun(&job).await?;
+            return Err(e);
+        }
+        self.run_job(&mut job, &sql).await?;
+        self.sync_default_collation(&mut job, name, default_shard).await?;
+        self.finish_job(&job, effect).await
+    }
+
+    /// Grants the shard accounts of all proxies access to a database.
+    async fn grant_to_accounts(&self, shards: &[ShardId], database: &str) -> Result<(), ExecError> {
+        for shard in shards {
+            if let Some(login) = self.management_login(*shard) {
+                ManagementConn::connect(&login).await?.grant_all(database).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Revokes the privileges on a dropped database. Failures are only logged: leftover grants are harmless.
+    async fn revoke_from_accounts(&self, shards: &[ShardId], database: &str) {
+        for shard in shards {
+            let Some(login) = self.management_login(*shard) else {
+                continue;
+            };
+            let revoked = async { ManagementConn::connect(&login).await?.revoke_all(database).await };
+            if let Err(error) = revoked.await {
+                tracing::warn!(%error, database, "cannot revoke privileges on a dropped database");
+            }
+        }
+    }
+
+    pub(crate) async fn drop_database(&mut self, name: &str, if_exists: bool) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        if router::scope::is_system_schema(name) {
+            let database = name.to_string();
+            return Err(PrivilegeError::SystemDatabase { database }.into());
+        }
+        if !catalog.databases.contains_key(name) {
+            let database = name.to_string();
+            let missing = NameError::DatabaseMissing { database };
+            if if_exists {
+                self.notes.note(&missing.into());
+                return Ok(());
+            }
+            return Err(missing.into());
+        }
+        let step = steps::drop_database(&catalog, name);
+        let shards = step.shards.clone();
+        let effect = Effect::DropDatabase(name.to_string());
+        // The job must not use the database that it drops as its current database.
+        let current = self.client.database.take_if(name);
+        let dropped = self.step(step, effect).await;
+        if dropped.is_err() {
+            self.client.database.restore(current);
+        }
+        dropped?;
+        self.revoke_from_accounts(&shards, name).await;
+        Ok(())
+    }
+
+    pub(crate) async fn alter_database(
+        &mut self,
+        name: Option<&str>,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let database = name
+            .or(self.client.database.name())
+            .ok_or_else(ClientError::no_database)?;
+        let sql = String::from_utf8_lossy(run.text).into_owned();
+        let (catalog, database) = (self.worker.catalog(), database.to_string());
+        let step = steps::of_database(&catalog, &database, sql);
+        let mut job = self
+            .start_job(&step.sql, step.objects, &step.shards)
+            .await?;
+        self.run_job(&mut job, &step.sql).await?;
+        if let Some(known) = catalog.databases.get(&database) {
+            self.sync_default_collation(&mut job, &database, known.default_shard)
+                .await?;
+        }
+        self.finish_job(&job, Effect::Nothing).await
+    }
+}

@@ -1,0 +1,190 @@
+//! DDL on temporary tables. A statement runs on the connection that owns the table, which shadows a permanent
+//! table of the same name, as on a single server.
+
+use crate::ddl::DdlExecutor;
+use super::{create_select, create_select_session};
+use crate::exec::backend::request::Request;
+use crate::exec::session_state::temporary_tables::{definition, owning_shards, existing_tables};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::transaction::control;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::{Placement, ShardId};
+use errors::DdlError;
+use router::plan::ddl::text::{NewTable, rename_table};
+use sql::ddl::{AlterAction, CreateTable, Ddl};
+use sql::ident::name_of;
+use sql::{ObjectName, Op, TokenKind};
+
+/// Returns the shard on which the session has, or may have, the statement's temporary tables. Stored programs
+/// can create them on any shard they run on.
+async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecError> {
+    let shards = owning_shards(s);
+    if shards.len() > 1 {
+        for shard in &shards {
+            for table in existing_tables(ddl) {
+                if definition(s, *shard, table).await?.is_some() {
+                    return Ok(Some(*shard));
+                }
+            }
+        }
+    }
+    Ok(shards.first().copied())
+}
+
+/// Runs a statement that involves temporary tables; `None` if it involves none.
+pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<ExecResult> {
+    let shard = match shard_of(s, ddl).await {
+        Ok(shard) => shard?,
+        Err(stop) => return Some(Err(stop)),
+    };
+    let done = match ddl {
+        Ddl::DropTable {
+            temporary: true, ..
+        } => return Some(leased::run(s, shard, None, run).await),
+        Ddl::DropTable { tables, .. } => run_if_temporary(s, shard, tables.iter(), ddl, run).await,
+        // MySQL's RENAME TABLE applies to permanent tables only.
+        Ddl::RenameTable { pairs, .. } if s.worker.flavor.get().mariadb => {
+            run_if_temporary(s, shard, pairs.iter().map(|(from, _)| from), ddl, run).await
+        }
+        Ddl::AlterTable { table, .. }
+        | Ddl::Truncate(table)
+        | Ddl::CreateIndex { table, .. }
+        | Ddl::DropIndex(table) => run_if_temporary(s, shard, std::iter::once(table), ddl, run).await,
+        Ddl::CreateTable(t) if !t.temporary => create_from_temporary(s, shard, t, run).await,
+        Ddl::CreateView { .. } => reject_temporary_use(s, shard, run)
+            .await
+            .and_then(|refusal| refusal.map_or(Ok(None), Err)),
+        _ => return None,
+    };
+    match done {
+        Ok(None) => None,
+        Ok(Some(done)) => Some(done),
+        Err(stop) => Some(Err(stop)),
+    }
+}
+
+async fn run_if_temporary<'t>(
+    s: &mut Session,
+    shard: ShardId,
+    tables: impl Iterator<Item = &'t ObjectName>,
+    ddl: &Ddl,
+    run: Run<'_>,
+) -> Result<Option<ExecResult>, ExecError> {
+    let (mut temporary, mut permanent) = (Vec::new(), Vec::new());
+    for table in tables {
+        match definition(s, shard, table).await? {
+            Some(_) => temporary.push(table),
+            None => permanent.push(table.clone()),
+        }
+    }
+    if temporary.is_empty() {
+        return Ok(None);
+    }
+    control::commit_all(s).await?;
+    if let Ddl::AlterTable { table, actions, .. } = ddl
+        && let [AlterAction::RenameTo(to)] = &actions[..]
+        && s.worker.flavor.get().mariadb
+    {
+        let text = rename_table(&table.quoted(), &to.quoted());
+        let request = Request::Query(text.as_bytes().into());
+        return Ok(Some(
+            leased::run_request(s, shard, (request, None, run.plan.flags), run).await,
+        ));
+    }
+    if permanent.is_empty() {
+        return Ok(Some(leased::run(s, shard, None, run).await));
+    }
+    let Ddl::DropTable { if_exists, .. } = ddl else {
+        return Err(DdlError::TemporaryTableShard.into());
+    };
+    // Drop the permanent tables first: if that fails, the temporary ones are still intact.
+    let mut executor = DdlExecutor::of(s);
+    executor.drop_tables(&permanent, *if_exists).await?;
+    let DdlExecutor { ok, notes, .. } = executor;
+    let names: Vec<_> = temporary.iter().map(|t| t.quoted()).collect();
+    let conn = s.branches.held(shard)?.conn()?;
+    conn.drop_temporary_tables(&names).await?;
+    Ok(Some(Ok(crate::ddl::send_ok(s, ok, notes, run))))
+}
+
+/// Creates a permanent table from a temporary one. LIKE is expanded to the full definition; rows can be
+/// copied only on the connection that owns the temporary table.
+async fn create_from_temporary(
+    s: &mut Session,
+    shard: ShardId,
+    t: &CreateTable,
+    run: Run<'_>,
+) -> Result<Option<ExecResult>, ExecError> {
+    let Some(like) = &t.like else {
+        if t.query.is_some()
+            && let Some(refusal) = reject_temporary_use(s, shard, run).await?
+        {
+            let created = Box::pin(create_select_session::run(s, t, shard, run)).await;
+            return created.map(Some).ok_or(refusal);
+        }
+        return Ok(None);
+    };
+    let Some(mut definition) = definition(s, shard, like).await? else {
+        return Ok(None);
+    };
+    if schema::exact_definition::may_be_inexact(&definition) {
+        let like = DdlExecutor::of(s).full_name(like)?;
+        // Reading the exact definition needs a temporary table, which a transaction may not allow.
+        control::commit_all(s).await?;
+        let conn = s
+            .branches
+            .acquire(&s.worker, &s.client, shard, false)
+            .await?
+            .conn()?;
+        definition = schema::exact_definition::definition(conn, &like).await?;
+    }
+    let new = NewTable {
+        or_replace: t.or_replace,
+        temporary: false,
+        if_not_exists: t.if_not_exists,
+    };
+    let mode = s.client.settings.mode;
+    let definition = schema::for_mode(schema::show_create::table_body(&definition), mode);
+    let definition = create_select::with_rule(&definition, t, run);
+    let text = new.text(&t.table.quoted(), &definition);
+    control::commit_all(s).await?;
+    let (ok, notes) = create_select::create(s, &text, run).await?;
+    Ok(Some(Ok(crate::ddl::send_ok(s, ok, notes, run))))
+}
+
+/// Returns an error if the statement uses a temporary table, which other connections cannot see.
+async fn reject_temporary_use(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<Option<ExecError>, ExecError> {
+    let tokens = &run.lexed.tokens;
+    let name = |at: usize| name_of(run.text, tokens[at]);
+    let object = |at: usize| {
+        let has_database = at > 1 && tokens[at - 1].kind == TokenKind::Op(Op::Dot);
+        let database = has_database.then(|| name(at - 2)).flatten();
+        Some(ObjectName {
+            database,
+            name: name(at)?,
+        })
+    };
+    let names: Vec<ObjectName> = (0..tokens.len()).filter_map(object).collect();
+    for name in &names {
+        if definition(s, shard, name).await?.is_some() {
+            let table = name.name.clone();
+            return Ok(Some(DdlError::FromTemporary { table }.into()));
+        }
+    }
+    Ok(None)
+}
+
+/// Refuses a temporary table that would shadow a table stored on other shards, where it would not be visible.
+pub(crate) fn check_name(s: &mut Session, t: &CreateTable, owner: ShardId) -> Result<(), ExecError> {
+    let executor = DdlExecutor::of(s);
+    let hidden = executor
+        .full_name(&t.table)
+        .ok()
+        .and_then(|n| executor.find(&n));
+    match hidden.map(|t| t.placement.clone()) {
+        None | Some(Placement::View(_)) => Ok(()),
+        Some(Placement::Single(shard)) if shard == owner => Ok(()),
+        Some(_) => Err(DdlError::TemporaryTableShard.into()),
+    }
+}

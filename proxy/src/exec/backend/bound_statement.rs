@@ -1,0 +1,201 @@
+//! A prepared statement bound to the parameters of one execution, and its statement cache key.
+
+use super::request::{Execute as ExecuteRequest, Request};
+use crate::session::Session;
+use crate::session::long_data::LongData;
+use crate::session::prepared_statements::ClientStatement;
+use router::args::ParamRef;
+use router::plan::dml::insert::Param as InsertParam;
+use shard::prepared::ONCE;
+use smallvec::SmallVec;
+use std::rc::Rc;
+use wire::command::execute::{BoundParam, ParamList, locate_params};
+
+/// A prepared statement with the parameters of one execution.
+pub(crate) struct BoundStatement<'a> {
+    pub statement: &'a ClientStatement,
+    /// The location of each parameter in `values`.
+    pub params: SmallVec<[BoundParam; 8]>,
+    /// The parameters as routing arguments.
+    pub refs: Vec<ParamRef<'a>>,
+    /// Null bitmap.
+    pub nulls: &'a [u8],
+    pub values: &'a [u8],
+    /// Parameter types, two bytes each.
+    pub types: Vec<u8>,
+    /// Parameters sent with `COM_STMT_SEND_LONG_DATA`.
+    pub long: LongData,
+    /// Cursor flags.
+    pub flags: u8,
+    /// The client's cursor request was declined, so it gets all rows at once.
+    pub has_declined_cursor: bool,
+    /// The worker's statement cache key for the text.
+    pub key: u64,
+}
+
+impl BoundStatement<'_> {
+    /// Returns the request for the unchanged execution.
+    pub(crate) fn request(&self) -> Request {
+        self.execution(self.statement.text.clone(), self.key, self.flags)
+    }
+
+    /// Binds the same values to a one-off statement that replaces this one. Never opens a cursor.
+    pub(crate) fn for_substitute<'b>(&'b self, statement: &'b ClientStatement) -> BoundStatement<'b> {
+        BoundStatement {
+            statement,
+            params: self.params.clone(),
+            refs: self.refs.clone(),
+            nulls: self.nulls,
+            values: self.values,
+            types: self.types.clone(),
+            long: self.long.clone(),
+            flags: 0,
+            has_declined_cursor: self.has_declined_cursor,
+            key: ONCE,
+        }
+    }
+
+    /// Like [`Self::for_substitute`], for a statement that has only the parameters in `numbers`, as collected
+    /// by [`Self::copy_param`].
+    pub(crate) fn with_param_subset<'b>(
+        &'b self,
+        statement: &'b ClientStatement,
+        numbers: &[u16],
+        (nulls, types, values, long): (&'b [u8], Vec<u8>, &'b [u8], LongData),
+    ) -> Option<BoundStatement<'b>> {
+        let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
+        let refs = numbers
+            .iter()
+            .map(|n| self.refs.get(usize::from(*n)).copied());
+        Some(BoundStatement {
+            statement,
+            params: locate_params(nulls, &types, values, is_long).ok()?,
+            refs: refs.collect::<Option<_>>()?,
+            nulls,
+            values,
+            types,
+            long,
+            flags: 0,
+            has_declined_cursor: self.has_declined_cursor,
+            key: ONCE,
+        })
+    }
+
+    /// Returns the same execution with its cursor request declined.
+    pub(crate) fn without_cursor(&self) -> BoundStatement<'_> {
+        BoundStatement {
+            key: self.key,
+            has_declined_cursor: true,
+            ..self.for_substitute(self.statement)
+        }
+    }
+
+    /// Returns a request for another text that has the same parameters. Never opens a cursor.
+    pub(crate) fn request_with(&self, text: Vec<u8>, key: u64) -> Request {
+        self.execution(text.into(), key, 0)
+    }
+
+    fn execution(&self, text: Rc<[u8]>, key: u64, flags: u8) -> Request {
+        Request::Execute(Rc::new(ExecuteRequest {
+            key,
+            text,
+            flags,
+            nulls: self.nulls.to_vec(),
+            types: self.types.clone(),
+            values: self.values.to_vec(),
+            long: self.long.clone(),
+        }))
+    }
+
+    /// Returns a request for another text with a different parameter list.
+    pub(crate) fn request_of(&self, text: Rc<[u8]>, key: u64, params: &[InsertParam]) -> Request {
+        let mut list = ParamList::default();
+        let mut long = Vec::new();
+        for param in params {
+            match param {
+                InsertParam::Id(id) => list.push_u64(*id),
+                InsertParam::Client(n) => self.copy_param(*n, &mut list, &mut long),
+            }
+        }
+        let (nulls, types, values) = list.into_parts();
+        Request::Execute(Rc::new(ExecuteRequest {
+            key,
+            text,
+            flags: 0,
+            nulls,
+            types,
+            values,
+            long,
+        }))
+    }
+
+    /// Appends the parameters from `first` on to the list for another text. Long data becomes ordinary
+    /// values.
+    pub(crate) fn copy_params_from(&self, first: u16, list: &mut ParamList) {
+        for (i, p) in self.params.iter().enumerate().skip(first.into()) {
+            match self.long.iter().find(|(n, _)| usize::from(*n) == i) {
+                Some((_, bytes)) => {
+                    let mut value = Vec::with_capacity(bytes.len() + 9);
+                    wire::read::put_lenenc_bytes(&mut value, bytes);
+                    list.push(p.kind, Some(&value), false);
+                }
+                None => {
+                    let bytes = p.at.clone().and_then(|at| self.values.get(at));
+                    list.push(p.kind, bytes, false);
+                }
+            }
+        }
+    }
+
+    /// Appends parameter `n` to the list for another text.
+    pub(crate) fn copy_param(&self, n: u16, list: &mut ParamList, long: &mut LongData) {
+        let Some(p) = self.params.get(usize::from(n)) else {
+            return;
+        };
+        if let Some((_, bytes)) = self.long.iter().find(|(i, _)| *i == n) {
+            long.push((list.len() as u16, bytes.clone()));
+        }
+        let bytes = p.at.clone().and_then(|at| self.values.get(at));
+        list.push(p.kind, bytes, p.long);
+    }
+}
+
+/// Settings that affect a server's parser, or that fix types when a statement is prepared.
+const PREPARE_SETTINGS: [&str; 16] = [
+    "names",
+    "sql_mode",
+    "old_mode",
+    "character_set_client",
+    "character_set_connection",
+    "character_set_results",
+    "collation_connection",
+    "character_set_collations",
+    "default_collation_for_utf8mb4",
+    "div_precision_increment",
+    "explicit_defaults_for_timestamp",
+    "group_concat_max_len",
+    "lc_time_names",
+    "system_versioning_asof",
+    "time_zone",
+    "windowing_use_high_precision",
+];
+
+/// Returns the worker's statement cache key for a text under the session's settings.
+pub(crate) fn statement_key(s: &Session, text: &[u8], database: Option<&Rc<str>>) -> u64 {
+    let mut key = Vec::with_capacity(text.len() + 64);
+    key.extend_from_slice(text);
+    key.push(0xff);
+    key.extend_from_slice(database.map_or("", |d| d).as_bytes());
+    key.push(0xff);
+    // Include the settings that the server uses at prepare time.
+    let settings = &s.client.settings.plain;
+    for name in settings.names().filter(|n| PREPARE_SETTINGS.contains(n)) {
+        for part in [name, settings.get(name).unwrap_or_default()] {
+            key.extend_from_slice(part.as_bytes());
+            key.push(0xff);
+        }
+    }
+    // Extended metadata changes the column definitions that a server returns.
+    key.push(u8::from(s.client.class.extended_metadata));
+    s.worker.texts.number(&key)
+}

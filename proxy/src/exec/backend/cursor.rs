@@ -1,0 +1,53 @@
+//! Server-side cursors. A cursor lives on one connection, which stays pinned to the session until the cursor
+//! is closed.
+
+use super::bound_statement::BoundStatement;
+use crate::session::prepared_statements::ClientStatement;
+use crate::session::{Session, ExecError};
+use crate::worker::epoch_tracker::EpochGuard;
+use catalog::ShardId;
+
+/// Records the cursor that an execution opened on a shard, or that it opened none (`uses` is `None`).
+pub(crate) fn note_cursor(
+    s: &mut Session,
+    bound: &BoundStatement<'_>,
+    shard: ShardId,
+    uses: Option<EpochGuard>,
+) -> Result<(), ExecError> {
+    let open = uses.is_some();
+    let branch = s.branches.get(shard).filter(|_| open);
+    let id = match branch {
+        // The cursor takes ownership of its statement: cache eviction or another execution would close it.
+        Some(branch) => branch.conn()?.prepared.take(bound.key),
+        None => None,
+    };
+    bound.statement.cursor.set(id.map(|id| (shard, id)));
+    let uses = uses.filter(|_| id.is_some());
+    bound.statement.cursor_epoch.set(uses);
+    if id.is_none() {
+        unpin(s, shard);
+    }
+    Ok(())
+}
+
+/// Closes the cursor of a statement, if one is open.
+pub(crate) fn close_cursor(s: &mut Session, statement: &ClientStatement) {
+    let Some((shard, cursor)) = statement.cursor.take() else {
+        return;
+    };
+    statement.cursor_epoch.take();
+    if let Some(conn) = s.branches.get(shard).and_then(|b| b.lease.conn().ok()) {
+        conn.queue_close(cursor);
+    }
+    unpin(s, shard);
+}
+
+/// Unpins the connection unless another cursor is open on it.
+fn unpin(s: &mut Session, shard: ShardId) {
+    if s.client.statements.has_cursor_on(shard) {
+        return;
+    }
+    if let Some(branch) = s.branches.get(shard) {
+        branch.pins.cursor = false;
+    }
+}

@@ -1,0 +1,566 @@
+//! Runs a statement on one shard over a leased connection: sends it, relays the response, updates the
+//! session.
+
+use super::bound_statement::statement_key;
+use super::cursor::{close_cursor, note_cursor};
+use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
+use super::request::Request;
+use crate::exec::Run;
+use crate::exec::session_state::{session_functions, state_changes, user_variables};
+use crate::metrics::count;
+use crate::session::outcome::{Conditions, Path};
+use crate::session::transaction::Transaction;
+use crate::session::cancellation::{StatementCanceller, spawn_kill, cancellable};
+use crate::session::{ExecResult, Outcome, Session, ExecError, diagnostics};
+use crate::worker::lock_waits;
+use catalog::ShardId;
+use errors::{AvailabilityError, WriteError};
+use router::plan::Pin;
+use router::stored_function::StoredCalls;
+use router::{Plan, StatementFlags};
+use shard::ShardError;
+use shard::conn::ServerResponse;
+use std::time::Instant;
+use wire::caps::{
+    CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS,
+    SERVER_STATUS_IN_TRANS_READONLY,
+};
+use wire::framer::Expect;
+use wire::reply::ErrPacket;
+use wire::resultset::ResultSet;
+
+/// `ER_ERROR_DURING_COMMIT`, which statements other than COMMIT can return too.
+const DURING_COMMIT: u16 = 1180;
+
+/// Runs the statement, with session values substituted if needed. `pin` is the reason, if any, to keep the
+/// connection with the session.
+pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: Run<'_>) -> ExecResult {
+    let request = request(s, run);
+    run_request(s, shard, (request, pin, run.plan.flags), run).await
+}
+
+/// Runs a write request in place of the statement, and copies the user variables it assigns to the session.
+pub(crate) async fn write(
+    s: &mut Session,
+    shard: ShardId,
+    (request, options): (&Request, RelayOptions),
+    run: Run<'_>,
+) -> Result<(Outcome, ResponseInfo), ExecError> {
+    let mut flags = run.plan.flags;
+    let writes = std::mem::take(&mut flags.writes_user_variables);
+    let done = exchange(s, shard, request, flags, options).await?;
+    if writes && !flags.stored_code {
+        Box::pin(sync_assigned(s, shard, run)).await?;
+    }
+    Ok(done)
+}
+
+/// Copies assigned user variables to the session, also after an error: earlier assignments persist.
+async fn sync_assigned(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(), ExecError> {
+    let in_transaction = s.branches.in_transaction();
+    let names = user_variables::names_in(run);
+    let synced = user_variables::sync(s, shard, &names).await;
+    after_response(s, in_transaction, synced).map(drop)
+}
+
+/// Like [`run`], for a request that replaces the statement, with its own pin and flags.
+pub(crate) async fn run_request(
+    s: &mut Session,
+    shard: ShardId,
+    (request, pin, mut flags): (Request, Option<Pin>, StatementFlags),
+    run: Run<'_>,
+) -> ExecResult {
+    check_local_file(s, run)?;
+    (flags.session_values, flags.diagnostics) = (false, false);
+    // LOAD DATA assigns the variables in its column list.
+    let loads = flags.loads && flags.reads_user_variables;
+    let writes = std::mem::take(&mut flags.writes_user_variables) || loads;
+    let assigned = writes && !flags.stored_code;
+    let keeps_id = flags.gives_id && leaves_last_insert_id(s, &request, run);
+    if keeps_id {
+        (flags.gives_id, flags.last_insert_id) = (false, false);
+    }
+    if let Some(pin) = pin {
+        // Pin first, or the connection would be released when the response ends.
+        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+        acquired.await?.pins.add(pin);
+    }
+    let options = RelayOptions {
+        status_set: run.more,
+        known_effects: !flags.stored_code
+            && (pin.is_some() || matches!(run.plan.plan, Plan::Local(_) | Plan::Ddl(_))),
+        ..Default::default()
+    };
+    match run.bound.filter(|_| run.wants_cursor()) {
+        None => {
+            let (mut outcome, end) = exchange(s, shard, &request, flags, options).await?;
+            outcome.insert_id = outcome.insert_id.filter(|_| !keeps_id);
+            if outcome.error.is_none() {
+                run.plan
+                    .eligibility
+                    .record_dedicated_run(end.micros, end.bytes, end.warnings);
+            }
+            if assigned {
+                Box::pin(sync_assigned(s, shard, run)).await?;
+            }
+            Ok(outcome)
+        }
+        Some(bound) => {
+            close_cursor(s, bound.statement);
+            let variables = flags.reads_user_variables || flags.stored_code;
+            let (worker, client) = (&s.worker, &s.client);
+            let acquired = s.branches.acquire_to_read(worker, client, shard, variables);
+            let pins = &mut acquired.await?.pins;
+            pins.cursor = true;
+            // Rows fetched later may assign more variables.
+            pins.user_variables |= assigned;
+            let options = RelayOptions {
+                expect: Expect::Cursor,
+                ..options
+            };
+            let (outcome, end) = exchange(s, shard, &request, flags, options).await?;
+            let open = outcome.error.is_none() && end.status & SERVER_STATUS_CURSOR_EXISTS != 0;
+            let uses = open.then(|| run.track_catalog_use(s));
+            note_cursor(s, bound, shard, uses)?;
+            Ok(outcome)
+        }
+    }
+}
+
+/// Returns true if an INSERT's values show that the server generates no id, which saves a round trip.
+fn leaves_last_insert_id(s: &Session, request: &Request, run: Run<'_>) -> bool {
+    // A temporary table may shadow the planned one; a bulk execution has rows besides the first.
+    let is_as_planned = s.branches.iter().all(|b| b.pins.is_empty());
+    let is_one = !matches!(request, Request::Bulk(_)) && !run.wants_cursor();
+    let args = run.route_context(s).args;
+    is_as_planned && is_one && run.plan.given_ids.preserve_last_insert_id(&args)
+}
+
+/// Refuses LOAD DATA LOCAL for a client without the `CLIENT_LOCAL_FILES` capability.
+pub(crate) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
+    if !run.plan.flags.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
+        return Ok(());
+    }
+    Err(match s.worker.flavor.get().mariadb {
+        true => WriteError::LocalInfile.into(),
+        false => WriteError::LocalData.into(),
+    })
+}
+
+/// Builds the request for the statement, with session functions replaced by their values if needed.
+pub(crate) fn request(s: &Session, run: Run<'_>) -> Request {
+    // Replace DATABASE() too if connections have no database, or cannot leave the one they are in.
+    let database = &s.client.database;
+    let may_be_in_one = database.name().is_none() && !s.branches.are_unused();
+    if !run.plan.flags.uses_session_values() && database.name_if_not_on_servers().is_none() && !may_be_in_one {
+        return run.request();
+    }
+    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
+    request_with(s, run, text)
+}
+
+/// Builds a request for another text with the statement's parameters.
+pub(crate) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request {
+    match run.bound {
+        None => Request::Query(text.into()),
+        Some(b) => {
+            let key = statement_key(s, &text, s.client.database.on_servers());
+            b.request_with(text, key)
+        }
+    }
+}
+
+/// Runs a request on one shard, relays the response to the client, and returns the outcome.
+pub(crate) async fn exchange(
+    s: &mut Session,
+    shard: ShardId,
+    request: &Request,
+    flags: StatementFlags,
+    options: RelayOptions,
+) -> Result<(Outcome, ResponseInfo), ExecError> {
+    if let Err(err) = send(s, shard, request, (flags, None)).await? {
+        let autocommit = s.client.settings.autocommit;
+        s.branches.check_after_error(shard, autocommit).await;
+        return Err(ExecError::Server(err));
+    }
+    let (started, pool) = (Instant::now(), s.branches.held(shard)?.lease.pool().clone());
+    let known_effects = options.known_effects;
+    let end = relay_on(s, shard, options).await?;
+    if known_effects {
+        s.branches.held(shard)?.conn()?.mark_state_known();
+    }
+    let micros = started.elapsed().as_micros() as u64;
+    pool.leased_latency.note(micros as f64);
+    let response = ResponseInfo {
+        micros,
+        bytes: end.bytes,
+        warnings: end.warnings,
+        status: end.status,
+        affected: end.ok.as_ref().map(|ok| ok.affected_rows),
+        insert_id: end.ok.as_ref().map_or(0, |ok| ok.last_insert_id),
+    };
+    let in_transaction = s.branches.in_transaction();
+    let applied = apply_response(s, shard, end, flags).await;
+    let outcome = after_response(s, in_transaction, applied)?;
+    Ok((outcome.unwrap_or_else(Outcome::nothing), response))
+}
+
+/// Handles a failure after the response was relayed: the client would take an error for the response to its
+/// next statement. If a transaction was lost, that statement reports it.
+fn after_response<T>(
+    s: &mut Session,
+    in_transaction: bool,
+    done: Result<T, ExecError>,
+) -> Result<Option<T>, ExecError> {
+    let cause = match done {
+        Ok(done) => return Ok(Some(done)),
+        Err(ExecError::Gone) => return Err(ExecError::Gone),
+        Err(ExecError::Server(err)) => err.message,
+        Err(ExecError::Error(error)) => error.to_string(),
+    };
+    tracing::warn!(cause, "shard failed after its response was relayed");
+    if in_transaction {
+        s.branches.transaction = Transaction::Aborted;
+    }
+    Ok(None)
+}
+
+/// Runs internal SQL for a client on the session's existing connection to a shard. There is no timeout, but
+/// KILL and a client disconnect cancel it.
+pub(crate) async fn run_internal(
+    s: &mut Session,
+    shard: ShardId,
+    sql: &str,
+) -> Result<ServerResponse, ShardError> {
+    run_command(s, shard, async |conn| conn.run(sql).await).await
+}
+
+/// Like [`run_internal`], for a server command.
+pub(crate) async fn run_command<T>(
+    s: &mut Session,
+    shard: ShardId,
+    command: impl AsyncFnOnce(&mut shard::ServerConn) -> Result<T, ShardError>,
+) -> Result<T, ShardError> {
+    let (io, info) = (&s.io, &s.client.info);
+    let lost = || ShardError::from(AvailabilityError::Disconnected);
+    let branch = s.branches.get(shard).ok_or_else(lost)?;
+    let login = branch.lease.login();
+    let conn = branch.conn()?;
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    ending.wait(io, info, command(conn)).await
+}
+
+/// Runs a read-only internal query, acquiring a connection if needed, and returns its rows as strings.
+pub(crate) async fn query_rows(
+    s: &mut Session,
+    shard: ShardId,
+    sql: &str,
+) -> Result<ResultSet, ExecError> {
+    let acquired = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, shard, false);
+    acquired.await?;
+    let response = run_internal(s, shard, sql).await;
+    let conn = s.branches.held(shard)?.conn()?;
+    let (columns, rows) = match response.and_then(|a| a.rows().map_err(|e| conn.broken(e))) {
+        Ok(result) => result,
+        Err(e) => return Err(s.branches.abort_unless_server(e).await),
+    };
+    let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
+    let rows = rows
+        .into_iter()
+        .map(|row| row.into_iter().map(text).collect());
+    Ok(ResultSet {
+        columns,
+        rows: rows.collect(),
+        warnings: 0,
+    })
+}
+
+/// Opens the transaction's branch on every shard before a cross-shard read, so that a failure on one shard
+/// leaves no response pending on another.
+pub(crate) async fn acquire_all(
+    s: &mut Session,
+    shards: &[ShardId],
+    flags: StatementFlags,
+) -> Result<(), ExecError> {
+    s.branches.begin_cross_shard_read(&s.client);
+    // An unavailable shard must not cost the session its state on other shards.
+    let has_more = s.branches.in_transaction() || s.branches.iter().any(|b| !b.pins.is_empty());
+    if !has_more {
+        return Ok(());
+    }
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let variables = flags.reads_user_variables;
+    let acquiring = async {
+        for shard in shards {
+            match flags.changes_nothing {
+                true => drop(
+                    branches
+                        .acquire_to_read(worker, client, *shard, variables)
+                        .await?,
+                ),
+                false => drop(branches.acquire(worker, client, *shard, variables).await?),
+            }
+        }
+        Ok(())
+    };
+    cancellable(worker, &s.io, &client.info, acquiring).await?
+}
+
+/// Queues a request on a shard's connection, with NOW() fixed to `time` if given. KILL and a client
+/// disconnect cancel the wait for a connection. The inner error is a failed prepare, meant for the client.
+pub(crate) async fn send(
+    s: &mut Session,
+    shard: ShardId,
+    request: &Request,
+    (flags, time): (StatementFlags, Option<&str>),
+) -> Result<Result<(), ErrPacket>, ExecError> {
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let variables =
+        flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
+    let queued = async {
+        let branch = match flags.changes_nothing {
+            true => {
+                branches
+                    .acquire_to_read(worker, client, shard, variables)
+                    .await?
+            }
+            false => branches.acquire(worker, client, shard, variables).await?,
+        };
+        if let Some(time) = time {
+            branch.conn()?.plan_clock(time);
+        }
+        branch.clear_foreign_warnings(flags.stored_code)?;
+        if flags.last_insert_id {
+            branch.conn()?.plan_last_insert_id(client.last.insert_id);
+        }
+        match request.queue(branch.conn()?).await {
+            Ok(queued) => {
+                let triggers_alone = !flags.stored_code && !flags.changes_nothing;
+                let conn = branch.conn()?;
+                conn.expect_code(!triggers_alone);
+                let only_reads = flags.changes_nothing && !flags.writes_user_variables;
+                if only_reads && flags.stored_calls != StoredCalls::Unknown {
+                    conn.expect_no_changes();
+                }
+                Ok(queued)
+            }
+            Err(e) => Err(branches.abort(e).await),
+        }
+    };
+    cancellable(worker, &s.io, &client.info, queued).await?
+}
+
+/// A summary of a shard's response, for the sender of the request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ResponseInfo {
+    /// Time from sending the request to the end of the response.
+    pub micros: u64,
+    /// Total size of the response.
+    pub bytes: usize,
+    pub warnings: u16,
+    /// The final status flags.
+    pub status: u16,
+    /// Affected rows, if the response was an OK packet.
+    pub affected: Option<u64>,
+    /// The insert id of the OK packet, or 0.
+    pub insert_id: u64,
+}
+
+/// Relays the pending response on a shard's connection to the client.
+pub(crate) async fn relay_on(
+    s: &mut Session,
+    shard: ShardId,
+    mut options: RelayOptions,
+) -> Result<RelayEnd, ExecError> {
+    options.tracking = s.client.settings.tracking.clone();
+    let others = s.branches.others_open(shard);
+    if others {
+        options.status_set |= SERVER_STATUS_IN_TRANS;
+    }
+    if s.branches.transaction.is_hidden() {
+        options.status_cleared = SERVER_STATUS_IN_TRANS | SERVER_STATUS_IN_TRANS_READONLY;
+    }
+    // A caller that sent to several shards watches their lock waits itself.
+    let watch = match options.deadlock {
+        None => s.watch_lock_waits(),
+        Some(_) => None,
+    };
+    if let Some(watch) = &watch {
+        options.deadlock = Some(watch.victim_flag());
+    }
+    let branch = s.branches.held(shard)?;
+    let pool = branch.lease.pool().clone();
+    let open = branch.open;
+    let conn = branch.conn()?;
+    let (thread_id, account) = (conn.thread_id, conn.class.account);
+    let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
+    let was_victim = lock_waits::was_victim(watch).await;
+    let branch = s.branches.held(shard)?;
+    match relayed {
+        Ok(end) => {
+            if end.killed {
+                count(&s.worker.shared.metrics.statements_cancelled);
+                // The KILL may have arrived late and hit the next statement on this connection.
+                let keeps = open || !branch.pins.is_empty();
+                if !keeps || branch.conn()?.absorb_late_kill().await.is_err() {
+                    // The client has its response; its next statement reports what was lost.
+                    branch.lease.discard();
+                }
+            }
+            // A statement that finished before the KILL arrived stands, and the client has been told so.
+            if was_victim && end.err.is_some() {
+                // The server only killed the statement; roll back on the other shards too.
+                s.branches.rollback_all().await;
+            }
+            Ok(end)
+        }
+        Err(RelayError::Gone) => {
+            branch.lease.discard();
+            spawn_kill(pool.login.with_account(account), thread_id);
+            count(&s.worker.shared.metrics.statements_cancelled);
+            Err(ExecError::Gone)
+        }
+        Err(RelayError::Shard { error, resumable }) => {
+            branch.lease.discard();
+            let stop = s.branches.abort(error).await;
+            match resumable {
+                true => Err(stop),
+                false => Err(ExecError::Gone),
+            }
+        }
+    }
+}
+
+/// Converts a relay failure on a connection outside any transaction into the client's error.
+pub(crate) fn relay_failed(e: RelayError, conn: &mut shard::ServerConn) -> ExecError {
+    conn.dirty = true;
+    match e {
+        RelayError::Shard {
+            error,
+            resumable: true,
+        } => error.into(),
+        _ => ExecError::Gone,
+    }
+}
+
+/// Updates the session from a relayed response and builds the statement's outcome.
+pub(crate) async fn apply_response(s: &mut Session, shard: ShardId, end: RelayEnd, flags: StatementFlags) -> ExecResult {
+    let mut outcome = Outcome {
+        path: Path::Exclusive,
+        bytes: end.bytes,
+        ..Default::default()
+    };
+    outcome.shards.push(shard);
+    if let Some(err) = end.err {
+        after_error(s, shard, err.code, flags).await;
+        outcome.error = Some(Box::new(err));
+        if flags.stored_code
+            && let Some(branch) = s.branches.get(shard)
+            && branch.idle_conn().is_ok()
+        {
+            // An ERR packet does not report earlier warnings or session changes.
+            let conn = s.branches.held(shard)?.conn()?;
+            outcome.conditions = diagnostics::fetch(conn).await?.into();
+            state_changes::sync_variables(s, shard, &[]).await?;
+            user_variables::sync_all(s, shard).await?;
+        }
+        return Ok(outcome);
+    }
+    s.branches.note_status(shard, end.status);
+    let branch = s.branches.held(shard)?;
+    branch.pins.user_variables |= flags.writes_user_variables;
+    branch.pins.named_locks |= flags.named_locks;
+    if let Some(ok) = &end.ok {
+        outcome.row_count = Some(ok.affected_rows as i64);
+        outcome.found_rows = found_into_variables(flags, ok.affected_rows);
+        outcome.insert_id = Some(ok.last_insert_id).filter(|id| *id != 0);
+    } else if end.has_columns {
+        outcome.row_count = Some(-1);
+        outcome.found_rows = Some(end.rows);
+    }
+    if flags.stored_code && end.ok.is_some() {
+        // Read the values left by the routine's last statement.
+        let (found_rows, insert_id) = branch.conn()?.counters_after_routine().await?;
+        outcome.insert_id = insert_id;
+        outcome.found_rows = found_rows.filter(|_| end.has_columns);
+    }
+    outcome.conditions = match (flags.calc_found_rows, end.warnings) {
+        (true, warnings) => {
+            // Only this connection has the value, and only until its next statement.
+            let found = branch.conn()?.found_rows().await?;
+            outcome.found_rows = Some(found.unwrap_or(end.rows));
+            outcome.rows_sent = Some(end.rows);
+            Conditions::Unfetched(warnings)
+        }
+        (false, 0) if flags.keeps_conditions => Conditions::Unchanged,
+        (false, 0) => Conditions::Cleared,
+        (false, _) => diagnostics::fetch(branch.conn()?).await?.into(),
+    };
+    if needs_insert_id(flags, &end) {
+        // Query this last, because it changes the values read above.
+        let id = branch.conn()?.last_insert_id().await?;
+        outcome.insert_id = id.or(outcome.insert_id);
+    }
+    let conn = branch.conn()?;
+    // MySQL reports state changes after a result set only if it ends in an OK packet.
+    let unreported = flags.stored_code && end.ok.is_none() && !conn.tracks_all_variables();
+    let changed = conn.state_is_unknown() || unreported && !conn.class.deprecate_eof;
+    if changed {
+        state_changes::sync_variables(s, shard, &end.session_state).await?;
+    }
+    if flags.stored_code || changed {
+        after_stored_code(s, shard, flags.stored_code).await?;
+    }
+    Ok(outcome)
+}
+
+/// Checks the transaction after an ERR packet. Variables assigned before the error stay on the connection.
+async fn after_error(s: &mut Session, shard: ShardId, code: u16, flags: StatementFlags) {
+    if let Some(branch) = s.branches.get(shard) {
+        branch.pins.user_variables |= flags.writes_user_variables;
+    }
+    if code == DURING_COMMIT && s.branches.in_transaction() {
+        // The storage engine has aborted the transaction, whatever the server reports.
+        s.branches.rollback_all().await;
+    }
+    let autocommit = s.client.settings.autocommit;
+    s.branches.check_after_error(shard, autocommit).await;
+}
+
+/// Returns true if LAST_INSERT_ID() must be queried. Result sets and the responses to DO, DELETE and LOAD
+/// DATA do not report it, and an OK packet also reports explicit ids.
+fn needs_insert_id(flags: StatementFlags, end: &RelayEnd) -> bool {
+    let is_reported = end.ok.as_ref().is_some_and(|ok| ok.last_insert_id != 0);
+    flags.gives_id || flags.sets_last_insert_id && !is_reported
+}
+
+/// Updates the session after stored code may have changed the connection's state.
+async fn after_stored_code(s: &mut Session, shard: ShardId, may_run: bool) -> Result<(), ExecError> {
+    user_variables::sync_all(s, shard).await?;
+    if !may_run {
+        return Ok(());
+    }
+    let conn = s.branches.held(shard)?.conn()?;
+    let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
+    if may_hide && conn.has_unreported_changes().await? {
+        conn.mark_state_unknown();
+    }
+    // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
+    // and no server reports it.
+    let branch = s
+        .branches
+        .get(shard)
+        .filter(|b| !b.open && !b.pins.locked_tables);
+    if let Some(branch) = branch {
+        branch.conn()?.forget_next_transaction().await?;
+    }
+    Ok(())
+}
+
+/// Returns FOUND_ROWS() after `SELECT ... INTO @variable`, which is 0 without a table.
+fn found_into_variables(flags: StatementFlags, rows: u64) -> Option<u64> {
+    let found = if flags.keeps_conditions { 0 } else { rows };
+    flags.into_variables.then_some(found)
+}

@@ -1,0 +1,300 @@
+//! Runs fast reads on pipelined connections that sessions share.
+
+use crate::exec::Run;
+use crate::exec::backend::bound_statement::BoundStatement;
+use crate::metrics::count;
+use crate::cached_plan::CachedPlan;
+use crate::registry::Kill;
+use crate::session::diagnostics::{Diagnostics, SavedRead};
+use crate::session::outcome::{Conditions, Path};
+use crate::session::{Outcome, Session, ExecError};
+use catalog::ShardId;
+use errors::SessionError;
+use router::{Access, QueryPlan};
+use shard::account::AccountId;
+use shard::net::Peek;
+use shard::pipeline::{SlotEnd, SlotEvent};
+use shard::prepared::ONCE;
+use shard::{ConnClass, Pipeline};
+use smallvec::smallvec;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+use wire::command::execute::Execution;
+use wire::command::{prepare, query};
+use wire::framer::Expect;
+use wire::reply::ErrPacket;
+
+/// Returns the pipelined connection for a statement, or `None` if it is not eligible.
+pub(crate) fn pipeline(
+    s: &Session,
+    shard: ShardId,
+    f: &QueryPlan,
+    run: Run<'_>,
+) -> Option<Rc<Pipeline>> {
+    // Pipelined responses are numbered from 1, so they cannot follow another response.
+    let first = run.more == 0 && s.io.seq == 1;
+    let alone = s.client.settings.autocommit
+        && s.branches.are_unused()
+        && !s.client.counters.tracks_connections;
+    if !first
+        || !alone
+        || f.access != Access::Read
+        || !run.plan.flags.is_shareable()
+        || run
+            .bound
+            .is_some_and(|b| !b.long.is_empty() || b.flags != 0 || b.key == ONCE)
+    {
+        return None;
+    }
+    let (class, settings) = (s.client.class, &s.client.settings.plain);
+    let pipeline_for = |account, database| {
+        let class = ConnClass { account, ..class };
+        let needs = run.plan.reads;
+        s.worker.pipeline(shard, class, settings, database, needs)
+    };
+    // Open the pipeline at the first statement that may ever need it, ahead of a burst of others.
+    let own = || pipeline_for(class.account, s.client.database.on_servers());
+    let pipe = match shared_reader_account(s, run) {
+        None => own(),
+        // If the pool is full, per-account pipelines must go idle to make room.
+        Some((account, database)) => pipeline_for(account, Some(database)).or_else(|| {
+            let has_account = s.worker.pool(shard).ok()?.login.has_account(account);
+            (!has_account).then(own)?
+        }),
+    }?;
+    let eligible = run.plan.eligibility.may_pipeline(pipe.fastest_leased_us());
+    eligible.then_some(pipe)
+}
+
+/// Returns the account shared by all readers of a database, and that database, if it suffices for the
+/// statement.
+fn shared_reader_account<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
+    let plan = run.plan;
+    let readers = plan.readers.get_or_init(|| {
+        let is_plain = !plan.reads.all_settings;
+        let database = plan.privileges.only_reading().filter(|_| is_plain)?;
+        s.worker.readers.of(run.catalog, database)
+    });
+    let readers = readers.as_deref()?;
+    let account = readers.account(s.client.class.account, &s.worker.shared.directory.accounts)?;
+    let database = &readers.database;
+    let is_in_database = !plan.reads.database || s.client.database.on_servers() == Some(database);
+    // Check again, whatever the analysis found: the account must not have any privilege that the user lacks.
+    (is_in_database && s.client.may_read(run.catalog, database)).then_some((account, database))
+}
+
+/// Runs the statement on the pipeline. Returns `None` if it must run on a leased connection instead.
+pub(crate) async fn run(
+    s: &mut Session,
+    pipe: &Pipeline,
+    shard: ShardId,
+    run: Run<'_>,
+) -> Result<Option<Outcome>, ExecError> {
+    let Some(bound) = run.bound else {
+        let done = submit(s, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
+        return Ok(done.map(|end| {
+            let keeps = run.plan.flags.keeps_conditions;
+            let mut outcome = finish(s, shard, end, keeps);
+            if let Conditions::Unfetched(n @ 1..) = outcome.conditions {
+                let mut d = Diagnostics::of_unfetched(n);
+                let read = || SavedRead {
+                    shard,
+                    text: run.text.into(),
+                    settings: s.client.settings.plain.clone(),
+                    database: s.client.database.on_servers().cloned(),
+                };
+                d.save_read(read, run.text.len());
+                outcome.conditions = d.into();
+            }
+            outcome
+        }));
+    };
+    Box::pin(run_prepared(s, pipe, shard, run.plan, bound)).await
+}
+
+async fn run_prepared(
+    s: &mut Session,
+    pipe: &Pipeline,
+    shard: ShardId,
+    plan: &CachedPlan,
+    b: &BoundStatement<'_>,
+) -> Result<Option<Outcome>, ExecError> {
+    let Some(id) = prepared_id(s, pipe, b.key, &b.statement.text).await? else {
+        return Ok(None);
+    };
+    let execution = Execution {
+        id,
+        flags: 0,
+        nulls: b.nulls,
+        types: &b.types,
+        values: b.values,
+    };
+    let done = submit(s, pipe, plan, |out| execution.put(out)).await?;
+    Ok(done.map(|end| finish(s, shard, end, plan.flags.keeps_conditions)))
+}
+
+/// Submits the request that `write` encodes. Returns `None` if no part of its response reached the client.
+async fn submit(
+    s: &mut Session,
+    pipe: &Pipeline,
+    plan: &CachedPlan,
+    write: impl FnOnce(&mut Vec<u8>),
+) -> Result<Option<SlotEnd>, ExecError> {
+    if !pipe.submit(&s.slot, Expect::Result, write) {
+        return Ok(None);
+    }
+    let worker = s.worker.clone();
+    let _in_flight = worker.batching.begin();
+    let mut in_parts = false;
+    loop {
+        let event = match next_slot_event(s).await {
+            // Part of the response, perhaps half a packet, has been sent, so an error cannot follow.
+            Err(_) if in_parts => return Err(ExecError::Gone),
+            event => event?,
+        };
+        match event {
+            // The pipeline's account may have fewer privileges than the user's, which is authoritative.
+            SlotEvent::Done(end) if end.failed && !in_parts && is_denied(s) => {
+                s.slot.bytes.borrow_mut().clear();
+                return Ok(None);
+            }
+            SlotEvent::Done(end) => {
+                let (took, fastest) = (end.service_us, pipe.fastest_us());
+                let learned = &plan.eligibility;
+                pipe.note_mean(learned.record_pipelined_run(took, end.bytes, end.warnings, fastest));
+                return Ok(Some(end));
+            }
+            SlotEvent::Part => {
+                in_parts = true;
+                take_slot_bytes(s);
+                s.io.flush().await.map_err(|_| ExecError::Gone)?;
+                s.slot.drained();
+            }
+            SlotEvent::Stalled => plan.eligibility.stalled(),
+            // The wait for a connection has already timed out; do not wait again.
+            SlotEvent::Refused(e) if e.is_exhaustion() => return Err(e.into()),
+            SlotEvent::Refused(_) => return Ok(None),
+            // Nothing was received, so the read can be retried on another connection.
+            SlotEvent::Lost(false) => {
+                count(&s.worker.shared.metrics.retries);
+                return Ok(None);
+            }
+            SlotEvent::Lost(true) => return Err(ExecError::Gone),
+        }
+    }
+}
+
+/// Returns the error in the session's slot, if it is the first packet.
+fn first_error(s: &Session) -> Option<ErrPacket> {
+    let bytes = s.slot.bytes.borrow();
+    let (_, payload, _) = wire::packet::split_packet(&bytes).ok()?;
+    let is_error = payload.first() == Some(&0xff);
+    is_error.then(|| ErrPacket::decode(payload).ok())?
+}
+
+fn is_denied(s: &Session) -> bool {
+    first_error(s).is_some_and(|err| shard::account::is_access_denied(&err))
+}
+
+fn take_slot_bytes(s: &mut Session) {
+    let mut bytes = s.slot.bytes.borrow_mut();
+    s.io.put_raw(&bytes);
+    bytes.clear();
+}
+
+/// Passes the response in the session's slot to the client and builds the outcome. `keeps` means that the
+/// statement preserves earlier warnings.
+fn finish(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome {
+    let mut outcome = Outcome {
+        path: Path::Pipelined,
+        found_rows: Some(end.rows),
+        row_count: Some(-1),
+        bytes: end.bytes,
+        service_us: Some(end.service_us),
+        shards: smallvec![shard],
+        conditions: match end.warnings {
+            0 if keeps => Conditions::Unchanged,
+            0 => Conditions::Cleared,
+            n => Conditions::Unfetched(n),
+        },
+        ..Default::default()
+    };
+    if end.failed {
+        match first_error(s) {
+            Some(err) => outcome.error = Some(Box::new(err)),
+            None => outcome.conditions = Conditions::Unfetched(1),
+        }
+    }
+    take_slot_bytes(s);
+    outcome
+}
+
+/// Waits for the slot's next event, a client disconnect or a KILL.
+async fn next_slot_event(s: &mut Session) -> Result<SlotEvent, ExecError> {
+    let (slot, io, info) = (&s.slot, &s.io, &s.client.info);
+    let event = poll_fn(|cx| {
+        if let Poll::Ready(event) = slot.poll_event(cx) {
+            return Poll::Ready(Some(event));
+        }
+        while io.stream.poll_event(cx).is_ready() {
+            match io.stream.peek() {
+                Some(Peek::Closed) => return Poll::Ready(None),
+                Some(Peek::Bytes) => break,
+                None => {}
+            }
+        }
+        info.register(cx.waker());
+        match info.kill_state() {
+            Kill::No => Poll::Pending,
+            _ => Poll::Ready(None),
+        }
+    })
+    .await;
+    match event {
+        Some(event) => Ok(event),
+        None => {
+            // The pending response is abandoned: leave the old slot to it.
+            s.slot = Rc::default();
+            count(&s.worker.shared.metrics.statements_cancelled);
+            match s.client.info.kill_state() {
+                Kill::Query => Err(SessionError::Interrupted.into()),
+                _ => Err(ExecError::Gone),
+            }
+        }
+    }
+}
+
+/// Returns the server's id for a statement on a pipelined connection, preparing it there if necessary.
+async fn prepared_id(
+    s: &mut Session,
+    pipe: &Pipeline,
+    key: u64,
+    text: &[u8],
+) -> Result<Option<u32>, ExecError> {
+    if let Some(id) = pipe.statement(key) {
+        return Ok(Some(id));
+    }
+    let submitted = pipe.submit(&s.slot, Expect::Prepare, |out| prepare::put(out, text));
+    if !submitted {
+        return Ok(None);
+    }
+    loop {
+        match next_slot_event(s).await? {
+            SlotEvent::Lost(_) | SlotEvent::Refused(_) => return Ok(None),
+            SlotEvent::Part => s.slot.drained(),
+            SlotEvent::Stalled => {}
+            SlotEvent::Done(end) => {
+                let bytes = std::mem::take(&mut *s.slot.bytes.borrow_mut());
+                if end.failed {
+                    return Ok(None);
+                }
+                let head = wire::packet::split_packet(&bytes)
+                    .and_then(|(_, payload, _)| prepare::PrepareOk::decode(payload));
+                let Ok(head) = head else { return Ok(None) };
+                pipe.remember(key, head.id);
+                return Ok(Some(head.id));
+            }
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! Relays a shard's response to the client. Packets are forwarded undecoded; only those that end a result are
+//! inspected.
+
+mod local_file;
+mod column_names;
+mod options;
+mod packets;
+
+pub(crate) use options::{Part, RelayEnd, RelayOptions};
+
+use self::packets::{PassError, pass};
+use crate::registry::{Kill, SessionInfo};
+use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
+use errors::AvailabilityError;
+use shard::net::Peek;
+use shard::{ServerConn, ShardError, ShardPool};
+use std::future::poll_fn;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+use wire::framer::Framer;
+
+/// Interval for checking whether a blocked client is reading.
+const CLIENT_POLL: Duration = Duration::from_millis(250);
+
+/// The reason that a response could not be relayed.
+#[derive(Debug)]
+pub(crate) enum RelayError {
+    /// The shard failed. `resumable` tells whether an ERR packet may still follow.
+    Shard {
+        /// The shard's error.
+        error: ShardError,
+        /// The client's stream is at a packet boundary.
+        resumable: bool,
+    },
+    /// The client disconnected, or its session was killed.
+    Gone,
+}
+
+enum RelayStep {
+    Done,
+    Flush,
+    File,
+    KillQuery,
+}
+
+struct Relay<'a> {
+    io: &'a mut ClientIo,
+    conn: &'a mut ServerConn,
+    info: &'a SessionInfo,
+    framer: Framer,
+    options: RelayOptions,
+    end: RelayEnd,
+    killed: bool,
+    /// Offset of the shard's sequence ids from the client's.
+    seq_shift: u8,
+}
+
+/// Sends what is queued on `conn` and relays the response to the client, without a final flush. To cancel the
+/// statement, sends KILL QUERY over a separate connection with the account of `conn`.
+pub(crate) async fn relay(
+    io: &mut ClientIo,
+    conn: &mut ServerConn,
+    info: &SessionInfo,
+    options: RelayOptions,
+    pool: &ShardPool,
+) -> Result<RelayEnd, RelayError> {
+    let mut framer = Framer::new(options.expect, conn.class.deprecate_eof);
+    // Dropped packets consume no sequence id, so later parts are renumbered from their first row.
+    let seq_shift = conn.response_seq().wrapping_sub(io.seq);
+    if seq_shift != 0 && matches!(options.part, Part::Whole | Part::First | Part::File) {
+        framer.renumber_from(io.seq);
+    }
+    if options.part != Part::Whole {
+        framer.pause_at_rows();
+    }
+    let end = RelayEnd::default();
+    let mut r = Relay {
+        io,
+        conn,
+        info,
+        framer,
+        options,
+        end,
+        killed: false,
+        seq_shift,
+    };
+    r.conn.flush().await.map_err(|error| RelayError::Shard {
+        error,
+        resumable: true,
+    })?;
+    loop {
+        match poll_fn(|cx| r.poll(cx)).await? {
+            RelayStep::Done => break,
+            RelayStep::Flush => {
+                let since = Instant::now();
+                r.flush_to_client(pool).await?;
+                r.io.blocked += since.elapsed();
+            }
+            RelayStep::File => Box::pin(r.send_file(pool)).await?,
+            RelayStep::KillQuery => r.kill_query(&pool.login).await?,
+        }
+    }
+    r.conn.dirty = !r.conn.carry.is_empty();
+    let mut end = r.end;
+    (end.status, end.warnings) = (r.framer.status, r.framer.warnings);
+    (end.rows, end.has_columns) = (r.framer.rows, r.framer.has_columns);
+    end.killed = r.killed;
+    if end.err.is_none() {
+        r.conn.note_status(r.options.expect, end.status);
+        r.conn.note_changes(end.status, &end.session_state);
+    }
+    Ok(end)
+}
+
+impl Relay<'_> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
+        loop {
+            if self.framer.is_done() {
+                return Poll::Ready(Ok(RelayStep::Done));
+            }
+            if self.framer.wants_file() {
+                return Poll::Ready(Ok(RelayStep::File));
+            }
+            if self.io.queued() > OUT_BYTES_MAX {
+                match self.io.poll_flush(cx) {
+                    Poll::Ready(Ok(())) => {}
+                    Poll::Ready(Err(_)) => return Poll::Ready(Err(RelayError::Gone)),
+                    Poll::Pending => return Poll::Ready(Ok(RelayStep::Flush)),
+                }
+            }
+            let Self {
+                io,
+                conn,
+                framer,
+                options,
+                end,
+                ..
+            } = self;
+            let read = conn.poll_read_with(cx, |buf| pass(io, framer, options, end, buf));
+            match read {
+                Poll::Ready(Ok(Ok(()))) => {}
+                Poll::Ready(Ok(Err(PassError::Gone))) => {
+                    return Poll::Ready(Err(RelayError::Gone));
+                }
+                Poll::Ready(Ok(Err(PassError::ColumnMismatch))) => {
+                    let shard = self.conn.shard.to_string();
+                    let error = AvailabilityError::SchemaMismatch { shard };
+                    return Poll::Ready(Err(self.failed(error.into())));
+                }
+                Poll::Ready(Ok(Err(PassError::Malformed(m)))) => {
+                    let error = self.conn.broken(m);
+                    return Poll::Ready(Err(self.failed(error)));
+                }
+                Poll::Ready(Err(error)) => return Poll::Ready(Err(self.failed(error))),
+                Poll::Pending => return self.idle(cx),
+            }
+        }
+    }
+
+    /// Waits until the client has read the queued output, within the write timeout. Killing the session ends
+    /// the wait; KILL QUERY cancels the statement but not the output in flight. A client that reads nothing
+    /// while others wait for a connection is disconnected sooner.
+    async fn flush_to_client(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
+        let (mut remaining, mut since) = (self.io.queued(), Instant::now());
+        loop {
+            let (io, info, killed) = (&mut *self.io, self.info, self.killed);
+            let flushing = poll_fn(|cx| {
+                info.register(cx.waker());
+                match info.kill_state() {
+                    Kill::Connection | Kill::Idle => Poll::Ready(Err(RelayError::Gone)),
+                    Kill::Query if !killed => Poll::Ready(Ok(RelayStep::KillQuery)),
+                    _ => io.poll_flush(cx).map(|done| match done {
+                        Ok(()) => Ok(RelayStep::Flush),
+                        Err(_) => Err(RelayError::Gone),
+                    }),
+                }
+            });
+            match tokio::time::timeout(CLIENT_POLL, flushing).await {
+                Ok(Ok(RelayStep::KillQuery)) => {
+                    self.killed = true;
+                    self.kill_query(&pool.login).await?;
+                }
+                Ok(flushed) => return flushed.map(drop),
+                Err(_) if self.io.queued() != remaining => {
+                    (remaining, since) = (self.io.queued(), Instant::now());
+                }
+                Err(_) => {
+                    let (idle, has_waiters) = (since.elapsed(), pool.counts().waiting > 0);
+                    if has_waiters && idle >= pool.limits().slow_client {
+                        tracing::info!(
+                            session = self.info.id,
+                            "disconnecting a client that is not reading while others wait"
+                        );
+                        return Err(RelayError::Gone);
+                    }
+                    if idle >= self.io.write_timeout {
+                        return Err(RelayError::Gone);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Kills the statement on the shard. Waits for the KILL, so that it cannot hit a later statement of this
+    /// session.
+    async fn kill_query(&mut self, login: &shard::Login) -> Result<(), RelayError> {
+        let drained = self.conn.wait_for_prefixes().await;
+        drained.map_err(|error| self.failed(error))?;
+        let login = login.with_account(self.conn.class.account);
+        let Err(error) = shard::kill_query(&login, self.conn.thread_id).await else {
+            return Ok(());
+        };
+        tracing::debug!(%error, "KILL QUERY did not reach the shard");
+        let shard = self.conn.shard.to_string();
+        let error = AvailabilityError::KillNotDelivered { shard };
+        Err(self.failed(error.into()))
+    }
+
+    fn failed(&mut self, error: ShardError) -> RelayError {
+        // An ERR packet may follow the relayed packets and needs the next sequence id.
+        let numbered = match self.options.part {
+            Part::Whole | Part::First => self.end.bytes > 0,
+            Part::Middle | Part::Last => self.framer.is_in_rows(),
+            Part::Discard | Part::File => false,
+        };
+        if numbered {
+            self.io.seq = self.framer.next_seq();
+        }
+        RelayError::Shard {
+            error,
+            resumable: !self.framer.is_inside_packet(),
+        }
+    }
+
+    /// While the shard sends nothing, flushes pending output and checks for a client disconnect or KILL.
+    fn idle(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
+        if self.io.queued() > 0 && self.io.poll_flush(cx).ready_and(Result::is_err) {
+            return Poll::Ready(Err(RelayError::Gone));
+        }
+        while self.io.stream.poll_event(cx).is_ready() {
+            match self.io.stream.peek() {
+                Some(Peek::Closed) => return Poll::Ready(Err(RelayError::Gone)),
+                // The client sent its next command early.
+                Some(Peek::Bytes) => break,
+                None => {}
+            }
+        }
+        self.info.register(cx.waker());
+        match self.info.kill_state() {
+            Kill::Connection | Kill::Idle => Poll::Ready(Err(RelayError::Gone)),
+            Kill::Query if !self.killed => {
+                self.killed = true;
+                Poll::Ready(Ok(RelayStep::KillQuery))
+            }
+            _ => match self.conn.down() {
+                Some(error) => Poll::Ready(Err(self.failed(error))),
+                None => Poll::Pending,
+            },
+        }
+    }
+}
+
+trait ReadyAnd<T> {
+    fn ready_and(self, f: impl FnOnce(&T) -> bool) -> bool;
+}
+
+impl<T> ReadyAnd<T> for Poll<T> {
+    fn ready_and(self, f: impl FnOnce(&T) -> bool) -> bool {
+        match self {
+            Poll::Ready(v) => f(&v),
+            Poll::Pending => false,
+        }
+    }
+}

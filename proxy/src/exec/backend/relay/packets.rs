@@ -1,0 +1,222 @@
+//! Packet forwarding: copies a shard's response to the client and rewrites its control packets.
+
+use super::column_names::column_names;
+use super::options::{Part, RelayEnd, RelayOptions};
+use crate::session::client_io::ClientIo;
+use crate::session::err_packet;
+use crate::session::global_lock_error;
+use errors::TransactionError;
+use std::task::{Context, Waker};
+use wire::caps::*;
+use wire::framer::{Control, Framer, Step};
+use wire::packet::HEADER_LEN;
+use wire::reply::{ErrPacket, OkPacket};
+
+pub(super) enum PassError {
+    /// The client disconnected.
+    Gone,
+    /// The server violated the protocol.
+    Malformed(wire::Malformed),
+    /// The shard's columns differ from those of the preceding shards.
+    ColumnMismatch,
+}
+
+pub(super) type PassResult = (usize, Result<(), PassError>);
+
+/// Forwards all complete framer steps in `buf`. Returns the number of bytes consumed.
+pub(super) fn pass(
+    io: &mut ClientIo,
+    framer: &mut Framer,
+    options: &RelayOptions,
+    end: &mut RelayEnd,
+    buf: &mut [u8],
+) -> PassResult {
+    let mut at = 0;
+    while !framer.is_done() && !framer.wants_file() {
+        let columns_first = !framer.is_in_rows();
+        let later = matches!(options.part, Part::Middle | Part::Last);
+        let step = match framer.step(&mut buf[at..]) {
+            Ok(step) => step,
+            Err(e) => return (at, Err(PassError::Malformed(e))),
+        };
+        match step {
+            Step::Need => break,
+            Step::Pass(n) => {
+                if options.part != Part::Discard && !(columns_first && later) {
+                    let mut cx = Context::from_waker(Waker::noop());
+                    if io.poll_pass(&mut cx, &buf[at..at + n]).is_err() {
+                        return (at, Err(PassError::Gone));
+                    }
+                }
+                end.bytes += n;
+                if columns_first && (later || options.part == Part::First) {
+                    end.columns.extend_from_slice(&buf[at..at + n]);
+                }
+                at += n;
+                if later && columns_first && framer.is_in_rows() {
+                    framer.renumber_from(io.seq);
+                    if let Err(e) = check_columns(options, end) {
+                        return (at, Err(e));
+                    }
+                }
+            }
+            Step::Control(control, n) => {
+                end.bytes += n;
+                let numbered = !(later && columns_first);
+                let packet = &buf[at..at + n];
+                if let Err(e) = pass_control(io, options, end, control, numbered, packet) {
+                    return (at, Err(PassError::Malformed(e)));
+                }
+                at += n;
+                if later && columns_first && framer.is_in_rows() {
+                    framer.renumber_from(io.seq);
+                    if let Err(e) = check_columns(options, end) {
+                        return (at, Err(e));
+                    }
+                }
+            }
+        }
+    }
+    (at, Ok(()))
+}
+
+/// Checks a shard's columns against the first shard's, which the client has received. They may differ during
+/// a schema change.
+fn check_columns(options: &RelayOptions, end: &RelayEnd) -> Result<(), PassError> {
+    let Some(first) = &options.columns else {
+        return Ok(());
+    };
+    let pair = column_names(first).and_then(|a| Ok((a, column_names(&end.columns)?)));
+    match pair.map_err(PassError::Malformed)? {
+        (a, b) if a == b => Ok(()),
+        _ => Err(PassError::ColumnMismatch),
+    }
+}
+
+/// Forwards a control packet (OK, ERR, EOF), rewritten where the client must see something else.
+fn pass_control(
+    io: &mut ClientIo,
+    options: &RelayOptions,
+    end: &mut RelayEnd,
+    control: Control,
+    numbered: bool,
+    packet: &[u8],
+) -> Result<(), wire::Malformed> {
+    let payload = &packet[HEADER_LEN..];
+    if options.part == Part::Discard {
+        if control == Control::Err {
+            global_lock_error::rewrite_error(end.err.insert(ErrPacket::decode(payload)?));
+        }
+        return Ok(());
+    }
+    if options.part == Part::File && control != Control::Infile {
+        return record_end(end, control, payload);
+    }
+    match control {
+        Control::Err => {
+            let mut err = ErrPacket::decode(payload)?;
+            if shard::account::mask_account(&mut err) {
+                shard::account::insert_client_name(&mut err, &io.user.name);
+            }
+            global_lock_error::rewrite_error(&mut err);
+            if options.deadlock.as_ref().is_some_and(|d| d.get()) {
+                err = err_packet(&TransactionError::Deadlock.into());
+            }
+            if numbered {
+                io.seq = packet[3];
+            }
+            io.put_err(&err);
+            end.err = Some(err);
+        }
+        Control::Ok => {
+            let mut ok = OkPacket::decode(payload, true)?;
+            end.ok = Some(ok.clone());
+            note_session_state(options, end, &mut ok)?;
+            ok.status = options.status(ok.status);
+            if let Some(id) = options.insert_id.filter(|_| ok.affected_rows > 0) {
+                ok.last_insert_id = id;
+            }
+            io.seq = packet[3];
+            io.put_ok(&ok);
+        }
+        // The next part continues with this packet's sequence id.
+        Control::RowsEnd if matches!(options.part, Part::First | Part::Middle) => {
+            io.seq = packet[3]
+        }
+        Control::RowsEnd => pass_rows_end(io, options, end, packet)?,
+        Control::ColumnsEnd if matches!(options.part, Part::Middle | Part::Last) => {}
+        // Statements that would request a file are refused before they are sent.
+        Control::Infile if io.capabilities & CLIENT_LOCAL_FILES == 0 => {
+            return Err(wire::Malformed(
+                "file request for a client without CLIENT_LOCAL_FILES",
+            ));
+        }
+        // A server sets the more-results flag here too.
+        Control::ColumnsEnd if options.changes_status() => {
+            let (warnings, status) = wire::reply::decode_eof(payload)?;
+            io.seq = packet[3];
+            io.put_with(|b| wire::reply::put_eof(b, warnings, options.status(status)));
+        }
+        Control::ColumnsEnd | Control::Infile | Control::PrepareOk => {
+            io.put_raw(packet);
+            io.seq = packet[3].wrapping_add(1);
+        }
+    }
+    Ok(())
+}
+
+/// Records the final packet of a statement whose result is reported to the client later.
+fn record_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
+    match control {
+        Control::Err => global_lock_error::rewrite_error(end.err.insert(ErrPacket::decode(payload)?)),
+        Control::Ok => end.ok = Some(OkPacket::decode(payload, true)?),
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Records the shard's session state changes, and leaves in `ok` only those that the client tracks.
+fn note_session_state(
+    options: &RelayOptions,
+    end: &mut RelayEnd,
+    ok: &mut OkPacket,
+) -> Result<(), wire::Malformed> {
+    if !ok.session_state.is_empty() {
+        let for_client = options
+            .tracking
+            .report(wire::session_state::entries(&ok.session_state)?);
+        end.session_state = std::mem::replace(&mut ok.session_state, for_client);
+    }
+    Ok(())
+}
+
+fn pass_rows_end(
+    io: &mut ClientIo,
+    options: &RelayOptions,
+    end: &mut RelayEnd,
+    packet: &[u8],
+) -> Result<(), wire::Malformed> {
+    let payload = &packet[HEADER_LEN..];
+    let before = options.warnings_before;
+    if payload.len() == 5 {
+        let (warnings, status) = wire::reply::decode_eof(payload)?;
+        io.seq = packet[3];
+        let status = options.status(status) & !SERVER_SESSION_STATE_CHANGED;
+        let warnings = warnings.saturating_add(before);
+        io.put_with(|b| wire::reply::put_eof(b, warnings, status));
+        return Ok(());
+    }
+    let mut ok = OkPacket::decode(payload, true)?;
+    if ok.status & SERVER_SESSION_STATE_CHANGED == 0 && !options.changes_status() && before == 0 {
+        io.put_raw(packet);
+        io.seq = packet[3].wrapping_add(1);
+        return Ok(());
+    }
+    note_session_state(options, end, &mut ok)?;
+    ok.status = options.status(ok.status);
+    ok.warnings = ok.warnings.saturating_add(before);
+    let caps = io.capabilities;
+    io.seq = packet[3];
+    io.put_with(|b| ok.encode(b, 0xfe, caps));
+    Ok(())
+}

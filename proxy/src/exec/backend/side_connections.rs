@@ -1,0 +1,69 @@
+//! Extra connections that a statement leases outside its session's transaction.
+
+use crate::exec::session_state::isolation::isolation_variable;
+use super::row_streams::ServerConns;
+use crate::session::cancellation::kill_abandoned;
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use errors::AvailabilityError;
+use shard::{Lease, ServerConn, ShardError};
+use std::ops::{Deref, DerefMut};
+
+pub(crate) const COMMITTED: &str = "'READ-COMMITTED'";
+pub(crate) const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
+
+/// A lease for reads. Dropping it kills a query that is still running.
+pub(crate) struct SideLease(pub(crate) Lease);
+
+impl Deref for SideLease {
+    type Target = Lease;
+
+    fn deref(&self) -> &Lease {
+        &self.0
+    }
+}
+
+impl DerefMut for SideLease {
+    fn deref_mut(&mut self) -> &mut Lease {
+        &mut self.0
+    }
+}
+
+impl Drop for SideLease {
+    fn drop(&mut self) {
+        kill_abandoned(&mut self.0);
+    }
+}
+
+/// One extra connection per shard, for reads that must not establish the snapshot of the session's
+/// transaction.
+pub(crate) struct SideConns(Vec<(ShardId, SideLease)>);
+
+impl SideConns {
+    /// Leases the connections with the session's settings, but at the isolation `level`.
+    pub(crate) async fn of(s: &Session, shards: &[ShardId], level: &str) -> Result<Self, ExecError> {
+        let mut settings = (*s.client.settings.plain).clone();
+        settings.set("autocommit", "DEFAULT");
+        settings.set(isolation_variable(s), level);
+        // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
+        settings.set("lock_wait_timeout", "1");
+        let settings = s.worker.intern(settings);
+        let (database, mut leases) = (s.client.database.on_servers(), Vec::new());
+        for &shard in shards {
+            let pool = s.worker.pool(shard)?;
+            let mut lease = pool.lease(s.client.class, &settings, database).await?;
+            lease.note_calls(&s.branches.calls, shard.0);
+            lease.conn()?.plan_session(&settings, database);
+            leases.push((shard, SideLease(lease)));
+        }
+        Ok(Self(leases))
+    }
+}
+
+impl ServerConns for SideConns {
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        let lease = self.0.iter_mut().find(|(s, _)| *s == shard);
+        let (_, lease) = lease.ok_or(ShardError::from(AvailabilityError::Disconnected))?;
+        Ok(lease.conn()?)
+    }
+}

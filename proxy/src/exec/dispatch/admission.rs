@@ -1,0 +1,127 @@
+//! Admission control for every statement, whatever its plan: cutover buffering, privileges, traffic rules and
+//! catalog epoch tracking.
+
+use crate::exec::Run;
+use super::cutover_buffer;
+use crate::exec::session_state::temporary_tables;
+use crate::cached_plan::WriteSet;
+use crate::session::{ExecResult, Session};
+use crate::traffic::IncomingStatement;
+use crate::worker::Worker;
+use errors::{ClientError, NameError, WriteError};
+use router::table_references::referenced_tables;
+use router::{Local, Plan};
+use sql::Statement;
+use sql::ddl::Ddl;
+
+/// A callback that executes a planned statement.
+pub(crate) trait Executor: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult {}
+
+impl<F: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F {}
+
+/// Admits a statement, waiting for a cutover of its tables if necessary, and then executes it.
+pub(crate) async fn run_admitted(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+    s.client.statement_time.take();
+    s.branches.note_epoch(run.catalog.epoch);
+    s.client.set_plan(run.plan);
+    let replanned = match &run.plan.resharding {
+        Some(moving) if !cutover_buffer::may_proceed(s, moving, &run.plan.statement)? => {
+            let replanned = cutover_buffer::wait_for_cutover(s, moving, (run.text, run.lexed));
+            Box::pin(replanned).await?
+        }
+        _ => return run_and_record(s, run, execute).await,
+    };
+    let run = Run {
+        lexed: &replanned.lexed,
+        plan: &replanned.plan,
+        catalog: &replanned.catalog,
+        ..run
+    };
+    s.client.set_plan(run.plan);
+    Box::pin(run_and_record(s, run, execute)).await
+}
+
+async fn run_and_record(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+    let done = check_and_run(s, run, execute).await;
+    s.record_result(run);
+    done
+}
+
+/// Refuses a write that affects every row, unless `allow_writes_without_where` allows it: the WHERE clause was probably
+/// forgotten.
+pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(), ClientError> {
+    match changes.lacks_where && !worker.shared.config.allow_writes_without_where {
+        true => Err(WriteError::MissingWhere.into()),
+        false => Ok(()),
+    }
+}
+
+/// Refuses a statement whose tables or routines a server would resolve in a database that the session has
+/// left.
+pub(crate) fn check_stale_database(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+    let database = &s.client.database;
+    let has_one = database.on_servers().is_some() || database.is_virtual();
+    if has_one || matches!(run.plan.statement, Statement::Use(..)) {
+        return Ok(());
+    }
+    for left in &s.branches.other_databases(&s.client) {
+        let tables = referenced_tables(run.catalog, Some(left), run.text, &run.lexed.tokens).tables;
+        let is_planned = tables.iter().all(|t| run.plan.tables.contains(&t.name));
+        if run.plan.flags.stored_code || !is_planned {
+            return Err(NameError::CurrentDatabaseDropped.into());
+        }
+    }
+    Ok(())
+}
+
+async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+    // Register before the first await, so that a cutover sees the statement.
+    let waits_for_others = match &run.plan.plan {
+        // DDL must not wait for itself, nor for other DDL that its job already excludes.
+        Plan::Ddl(d) => !matches!(d.ddl, Ddl::Routine(_)),
+        // All proxies are queried first; the rewritten statement then registers its own use.
+        Plan::Local(l) => matches!(**l, Local::VirtualTables(_)),
+        _ => false,
+    };
+    let _using = (!waits_for_others).then(|| run.track_catalog_use(s));
+    if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
+        Box::pin(temporary_tables::authorize_temporary(s, run, refused)).await?;
+    }
+    check_safe_update(&s.worker, &run.plan.changes)?;
+    // A statement prepared without a database was checked at prepare time.
+    if run.bound.is_none() {
+        check_stale_database(s, run)?;
+    }
+    admit(s, run)?;
+    let outer = std::mem::replace(&mut s.branches.write_set, run.plan.changes.clone());
+    let mut done = execute(s, run).await;
+    s.branches.write_set = outer;
+    if let Ok(outcome) = &mut done
+        && run.plan.flags.changes_rows
+    {
+        // RETURNING rows count as sent, but not for FOUND_ROWS().
+        outcome.rows_sent = outcome.rows_sent.or(outcome.found_rows.take());
+    }
+    done
+}
+
+/// Applies the traffic rules to a client statement, once, even if it runs nested statements. Statements that
+/// the proxy handles itself, such as COMMIT, are always admitted.
+pub(crate) fn admit(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+    let rules = s.worker.traffic.borrow();
+    let is_local = matches!(&run.plan.plan, Plan::Local(l) if !l.runs_on_shards());
+    if rules.is_empty() || is_local {
+        return Ok(());
+    }
+    let Some(running) = s.client.running.as_mut().filter(|r| r.admitted.is_none()) else {
+        return Ok(());
+    };
+    running.admitted = Some(rules.admit(&IncomingStatement {
+        digest: run.plan.digest.id,
+        user: &s.client.user.name,
+        database: s.client.database.name().unwrap_or_default(),
+        info: &s.client.info,
+        now_ms: s.worker.recorder.now_ms(&s.worker.shared.registry),
+    })?);
+    Ok(())
+}

@@ -1,0 +1,127 @@
+//! Cutover buffering: statements on tables that are being cut over to other shards wait, and are then
+//! replanned.
+//!
+//! A transaction that used such a table before buffering began holds a table claim, and the cutover waits for
+//! it to end. Its statements therefore proceed, whatever locks it holds on the servers. A transaction that
+//! began before a table arrived on its current shard must not read it: its snapshot has an incomplete shadow
+//! table.
+
+use crate::exec;
+use crate::resharded_tables::{ReshardState, ReshardedTable};
+use crate::cached_plan::CachedPlan;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use catalog::Catalog;
+use catalog::reshard::claims_on;
+use errors::{MetadataError, TransactionError};
+use router::IdentifierSet;
+use sql::{Lexed, Statement};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A statement replanned against a catalog in which none of its tables is buffered.
+pub(crate) struct Replanned {
+    pub catalog: Arc<Catalog>,
+    pub plan: Rc<CachedPlan>,
+    pub lexed: Lexed,
+}
+
+/// Returns true if the statement may proceed now, false if it must wait for a cutover.
+pub(crate) fn may_proceed(
+    s: &mut Session,
+    moving: &ReshardState,
+    statement: &Statement,
+) -> Result<bool, ExecError> {
+    check_snapshot(s, moving)?;
+    let is_open =
+        |t: &ReshardedTable| !t.is_buffering || t.job.is_some_and(|job| s.branches.has_claim(job));
+    let proceeds = moving.tables.iter().all(is_open);
+    if proceeds {
+        claim_tables(s, moving, statement);
+    }
+    Ok(proceeds)
+}
+
+/// Claims the tables, which blocks their cutover for the rest of the transaction or LOCK TABLES. A worker
+/// that knows of the buffering grants no claims, so a cutover that found none will not meet one later.
+fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
+    let may_last = s.branches.in_transaction()
+        || !s.client.settings.autocommit
+        || *statement == Statement::LockTables
+        || s.branches.locked().next().is_some();
+    if !may_last {
+        return;
+    }
+    for job in moving.tables.iter().filter_map(|t| t.job) {
+        if s.branches.has_claim(job) {
+            continue;
+        }
+        let (catalog, info) = (s.worker.catalog(), &s.client.info);
+        if catalog
+            .reshards
+            .get(&job)
+            .is_some_and(|r| !r.phase.is_buffering())
+        {
+            let name = Rc::new(IdentifierSet::default().with(Some(&claims_on(job))));
+            let using = s
+                .worker
+                .in_use
+                .begin(catalog.epoch, info.id, info.since_ms(), &name);
+            s.branches.claims.push((job, using));
+        }
+    }
+}
+
+fn check_snapshot(s: &Session, moving: &ReshardState) -> Result<(), ExecError> {
+    if s.branches.is_begun() && s.branches.began < moving.cutover_epoch {
+        let table = moving.table();
+        return Err(TransactionError::SnapshotBeforeCutover { table }.into());
+    }
+    Ok(())
+}
+
+/// Waits until none of the statement's tables is buffered, and returns its new plan. Fails after the
+/// configured timeout.
+pub(crate) async fn wait_for_cutover(
+    s: &mut Session,
+    moving: &ReshardState,
+    (text, lexed): (&[u8], &Lexed),
+) -> Result<Replanned, ExecError> {
+    let worker = s.worker.clone();
+    let limit_ms = worker.shared.config.cutover_wait_ms;
+    let mut updates = worker.shared.meta.watch();
+    let client = &s.client;
+    let opened = async {
+        loop {
+            let catalog = updates.borrow_and_update().clone();
+            worker.set_catalog(catalog);
+            let catalog = client.catalog(&worker);
+            let (plan, lexed) = exec::replan(&worker, client, &catalog, text, lexed);
+            // Another of its tables, or this one again, may be buffered by now.
+            if plan.resharding.as_ref().is_none_or(|m| !m.is_buffering()) {
+                return Ok(Replanned {
+                    catalog,
+                    plan,
+                    lexed,
+                });
+            }
+            if updates.changed().await.is_err() {
+                return Err(ExecError::Gone);
+            }
+        }
+    };
+    let limited = tokio::time::timeout(Duration::from_millis(limit_ms), opened);
+    let Ok(replanned) = cancellable(&worker, &s.io, &client.info, limited).await? else {
+        let (table, waited_ms) = (moving.table(), limit_ms);
+        return Err(MetadataError::CutoverTimeout { table, waited_ms }.into());
+    };
+    let replanned = replanned?;
+    // A transaction that starts with this statement starts at the new epoch.
+    s.branches.note_epoch(replanned.catalog.epoch);
+    if let Some(moving) = &replanned.plan.resharding {
+        check_snapshot(s, moving)?;
+        claim_tables(s, moving, &replanned.plan.statement);
+    }
+    Ok(replanned)
+}

@@ -1,0 +1,82 @@
+//! Clarifies "does not exist" errors. Sequences, and stored routines that use tables, exist only on their
+//! database's default shard, so the error of another shard would mislead the client.
+
+use crate::exec::Run;
+use super::stored_functions::own_lease;
+use crate::session::client_io::ClientIo;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::TableName;
+use errors::ReadError;
+use sql::ident::quote_qualified;
+use wire::reply::ErrPacket;
+
+/// ER_SP_DOES_NOT_EXIST.
+const NO_ROUTINE: u16 = 1305;
+/// `ER_NO_SUCH_TABLE`, which is also returned for a missing sequence.
+const NO_TABLE: u16 = 1146;
+/// Bytes of an ERR payload before its message: header, error code and SQLSTATE.
+const BEFORE_MESSAGE: usize = 9;
+
+/// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
+pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_>) -> ExecResult {
+    let (err, mark) = match &done {
+        Err(ExecError::Server(err)) => (Some(err), Some(s.io.mark())),
+        Ok(outcome) => {
+            let err = outcome.error.as_deref();
+            (err, err.and_then(|err| queued_at(&s.io, err)))
+        }
+        Err(_) => (None, None),
+    };
+    let Some(((name, kind), mark)) = err.and_then(missing_object).zip(mark) else {
+        return done;
+    };
+    let Some(owner) = run.catalog.default_shard(Some(&name.database)) else {
+        return done;
+    };
+    // If the default shard does not respond, keep the original error.
+    let exists = async {
+        let mut lease = own_lease(s, owner).await?;
+        let quoted = quote_qualified(&name.database, &name.table);
+        Ok::<_, ExecError>(match kind {
+            "function" | "procedure" => lease
+                .conn()?
+                .routine_definition(kind, &quoted)
+                .await?
+                .is_some(),
+            _ => lease.conn()?.has_sequence(&name).await?,
+        })
+    };
+    if !exists.await.unwrap_or(false) {
+        return done;
+    }
+    s.io.rewind(mark);
+    let (object, shard) = (
+        format!("the {kind} {name}"),
+        run.catalog.shard_name(owner).to_string(),
+    );
+    Err(ReadError::OnDefaultShard { object, shard }.into())
+}
+
+/// Returns the position of `err` if it is the last packet in the client's output buffer, or `None` if it has
+/// been sent.
+fn queued_at(io: &ClientIo, err: &ErrPacket) -> Option<(usize, u8)> {
+    let (len, seq) = io.mark();
+    let start = len.checked_sub(wire::HEADER_LEN + BEFORE_MESSAGE + err.message.len())?;
+    let mark = (start, seq.wrapping_sub(1));
+    (ErrPacket::decode(io.payload_after(mark)).ok()? == *err).then_some(mark)
+}
+
+/// Extracts the name and kind of the missing object from a server error.
+fn missing_object(err: &ErrPacket) -> Option<(TableName, &'static str)> {
+    let (kind, prefix, suffix) = match err.code {
+        NO_ROUTINE if err.message.starts_with("PROCEDURE") => {
+            ("procedure", "PROCEDURE ", " does not exist")
+        }
+        NO_ROUTINE => ("function", "FUNCTION ", " does not exist"),
+        NO_TABLE => ("sequence", "Table '", "' doesn't exist"),
+        _ => return None,
+    };
+    let name = err.message.strip_prefix(prefix)?.strip_suffix(suffix)?;
+    let (database, name) = name.split_once('.')?;
+    Some((TableName::new(database, name), kind))
+}

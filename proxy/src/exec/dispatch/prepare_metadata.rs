@@ -1,0 +1,190 @@
+//! Column and parameter metadata of a statement being prepared, obtained from a shard.
+
+use crate::exec::backend::bound_statement::statement_key;
+use crate::exec::Run;
+use crate::exec::session_state::session_functions;
+use crate::cached_plan::CachedPlan;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use catalog::{Catalog, ShardId};
+use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
+use shard::prepared::ONCE;
+use sql::Lexed;
+use wire::command::prepare::Prepared;
+
+/// ER_NO_SUCH_TABLE.
+const NO_SUCH_TABLE: u16 = 1146;
+
+/// Returns the statement's parameter and column metadata, or `None` if the proxy runs it itself.
+pub(crate) async fn describe(s: &mut Session, run: Run<'_>) -> Result<Option<Prepared>, ExecError> {
+    describe_text(s, run, false).await
+}
+
+/// Describes one text. An `is_one_off` text embeds current rows and will not recur, so it is not cached.
+async fn describe_text(s: &mut Session, run: Run<'_>, is_one_off: bool) -> Result<Option<Prepared>, ExecError> {
+    if let Some(text) = super::statement::system_table_query(s, run).await? {
+        let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+        let mut lexed = Lexed::new(&text, mode, flavor).map_err(Refusal::syntax)?;
+        let catalog = s.worker.catalog();
+        let plan = crate::exec::plan(&s.worker, &s.client, &catalog, &text, &mut lexed);
+        s.client.authorize(&catalog, &plan.privileges)?;
+        let other = Run {
+            text: &text,
+            lexed: &lexed,
+            plan: &plan,
+            catalog: &catalog,
+            ..run
+        };
+        return Box::pin(describe_text(s, other, true)).await;
+    }
+    let _using = run.track_catalog_use(s);
+    let (text, lexed, plan) = (run.text, run.lexed, run.plan);
+    let Some(shard) = metadata_shard(s, run.catalog, plan, text, lexed)? else {
+        return Ok(None);
+    };
+    // The current session values have the same types as those of any later execution.
+    let replaced = plan.flags.uses_session_values();
+    let replaced = replaced.then(|| session_functions::replace(s, text, &lexed.tokens));
+    let text = replaced.as_deref().unwrap_or(text);
+    match prepare_on(s, shard, text, plan, is_one_off).await {
+        Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => {
+            let prepared = Box::pin(describe_with_gather(s, run, text)).await?;
+            prepared.map(Some).ok_or(ExecError::Server(err))
+        }
+        prepared => prepared.map(Some),
+    }
+}
+
+/// Describes a statement on unsharded tables of different shards, which no single server can prepare. Returns
+/// `None` if the statement has no gather plan.
+async fn describe_with_gather(s: &mut Session, run: Run<'_>, text: &[u8]) -> Result<Option<Prepared>, ExecError> {
+    let Plan::Query(f) = &run.plan.plan else {
+        return Ok(None);
+    };
+    let cross_shard = f.cross_shard.as_ref();
+    let Some((Ok(gather), staged)) = cross_shard.map(|t| (&t.gather, t.staged.as_ref())) else {
+        return Ok(None);
+    };
+    let route = gather.without_rows(&run.route_context(s))?;
+    // Release idle connections before waiting for others.
+    s.branches.release_idle();
+    let prepared = crate::exec::read::gather::result_metadata::prepare_statement(s, run.catalog, (&route, staged), text);
+    Ok(Some(prepared.await?))
+}
+
+/// Returns the shard that can describe the statement, or `None` if no shard runs it.
+fn metadata_shard(
+    s: &Session,
+    catalog: &Catalog,
+    plan: &CachedPlan,
+    text: &[u8],
+    lexed: &Lexed,
+) -> Result<Option<ShardId>, ExecError> {
+    let any = || crate::exec::any_shard(s, catalog);
+    match &plan.plan {
+        Plan::Local(local) => match **local {
+            Local::SetStatement(at) | Local::ExplainOnShard(at) => {
+                inner_statement_shard(s, catalog, text, lexed, at)
+            }
+            _ => Ok(None),
+        },
+        Plan::Ddl(_) => Ok(None),
+        // The connection that has the session's temporary tables knows the other tables too.
+        Plan::Temporary(t) => match super::temporary_join::owning_shard(s) {
+            Some(owner) => Ok(Some(owner)),
+            None => Err(t.refusal.clone().into()),
+        },
+        Plan::Refuse(r) => Err(r.clone().into()),
+        Plan::List(list) => Ok(Some(list.default_shard)),
+        Plan::Databases(shard)
+        | Plan::Definition(shard, _)
+        | Plan::Routine(shard, _)
+        | Plan::Variables(shard) => Ok(Some(*shard)),
+        Plan::Insert(p) => Ok(match &p.table.placement {
+            catalog::Placement::Sharded(s) => s.shards().first().copied(),
+            _ => Some(any()),
+        }),
+        Plan::Query(f) => {
+            let cx = RouteContext {
+                catalog,
+                args: s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]),
+                session: SessionFacts::default(),
+            };
+            Ok(Some(match f.shard_to_prepare_on(&cx) {
+                Some(shard) if f.tables.is_empty() => {
+                    crate::exec::shard_without_tables(s, catalog, f, shard)
+                }
+                Some(shard) => shard,
+                None => any(),
+            }))
+        }
+    }
+}
+
+/// Returns the shard that can describe the inner statement of SET STATEMENT ... FOR.
+fn inner_statement_shard(
+    s: &Session,
+    catalog: &Catalog,
+    text: &[u8],
+    lexed: &Lexed,
+    at: usize,
+) -> Result<Option<ShardId>, ExecError> {
+    let start = lexed
+        .tokens
+        .get(at)
+        .map_or(text.len(), |t| t.start as usize);
+    let text = text.get(start..).unwrap_or_default();
+    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let mut lexed = Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?;
+    let plan = crate::exec::plan(&s.worker, &s.client, catalog, text, &mut lexed);
+    s.client.authorize(catalog, &plan.privileges)?;
+    metadata_shard(s, catalog, &plan, text, &lexed)
+}
+
+async fn prepare_on(
+    s: &mut Session,
+    shard: ShardId,
+    text: &[u8],
+    plan: &CachedPlan,
+    is_one_off: bool,
+) -> Result<Prepared, ExecError> {
+    let key = match is_one_off {
+        true => ONCE,
+        false => statement_key(s, text, s.client.database.on_servers()),
+    };
+    let epoch = s.worker.epoch();
+    // Metadata that may depend on a session's temporary tables cannot be shared.
+    let is_shareable = !is_one_off && !s.branches.iter().any(|b| b.pins.may_have_tables());
+    if let Some(p) = s
+        .worker
+        .texts
+        .prepared_definitions(epoch, key)
+        .filter(|_| is_shareable)
+    {
+        return Ok((*p).clone());
+    }
+    let variables = plan.flags.reads_user_variables;
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    // A server blocks here on a table that another session is altering or has locked.
+    let preparing = async {
+        let branch = branches
+            .acquire_to_read(worker, client, shard, variables)
+            .await?;
+        let conn = branch.conn()?;
+        match conn.prepare(text).await {
+            Ok(Ok(p)) => {
+                conn.remember(key, p.id);
+                Ok(p)
+            }
+            Ok(Err(err)) => Err(ExecError::Server(err)),
+            Err(e) => Err(branches.abort(e).await),
+        }
+    };
+    let prepared = cancellable(worker, &s.io, &client.info, preparing).await??;
+    if is_shareable {
+        s.worker
+            .texts
+            .cache_prepared_definitions(epoch, key, &prepared);
+    }
+    Ok(prepared)
+}

@@ -1,0 +1,96 @@
+//! Executes a query plan: routes it by the values of this execution and runs the resulting operator.
+
+use crate::exec::backend::cursor::close_cursor;
+use crate::exec::{Run, any_shard, shard_without_tables};
+use crate::exec::read::{validate, scalar_subquery};
+use crate::exec::transaction::procedure_check;
+use crate::exec::dml::lookup;
+use crate::exec::backend::{leased, pipelined, collation_weights};
+use crate::exec::system::table_sizes;
+use super::cross_shard;
+use crate::session::{ExecResult, Session};
+use errors::{Cause, ReadError};
+use router::plan::select::merge::ResolveRoute;
+use router::{QueryPlan, Operator};
+
+/// Routes a query plan and runs the chosen operator.
+pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
+    if s.branches.next.is_some() && run.plan.flags.keeps_conditions && !s.branches.in_transaction()
+    {
+        // As on a server, a statement that opens no table does not consume SET TRANSACTION.
+        let next = s.branches.next.take();
+        let done = Box::pin(run_query_plan(s, f, run)).await;
+        s.branches.next = next;
+        return done;
+    }
+    let mut routed = f.route(&run.route_context(s));
+    if run.plan.text_keys.has_misses() {
+        let any = any_shard(s, run.catalog);
+        if collation_weights::fetch_missing(&s.worker, run.catalog, any).await {
+            routed = f.route(&run.route_context(s));
+        }
+    }
+    if let (Err(refusal), Some(bound)) = (&routed, run.bound)
+        && matches!(refusal.cause(), Cause::Read(ReadError::Cursor))
+    {
+        // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
+        close_cursor(s, bound.statement);
+        let bound = bound.without_cursor();
+        let all = Run {
+            bound: Some(&bound),
+            ..run
+        };
+        return Box::pin(run_query_plan(s, f, all)).await;
+    }
+    let shard = match routed? {
+        Operator::One(shard) if f.tables.is_empty() => {
+            shard_without_tables(s, run.catalog, f, shard)
+        }
+        Operator::One(shard) => shard,
+        Operator::Any => any_shard(s, run.catalog),
+        Operator::Resolve(both) => return Box::pin(resolve_and_run(s, f, *both, run)).await,
+        Operator::Lookup(both) => {
+            if let Some(done) = Box::pin(lookup::run(s, f, &both.0, run)).await {
+                return done;
+            }
+            s.branches.release_idle();
+            return Box::pin(cross_shard::run(s, f, both.1, run)).await;
+        }
+        cross_shard => return Box::pin(cross_shard::run(s, f, cross_shard, run)).await,
+    };
+    if run.plan.flags.may_show_sizes {
+        let tables = f.sized(run.catalog, &run.route_context(s).args);
+        if !tables.is_empty() && !run.wants_cursor() {
+            return Box::pin(table_sizes::run(s, shard, &tables, run)).await;
+        }
+    }
+    if run.plan.flags.runs_statements {
+        let text = (run.text, &run.lexed.tokens[..]);
+        Box::pin(procedure_check::check(s, shard, text)).await?;
+    }
+    if let Some(pipe) = pipelined::pipeline(s, shard, f, run)
+        && let Some(outcome) = pipelined::run(s, &pipe, shard, run).await?
+    {
+        return Ok(outcome);
+    }
+    Box::pin(leased::run(s, shard, f.pin, run)).await
+}
+
+/// Evaluates the scalar subqueries first, then runs the rest of the statement.
+async fn resolve_and_run(
+    s: &mut Session,
+    f: &QueryPlan,
+    (route, fallback): (ResolveRoute, Operator),
+    run: Run<'_>,
+) -> ExecResult {
+    validate::check(s, &route.shards, 0, run).await?;
+    s.branches.release_idle();
+    let rest =
+        async |s: &mut Session, f: &QueryPlan, run: Run<'_>| Box::pin(run_query_plan(s, f, run)).await;
+    if let Some(done) = scalar_subquery::run(s, (f, &route), run, rest).await {
+        return done;
+    }
+    // Release idle connections before waiting for others.
+    s.branches.release_idle();
+    cross_shard::run(s, f, fallback, run).await
+}

@@ -1,0 +1,125 @@
+//! Entry point for queries and DML, from clients and from other parts of the proxy.
+
+use super::admission::run_admitted;
+use super::query_plan::run_query_plan;
+use crate::exec::{Run, plan};
+use crate::exec::system::{account_tables, virtual_tables};
+use super::{temporary_join, missing_object, insert, stored_functions};
+use crate::exec::session_state::{set_var_hints, session_functions, temporary_tables};
+use crate::exec::transaction::control;
+use crate::session::prepared_statements::ClientStatement;
+use crate::session::{ExecResult, Session, ExecError};
+use errors::{AdminError, InsertError};
+use router::{Local, Plan, Refusal};
+use sql::Lexed;
+
+/// Checks privileges and traffic rules, then executes a query or DML statement.
+pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
+    run_admitted(s, run, execute).await
+}
+
+/// Executes a query or DML statement that has been admitted.
+pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
+    if run.plan.flags.hints_variables && set_var_hints::needs_session(s, run) {
+        return Box::pin(set_var_hints::run(s, run, run_substitute)).await;
+    }
+    let is_routed = matches!(&run.plan.plan, Plan::Query(_) | Plan::Insert(_));
+    if is_routed && !run.plan.tables.is_empty() {
+        if s.branches.iter().any(|b| b.pins.may_have_tables()) {
+            Box::pin(temporary_tables::check_shadowed(s, run)).await?;
+        }
+        if s.client.transactions.consistent_read {
+            Box::pin(control::begin_with_snapshot(s, run)).await?;
+        }
+    }
+    let flags = run.plan.flags;
+    // Sequences count as non-deterministic.
+    match (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
+        true => Box::pin(with_stored_objects(s, run)).await,
+        false => dispatch_plan(s, run).await,
+    }
+}
+
+/// Executes a statement that may use stored functions or sequences, which the catalog does not track.
+async fn with_stored_objects(s: &mut Session, run: Run<'_>) -> ExecResult {
+    let replanned = stored_functions::plan(s, run).await?;
+    let plan = replanned.as_deref().unwrap_or(run.plan);
+    let done = dispatch_plan(s, Run { plan, ..run }).await;
+    missing_object::clarify_error(s, done, run).await
+}
+
+async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
+    match &run.plan.plan {
+        Plan::Query(f) => {
+            let mut done = run_query_plan(s, f, run).await;
+            if let (Some(offset), Ok(outcome)) = (run.plan.offset, &mut done) {
+                outcome.count_skipped(offset.rows(&run.route_context(s).args).unwrap_or(0));
+            }
+            done
+        }
+        Plan::Insert(_) if run.plan.flags.uses_session_values() => {
+            Box::pin(with_session_values(s, run)).await
+        }
+        Plan::Insert(i) => Box::pin(insert::run(s, i, run)).await,
+        Plan::Temporary(t) => Box::pin(temporary_join::run(s, t, run, self::run)).await,
+        Plan::Refuse(r) => Err(r.clone().into()),
+        _ => Box::pin(run_on_system_tables(s, run)).await,
+    }
+}
+
+async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {
+    let text = system_table_query(s, run).await?;
+    run_substitute(s, &text.ok_or(AdminError::UnsupportedStatement)?, run).await
+}
+
+/// Rewrites a query on system tables that no shard has, embedding their current rows. Returns `None` for any
+/// other statement.
+pub(crate) async fn system_table_query(s: &mut Session, run: Run<'_>) -> Result<Option<Vec<u8>>, ExecError> {
+    let Plan::Local(local) = &run.plan.plan else {
+        return Ok(None);
+    };
+    Ok(match &**local {
+        Local::AccountTables(names) => Some(account_tables::rewrite_query(s, names, run)),
+        Local::VirtualTables(names) => Some(virtual_tables::rewrite_query(s, names, run).await?),
+        _ => None,
+    })
+}
+
+/// Substitutes the values of USER() and similar functions in an INSERT ... VALUES, and replans it.
+async fn with_session_values(s: &mut Session, run: Run<'_>) -> ExecResult {
+    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
+    if text == run.text {
+        return Err(InsertError::InsertSessionFunction.into());
+    }
+    run_substitute(s, &text, run).await
+}
+
+/// Plans, admits and runs `text` in place of the client's statement, with the same parameters.
+pub(crate) async fn run_substitute(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
+    let mode = s.client.settings.mode;
+    let mut lexed = Lexed::default();
+    let flavor = s.worker.flavor.get();
+    lexed.read(text, mode, flavor).map_err(Refusal::syntax)?;
+    // Tables may have moved while other proxies were queried for rows.
+    let catalog = s.client.catalog(&s.worker);
+    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
+    let prepared = run.bound.map(|bound| {
+        let known = (catalog.epoch, plan.clone());
+        let other = ClientStatement::in_place_of(bound.statement, text, &lexed, known);
+        (bound, other)
+    });
+    let bound = prepared.as_ref();
+    let bound = bound.map(|(bound, other)| bound.for_substitute(other));
+    let substitute = Run {
+        text,
+        lexed: &lexed,
+        bound: bound.as_ref(),
+        plan: &plan,
+        catalog: &catalog,
+        ..run
+    };
+    let done = Box::pin(self::run(s, substitute)).await;
+    // Statistics attribute the execution to the client's statement.
+    s.client.set_plan(run.plan);
+    done
+}

@@ -1,0 +1,110 @@
+//! Stored functions in cross-shard statements: their definitions determine whether the statement can run.
+//!
+//! The definitions are read for every execution. Changing a function does not change the catalog, so a cache
+//! could not be invalidated.
+
+use crate::exec::{Run, new_plan};
+use crate::cached_plan::CachedPlan;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use catalog::{Catalog, ShardId, TableName};
+use errors::ErrorClass;
+use router::Plan;
+use router::stored_function::{StoredCalls, StoredFunction, called};
+use shard::account::AccountId;
+use shard::{ConnClass, Lease};
+use sql::ident::quote_qualified;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+/// Maximum number of functions that a statement may call, including indirect calls.
+const CALLED_MAX: usize = 100;
+
+/// Replans a refused statement if the definitions of its stored functions allow it to run.
+pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPlan>>, ExecError> {
+    let is_refused = match &run.plan.plan {
+        Plan::Query(f) if f.flags.stored_code => {
+            let routed = f.route(&run.route_context(s));
+            routed.is_err_and(|refusal| refusal.class() == ErrorClass::Unsupported)
+        }
+        _ => false,
+    };
+    if !is_refused {
+        return Ok(None);
+    }
+    let (database, flavor) = (s.client.database.name(), s.worker.flavor.get());
+    let names = called((run.text, &run.lexed.tokens), database, flavor);
+    let Some(names) = names.filter(|names| !names.is_empty()) else {
+        return Ok(None);
+    };
+    let looking_up = classify_calls(s, run.catalog, names);
+    let calls = cancellable(&s.worker, &s.io, &s.client.info, looking_up).await??;
+    let replan = || {
+        new_plan(
+            &s.worker,
+            &s.client,
+            run.catalog,
+            (run.text, run.lexed),
+            calls,
+        )
+    };
+    Ok((calls != StoredCalls::Unknown).then(replan))
+}
+
+/// Classifies these functions together with the routines that they call.
+async fn classify_calls(
+    s: &Session,
+    catalog: &Catalog,
+    functions: Vec<TableName>,
+) -> Result<StoredCalls, ExecError> {
+    let mut pending = Vec::from_iter(functions.into_iter().map(|f| ("FUNCTION", f)));
+    let (mut allowed, mut seen) = (StoredCalls::PerRow, BTreeSet::new());
+    while let Some((kind, name)) = pending.pop() {
+        if !seen.insert((kind, name.clone())) {
+            continue;
+        }
+        let function = load_routine(s, catalog, (kind, &name)).await?;
+        let Some(function) = function.filter(|_| seen.len() <= CALLED_MAX) else {
+            return Ok(StoredCalls::Unknown);
+        };
+        allowed = allowed.min(function.allows);
+        pending.extend(function.calls.into_iter().map(|f| ("FUNCTION", f)));
+        pending.extend(function.procedures.into_iter().map(|p| ("PROCEDURE", p)));
+    }
+    Ok(allowed)
+}
+
+/// Loads a routine. Returns `None` unless all shards define it identically and it depends only on its
+/// arguments.
+async fn load_routine(
+    s: &Session,
+    catalog: &Catalog,
+    (kind, name): (&str, &TableName),
+) -> Result<Option<StoredFunction>, ExecError> {
+    let quoted = quote_qualified(&name.database, &name.table);
+    let mut first = None;
+    for shard in catalog.shard_ids() {
+        let mut lease = own_lease(s, shard).await?;
+        let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
+            return Ok(None);
+        };
+        if *first.get_or_insert_with(|| definition.clone()) != definition {
+            return Ok(None);
+        }
+    }
+    let flavor = s.worker.flavor.get();
+    Ok(first
+        .and_then(|(create, mode)| StoredFunction::read((&create, &mode), &name.database, flavor)))
+}
+
+/// Leases a connection with the proxy's own account, which can see every definition.
+pub(crate) async fn own_lease(s: &Session, shard: ShardId) -> Result<Lease, ExecError> {
+    let class = ConnClass {
+        account: AccountId::OWN,
+        ..s.client.class
+    };
+    let settings = Rc::default();
+    let mut lease = s.worker.pool(shard)?.lease(class, &settings, None).await?;
+    lease.conn()?.plan_session(&settings, None);
+    Ok(lease)
+}

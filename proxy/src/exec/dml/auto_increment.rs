@@ -1,0 +1,25 @@
+//! AUTO_INCREMENT values for the new rows of one statement.
+
+use crate::session::{Session, ExecError};
+use catalog::Table;
+
+/// The largest `auto_increment_increment` that a server accepts.
+const STEP_MAX: u64 = 65_535;
+
+/// Allocates `count` ids spaced by the session's, or else the servers', `auto_increment_increment`.
+pub(crate) async fn allocate_ids(s: &Session, table: &Table, count: u64) -> Result<Vec<u64>, ExecError> {
+    let set = |name: &str, default: u64| -> u64 {
+        let value = s.client.settings.all.get(name);
+        value
+            .and_then(|v| v.trim_matches('\'').parse().ok())
+            .unwrap_or(default)
+    };
+    let (step, offset) = s.worker.default_id_steps.get();
+    let step = set("auto_increment_increment", step).clamp(1, STEP_MAX);
+    // A server ignores an offset greater than the increment.
+    let offset = Some(set("auto_increment_offset", offset)).filter(|o| *o <= step);
+    let offset = offset.unwrap_or(0) % step;
+    // A range of this length contains exactly `count` ids with the right offset.
+    let range = s.worker.shared.ids.get(table, count * step).await?;
+    Ok(range.filter(|id| id % step == offset).collect())
+}

@@ -1,0 +1,88 @@
+//! LAST_INSERT_ID() after a multi-row INSERT IGNORE or upsert: the first id of a newly inserted row.
+//!
+//! Shards receive the ids with the rows and do not report which rows they inserted. No other statement has
+//! these ids, so they are looked up with an uncommitted read outside the session's transaction, which leaves
+//! its snapshot and locks unchanged.
+
+use crate::exec::Run;
+use crate::exec::session_state::isolation::isolation_variable;
+use crate::session::Session;
+use crate::session::diagnostics::Diagnostics;
+use catalog::{ShardId, Table};
+use shard::{Settings, ShardError};
+use wire::reply::OkPacket;
+
+/// Maximum number of ids per query.
+const IDS_MAX: usize = 1_000;
+/// ER_UNKNOWN_ERROR.
+const UNSURE_CODE: &str = "1105";
+
+/// Returns the first of the ascending `generated` ids that a stored row has. `ok` and `warnings` are the
+/// statement's. If the lookup fails, returns the first id with a warning, since the rows are already written.
+pub(crate) async fn first_inserted(
+    s: &mut Session,
+    (table, shards): (&Table, &[ShardId]),
+    generated: &[u64],
+    (ok, warnings): (&mut OkPacket, &mut Diagnostics),
+) -> Option<u64> {
+    let all_new = format!("Records: {}  Duplicates: 0 ", ok.affected_rows);
+    // With `CLIENT_FOUND_ROWS` an unchanged row counts like a new one.
+    let are_all_new = !s.client.class.found_rows && ok.info.starts_with(all_new.as_bytes());
+    if ok.affected_rows == 0 || are_all_new {
+        return generated.first().copied().filter(|_| ok.affected_rows > 0);
+    }
+    look_up(s, table, shards, generated).await.unwrap_or_else(|_| {
+        let text = "LAST_INSERT_ID() may be the id of a row that was not inserted: the table could not be \
+            read";
+        warnings.warn(UNSURE_CODE, text.to_string());
+        ok.warnings = ok.warnings.saturating_add(1);
+        generated.first().copied()
+    })
+}
+
+/// Returns false if LAST_INSERT_ID(expr) could differ from a single server's once the rows go to several
+/// shards: no shard reports whether its rows were the last to set a value.
+pub(crate) fn is_id_known(run: Run<'_>, generated: &[u64]) -> bool {
+    !run.plan.flags.sets_last_insert_id
+        || !generated.is_empty()
+            && router::plan::dml::insert::sets_id_row_by_row(run.text, &run.lexed.tokens)
+}
+
+async fn look_up(
+    s: &mut Session,
+    table: &Table,
+    shards: &[ShardId],
+    generated: &[u64],
+) -> Result<Option<u64>, ShardError> {
+    let Some(id) = &table.auto_increment else {
+        return Ok(None);
+    };
+    let mut settings = Settings::default();
+    settings.set(isolation_variable(s), "'READ-UNCOMMITTED'");
+    // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
+    settings.set("lock_wait_timeout", "1");
+    let settings = s.worker.intern(settings);
+    for ids in generated.chunks(IDS_MAX) {
+        let mut found = Vec::new();
+        for &shard in shards {
+            let mut lease;
+            let conn = match s.branches.get(shard).filter(|b| b.pins.locked_tables) {
+                Some(branch) => branch.conn()?,
+                None => {
+                    lease = s
+                        .worker
+                        .pool(shard)?
+                        .lease(s.client.class, &settings, None)
+                        .await?;
+                    lease.conn()?.plan_session(&settings, None);
+                    lease.conn()?
+                }
+            };
+            found.extend(conn.smallest_stored(&table.name, &id.column, ids).await?);
+        }
+        if let Some(first) = found.into_iter().min() {
+            return Ok(Some(first));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,364 @@
+//! Staged writes: DML that no shard can run on its own rows alone. It runs on temporary tables, and the
+//! resulting changes are then applied to the shards.
+//!
+//! As in a gather, the temporary tables hide the real ones. They hold rows that the session's transaction has
+//! locked. The server executes the statement, with its checks, warnings and row counts. Each changed row is
+//! then written to its shard by primary key, or inserted there.
+
+mod insert;
+mod update_delete;
+mod error_mapping;
+mod cascade;
+mod row_by_row;
+mod row_routing;
+mod response;
+mod returning;
+mod writer;
+
+use self::response::WriteResponse;
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::exec::read::gather::final_query::run_request;
+use crate::exec::read::gather::temp_tables::{read_table_ddl, target_definition};
+use crate::exec::read::gather::connection::{GatherConn, copy_settings};
+use crate::exec::read::gather::source::Sources;
+use crate::exec::read::gather::{request, row_copy};
+use crate::exec::backend::relay::{Part, RelayOptions, relay};
+use crate::exec::transaction::cross_shard_write::common_time;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::outcome::Path;
+use crate::session::settings::is_on;
+use crate::session::cancellation::{StatementCanceller, cancellable};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{Placement, ShardId, Table};
+use errors::{TransactionError, WriteError};
+use router::plan::dml::staged_write::{CascadeHandling, StagingTable, StageRoute, StagedWrite, StagedEffect};
+use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
+use wire::reply::OkPacket;
+
+/// Savepoint around the changes inside a client's open transaction.
+const SAVEPOINT: &str = "__shardwright_stage";
+
+/// Runs a staged write and sends its response.
+pub(crate) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> ExecResult {
+    leased::check_local_file(s, run)?;
+    let mut response = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, route, run).await).await;
+    if route.staged.ignores && response.as_ref().is_err_and(error_mapping::is_duplicate) {
+        // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
+        let whole = route.with_whole_targets();
+        let again = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, &whole, run).await);
+        response = Box::pin(again).await;
+    }
+    let response = response.map_err(|error| error_mapping::refuse_if_ignored(&route.staged, error))?;
+    if let Some((mut gather, request)) = response.returning {
+        s.client.info.set_written(true);
+        let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
+        s.client.info.set_written(false);
+        let mut outcome = result.map_err(error_after_apply)?;
+        if response.ok.warnings > 0 {
+            outcome.conditions = response.diagnostics.into();
+        }
+        outcome.insert_id = response.insert_id.or(outcome.insert_id);
+        outcome.bytes += response.bytes;
+        outcome.shards = route.gather.shards();
+        gather.close(&s.worker).await;
+        return Ok(outcome);
+    }
+    let outcome = Outcome {
+        path: Path::MultiShard,
+        row_count: Some(response.ok.affected_rows as i64),
+        insert_id: response.insert_id,
+        conditions: response.diagnostics.into(),
+        bytes: response.bytes,
+        shards: route.gather.shards(),
+        ..Default::default()
+    };
+    s.put_ok(response.ok, run.more);
+    Ok(outcome)
+}
+
+/// Reports a failure that came after the changes were applied. Any other error would make a client retry
+/// them.
+fn error_after_apply(error: ExecError) -> ExecError {
+    let cause = match error {
+        ExecError::Gone => return error,
+        ExecError::Server(err) => err.message,
+        ExecError::Error(error) => error.to_string(),
+    };
+    TransactionError::ReturnedRowsLost { cause }.into()
+}
+
+/// Repeats a DELETE with LIMIT while cascades remove some of its rows, because a server would delete that
+/// many other rows instead.
+async fn run_to_limit(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<WriteResponse, ExecError> {
+    let mut response = run_once(s, route, run, u64::MAX).await?;
+    while response.cascaded > 0 && route.staged.order.cascaded == CascadeHandling::Replaced {
+        let further = Box::pin(run_once(s, route, run, response.cascaded)).await?;
+        response.ok.affected_rows += further.ok.affected_rows;
+        response.bytes += further.bytes;
+        response.cascaded = further.cascaded;
+    }
+    Ok(response)
+}
+
+/// Stages and applies the statement once. At most `rows_max` of the deleted rows are deleted on the shards.
+async fn run_once(
+    s: &mut Session,
+    route: &StageRoute,
+    run: Run<'_>,
+    rows_max: u64,
+) -> Result<WriteResponse, ExecError> {
+    check_read_only(s, route).await?;
+    let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
+    let (bytes, changing) = prepare_tables(s, &mut gather, route, run).await?;
+    let result = match run.plan.flags.loads {
+        true => load_data(s, &mut gather, run).await,
+        false => run_statement(s, &mut gather, &route.staged, run).await,
+    };
+    let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(&route.staged, result)?;
+    if route.staged.upsert.is_some() {
+        // This id is a row number of the temporary table.
+        ok.last_insert_id = 0;
+    }
+    // New rows of a temporary table have unrelated ids.
+    let insert_id = match route.staged.effect {
+        StagedEffect::Changed if run.plan.flags.sets_last_insert_id => {
+            gather.conn()?.last_insert_id().await?
+        }
+        _ => None,
+    };
+    let mut response = WriteResponse {
+        insert_id,
+        ok,
+        diagnostics,
+        bytes,
+        cascaded: 0,
+        returning: None,
+    };
+    let settings = copy_settings(&s.worker);
+    gather.conn()?.plan_session(&settings, None);
+    for staging in &changing {
+        match (&route.staged.effect, &route.staged.row_by_row) {
+            (StagedEffect::Changed, Some(rows)) => {
+                row_by_row::write(s, &mut gather, staging, (rows, run), &mut response).await?;
+            }
+            (StagedEffect::Changed, None) => {
+                let staged = (&route.staged, rows_max);
+                let written = update_delete::write(s, &mut gather, staging, staged, run).await;
+                // Changes that cannot be rolled back are not retried.
+                response.cascaded += written.map_err(|error| {
+                    match changing.iter().all(|c| c.target.is_transactional) {
+                        true => error,
+                        false => error_mapping::refuse_if_ignored(&route.staged, error),
+                    }
+                })?;
+            }
+            (StagedEffect::Added(added), _) => {
+                insert::write(s, &mut gather, staging, (added, run), &mut response).await?;
+            }
+        }
+    }
+    let affected = &mut response.ok.affected_rows;
+    *affected = rows_max.min(*affected).saturating_sub(response.cascaded);
+    finish_returning(s, gather, (route, &changing), run, response).await
+}
+
+/// Keeps the temporary tables if RETURNING needs their rows, and drops them otherwise.
+async fn finish_returning(
+    s: &mut Session,
+    mut gather: GatherConn,
+    (route, changing): (&StageRoute, &[StagingTable]),
+    run: Run<'_>,
+    mut response: WriteResponse,
+) -> Result<WriteResponse, ExecError> {
+    let returned = match (&route.staged.effect, changing.first()) {
+        (StagedEffect::Added(added), Some(staging)) => returning::request(staging, added, run),
+        _ if route.staged.returning => {
+            for sql in changing.iter().flat_map(StagingTable::retain_deleted_rows) {
+                gather.conn()?.run(&sql).await?;
+            }
+            let same = request::build(s, &mut gather, run).await?;
+            Some(returning::of_delete(s, same, run, &mut response.ok)?)
+        }
+        _ => None,
+    };
+    match returned {
+        Some(request) => response.returning = Some((gather, request)),
+        None => gather.close(&s.worker).await,
+    }
+    Ok(response)
+}
+
+/// Fails in a READ ONLY transaction. A server refuses the write even if no row would change, but allows it on
+/// temporary tables.
+async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), ExecError> {
+    let of_session = s.client.settings.all.get("tx_read_only");
+    let of_session = of_session.or_else(|| s.client.settings.all.get("transaction_read_only"));
+    let open = s
+        .branches
+        .transaction
+        .open()
+        .and_then(|o| o.begin.read_only);
+    let next = s.branches.next.as_ref().and_then(|n| n.read_only);
+    if !open.or(next).unwrap_or(of_session.is_some_and(is_on)) {
+        return Ok(());
+    }
+    for table in &route.staged.targets {
+        let (shard, name) = (shard_with(table, route.gather.gather_shard), table.name.quoted());
+        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+        let conn = acquired.await?.conn()?;
+        conn.check_writable(&name).await?;
+    }
+    Ok(())
+}
+
+/// Returns a shard that has `table`; `any` if every shard does.
+fn shard_with(table: &Table, any: ShardId) -> ShardId {
+    match &table.placement {
+        Placement::Single(s) | Placement::View(s) => *s,
+        Placement::Reference => any,
+        Placement::Sharded(s) => s.shards().first().copied().unwrap_or(any),
+    }
+}
+
+/// Copies the rows, and creates empty temporary tables for the tables that are only written.
+async fn prepare_tables(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    route: &StageRoute,
+    run: Run<'_>,
+) -> Result<(usize, Vec<StagingTable>), ExecError> {
+    let staged = &route.staged;
+    let gather_route = &route.gather;
+    let mut gathered = row_copy::copy(s, gather, (gather_route, Some(staged)), run).await?;
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let work = async {
+        for table in &staged.targets {
+            let name = &table.name;
+            if gathered.targets.iter().any(|(n, _)| n == name) {
+                continue;
+            }
+            let shard = shard_with(table, gather_route.gather_shard);
+            let mut sources = Sources::new(worker, client, branches, (1, false));
+            let create = read_table_ddl(&mut sources, shard, name).await?;
+            let target = target_definition((&create, worker.flavor.get()), name, staged)?;
+            gather
+                .create(name, &target.columns, &target.create)
+                .await?;
+            gathered.targets.push((name.clone(), target));
+        }
+        let mut changing = Vec::new();
+        for (name, target) in gathered.targets {
+            let Some(table) = staged.targets.iter().find(|t| t.name == name) else {
+                continue;
+            };
+            let mut staging = StagingTable {
+                table: table.clone(),
+                target,
+                copied: 0,
+            };
+            let changes = staged.effect == StagedEffect::Changed;
+            if changes {
+                update_delete::save_before_images(gather, &staging, &staged.order).await?;
+            }
+            if !changes || staged.upsert.is_some() {
+                let last = gather.conn()?.run(&staging.last_row()).await?;
+                staging.copied = last.number().unwrap_or(0);
+            }
+            changing.push(staging);
+        }
+        changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
+        Ok((gathered.bytes, changing))
+    };
+    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    s.branches.after_steps(client, result).await
+}
+
+/// Runs LOAD DATA LOCAL: relays the client's file to the gather shard.
+async fn load_data(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    run: Run<'_>,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let (pool, _) = gather.pool_and_login()?;
+    let conn = gather.conn()?;
+    conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
+    run.request().queue(conn).await?.map_err(ExecError::Server)?;
+    let max = s.worker.shared.pool.load_bytes_max;
+    let options = RelayOptions {
+        part: Part::File,
+        file_bytes_max: max,
+        ..Default::default()
+    };
+    let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
+    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
+    if end.file_bytes > max {
+        return Err(WriteError::LoadLimit { max }.into());
+    }
+    match end.err {
+        Some(err) => Err(ExecError::Server(err)),
+        None => with_diagnostics(conn, end.ok).await,
+    }
+}
+
+/// Returns the OK packet together with its warnings.
+async fn with_diagnostics(
+    conn: &mut ServerConn,
+    ok: Option<OkPacket>,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let ok = ok.unwrap_or_default();
+    let diagnostics = match ok.warnings {
+        0 => Diagnostics::default(),
+        _ => diagnostics::fetch(conn).await?,
+    };
+    Ok((ok, diagnostics))
+}
+
+/// Runs the client's statement on the temporary tables.
+async fn run_statement(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    staged: &StagedWrite,
+    run: Run<'_>,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let mut request = request::build(s, gather, run).await?;
+    if staged.row_by_row.is_some() {
+        request = row_by_row::request(s, &request, run)?;
+        // The triggers on the shards will see the same time.
+        gather.set_time(common_time(s));
+    }
+    let (_, login) = gather.pool_and_login()?;
+    let conn = gather.conn_for(&s.client)?;
+    if run.plan.flags.last_insert_id {
+        conn.plan_last_insert_id(s.client.last.insert_id);
+    }
+    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await?;
+    queued?.map_err(ExecError::Server)?;
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    conn.flush().await?;
+    let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
+    let reading = async {
+        // RETURNING rows are read again once the shards have applied the change.
+        let mut count = 0;
+        while rows.next(conn).await? {
+            count += 1;
+        }
+        Ok::<_, ShardError>(count)
+    };
+    let affected_rows = ending.wait(&s.io, &s.client.info, reading).await?;
+    match rows.end() {
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
+        Some(StreamEnd::Ok(ok)) => with_diagnostics(conn, Some(ok.clone())).await,
+        Some(StreamEnd::Rows(end)) => {
+            let ok = OkPacket {
+                affected_rows,
+                warnings: end.warnings,
+                ..OkPacket::default()
+            };
+            with_diagnostics(conn, Some(ok)).await
+        }
+        None => Ok(Default::default()),
+    }
+}

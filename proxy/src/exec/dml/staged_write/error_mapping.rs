@@ -1,0 +1,86 @@
+//! Turns errors and warnings that a single server would not have raised into refusals. They arise because
+//! temporary tables lack the triggers, the foreign keys and some rows of the real tables.
+
+use crate::session::ExecError;
+use crate::session::diagnostics::Diagnostics;
+use catalog::Table;
+use catalog::definition::Trigger;
+use errors::WriteError;
+use router::plan::dml::staged_write::{StagedWrite, StagedEffect};
+use std::sync::Arc;
+use wire::reply::OkPacket;
+
+/// ER_DUP_ENTRY.
+const DUPLICATE: u16 = 1062;
+/// ER_ROW_IS_REFERENCED_2, ER_NO_REFERENCED_ROW_2, and their variants without constraint names.
+const FOREIGN_KEY_ERRORS: [u16; 4] = [1451, 1452, 1217, 1216];
+/// Checks that a server makes after BEFORE triggers: NULL (two codes), a missing value, and CHECK on MariaDB
+/// and on MySQL.
+const CHECKED_AFTER_TRIGGERS: [u16; 5] = [1048, 1263, 1364, 4025, 3819];
+
+pub(super) fn is_duplicate(error: &ExecError) -> bool {
+    matches!(error, ExecError::Server(err) if err.code == DUPLICATE)
+}
+
+/// Replaces a shard's error with a refusal if IGNORE would have made it a warning.
+pub(super) fn refuse_if_ignored(staged: &StagedWrite, error: ExecError) -> ExecError {
+    match error {
+        ExecError::Server(err)
+            if staged.ignores && (err.code == DUPLICATE || FOREIGN_KEY_ERRORS.contains(&err.code)) =>
+        {
+            let cause = err.message.clone();
+            WriteError::StagedIgnore { cause }.into()
+        }
+        error => error,
+    }
+}
+
+/// Replaces the result from the temporary tables with a refusal if it has errors or warnings about values
+/// that a BEFORE trigger could have changed.
+pub(super) fn refuse_if_trigger(
+    staged: &StagedWrite,
+    result: Result<(OkPacket, Diagnostics), ExecError>,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let adds = matches!(staged.effect, StagedEffect::Added(_));
+    let sees_first = |t: &&Arc<Table>| match staged.row_by_row {
+        Some(_) => before_update(t).next().is_some(),
+        None => adds && t.definition.has_before_insert_trigger(),
+    };
+    let Some(table) = staged.targets.iter().find(sees_first) else {
+        return result;
+    };
+    let differs = match &result {
+        Err(ExecError::Server(err)) if err.code == DUPLICATE => may_set_unique(table),
+        Err(ExecError::Server(err)) => CHECKED_AFTER_TRIGGERS.contains(&err.code),
+        Err(_) => false,
+        Ok((ok, diagnostics)) => {
+            let mut codes = diagnostics.conditions.iter().map(|(_, code, _)| code.parse());
+            // A server lists at most `max_error_count` warnings.
+            usize::from(ok.warnings) > diagnostics.conditions.len()
+                || codes.any(|code| code.is_ok_and(|code| CHECKED_AFTER_TRIGGERS.contains(&code)))
+        }
+    };
+    match differs {
+        true => {
+            let table = table.name.to_string();
+            Err(WriteError::StagedTrigger { table }.into())
+        }
+        false => result,
+    }
+}
+
+fn before_update(table: &Table) -> impl Iterator<Item = &Trigger> {
+    let triggers = table.definition.triggers.iter();
+    triggers.filter(|t| t.event == "BEFORE UPDATE")
+}
+
+/// True if a trigger may give distinct keys to rows that are duplicates in the temporary table.
+fn may_set_unique(table: &Table) -> bool {
+    let definition = &table.definition;
+    let is_computed = |c: &String| definition.column(c).is_none_or(|c| c.generated.is_some());
+    let known = before_update(table).flat_map(|t| &t.analysis);
+    known.flat_map(|t| &t.sets).any(|set| {
+        let mut keys = definition.unique_keys.iter();
+        keys.any(|k| k.has(set) || !k.partial.is_empty() || k.columns.iter().any(is_computed))
+    })
+}

@@ -1,0 +1,384 @@
+//! Applies a staged INSERT or REPLACE: inserts the temporary table's new rows on their shards.
+
+use super::row_routing::{Cell, cells, put_row, shards_of};
+use super::response::WriteResponse;
+use super::writer::{Options, Totals, Writer, counted};
+use crate::exec::read::gather::connection::GatherConn;
+use crate::exec::read::gather::shard_query::start;
+use crate::exec::read::gather::source::{Sources, client_settings};
+use crate::exec::dml::last_insert_id::is_id_known;
+use crate::exec::transaction::cross_shard_write::{Duplicates, common_time};
+use crate::exec::Run;
+use crate::exec::dml::{auto_increment, last_insert_id};
+use crate::session::{Session, ExecError};
+use catalog::{Placement, SameName};
+use errors::{InsertError, ReadError};
+use router::args::ParamRef;
+use router::plan::dml::staged_write::{Added, StagingTable, ROW_COLUMN, RowStatement};
+use router::statement_flags::StatementFlags;
+use shard::StreamEnd;
+use sql::TokenRange;
+use sql::insert::InsertVerb;
+use sql::splice::excerpt;
+use wire::column::{ResultColumn, column_type};
+
+/// The AUTO_INCREMENT values of the new rows.
+struct Ids {
+    /// The index of the AUTO_INCREMENT column.
+    at: usize,
+    /// The ids that the proxy allocated, in order; `None` if the table's server generates them.
+    generated: Option<std::vec::IntoIter<u64>>,
+    /// NO_AUTO_VALUE_ON_ZERO: 0 is an explicit value.
+    zero_is_value: bool,
+    /// The first generated id.
+    first: Option<u64>,
+    /// The last id that the statement specified explicitly.
+    last_explicit: Option<u64>,
+}
+
+/// Inserts the new rows on their shards and updates `response`.
+pub(super) async fn write(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    (added, run): (&Added, Run<'_>),
+    response: &mut WriteResponse,
+) -> Result<(), ExecError> {
+    let mut ids = ids(s, gather, staging, added).await?;
+    let generated = ids.as_ref().and_then(|ids| ids.generated.clone());
+    let allocated = generated.as_ref().map_or(&[][..], |ids| ids.as_slice());
+    let tail = tail(added, run);
+    let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
+    let mut triggers = staging.table.definition.triggers.iter();
+    let has_triggers = triggers.any(|t| t.event.ends_with("INSERT") || added.replace);
+    let clock = common_time(s);
+    let settings = client_settings(&s.worker, &s.client);
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
+    if !tail.is_empty() || has_triggers {
+        // ON DUPLICATE KEY UPDATE and triggers need the client's settings and time zone.
+        sources = sources.with_client_settings();
+        gather.conn()?.plan_session(&settings, None);
+        check_timestamps(gather, staging).await?;
+    }
+    let counted = counted(run.catalog, &staging.table);
+    let tail_bound = run.bound.filter(|_| !tail.is_empty());
+    let options = Options {
+        counted,
+        is_split: staging.table.sharding().is_some(),
+        duplicates: Duplicates::of(added.ignore),
+        clock: clock.filter(|_| counted.is_some() || has_triggers),
+        insert_id: (of_tail.last_insert_id || has_triggers).then_some(client.last.insert_id),
+        tail_params: tail_bound.map(|b| (b, added.params_before)),
+    };
+    let insert = RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
+    let mut writer = Writer::new(sources, vec![insert], options);
+    let mut by_expression = None;
+    let work = async {
+        let written = async {
+            rows(gather, staging, run, &mut ids, &mut writer).await?;
+            writer.flush().await?;
+            by_expression = set_by_tail(&mut writer, of_tail, is_id_known(run, allocated)).await?;
+            Ok(())
+        };
+        let result = written.await;
+        writer.end(result).await
+    };
+    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    let sums = s.branches.after_steps(client, result).await?;
+    let last_id = sums.last().map_or(0, |sum| sum.last_id);
+    let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
+    let is_load = run.plan.flags.loads;
+    for sum in sums {
+        report(response, sum, ids.as_ref(), (counts_itself, is_load));
+    }
+    report_id(s, (staging, added, run), allocated, response).await?;
+    if response.insert_id.is_none() && added.on_duplicate.is_some() {
+        // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
+        (response.insert_id, response.ok.last_insert_id) = (by_expression, last_id);
+    }
+    let ids = added.returning.map_or(&[][..], |_| allocated);
+    if let Some(assign_ids) = staging.assign_ids(ids, s.client.settings.zero_is_value) {
+        gather.conn()?.run(&assign_ids).await?;
+    }
+    Ok(())
+}
+
+/// Returns the value that LAST_INSERT_ID(expr) set in ON DUPLICATE KEY UPDATE.
+async fn set_by_tail(
+    writer: &mut Writer<'_>,
+    of_tail: StatementFlags,
+    last_row_decides: bool,
+) -> Result<Option<u64>, ExecError> {
+    match of_tail.sets_last_insert_id {
+        false => Ok(None),
+        true if writer.has_one_order() || last_row_decides => writer.last_insert_id().await,
+        true => Err(ReadError::LastInsertId.into()),
+    }
+}
+
+fn flags_of(range: TokenRange, run: Run<'_>) -> StatementFlags {
+    let tokens = run
+        .lexed
+        .tokens
+        .get(range.start as usize..range.end as usize);
+    StatementFlags::of(run.text, tokens.unwrap_or_default())
+}
+
+/// Reports the first allocated id that an inserted row actually has.
+async fn report_id(
+    s: &mut Session,
+    (staging, added, run): (&StagingTable, &Added, Run<'_>),
+    allocated: &[u64],
+    response: &mut WriteResponse,
+) -> Result<(), ExecError> {
+    let is_load = run.plan.flags.loads;
+    let is_whole =
+        is_load && response.ok.affected_rows == allocated.len() as u64 && response.ok.warnings == 0;
+    if (added.ignore || added.on_duplicate.is_some()) && !allocated.is_empty() && !is_whole {
+        let counted = counted(run.catalog, &staging.table);
+        let sharding = staging.table.sharding();
+        let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
+        let reported = (&mut response.ok, &mut response.diagnostics);
+        response.insert_id = last_insert_id::first_inserted(s, (&staging.table, shards), allocated, reported).await;
+        response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
+    }
+    let rows_end = added
+        .on_duplicate
+        .map_or(run.lexed.tokens.len() as u32, |tail| tail.start);
+    let is_set_by_rows = || flags_of(TokenRange::new(0, rows_end), run).sets_last_insert_id;
+    // The temporary table's ids have overwritten the value of LAST_INSERT_ID(expr).
+    match run.plan.flags.sets_last_insert_id && response.insert_id.is_none() && is_set_by_rows() {
+        true => Err(ReadError::LastInsertId.into()),
+        false => Ok(()),
+    }
+}
+
+/// Refuses rows whose TIMESTAMP values are ambiguous when written in the session's time zone.
+async fn check_timestamps(gather: &mut GatherConn, staging: &StagingTable) -> Result<(), ExecError> {
+    let columns = staging.table.definition.columns.iter();
+    let timestamps = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
+    let timestamps = Vec::from_iter(timestamps.map(|c| &*c.name));
+    let new = (ROW_COLUMN, staging.copied);
+    match gather
+        .conn()?
+        .has_ambiguous_timestamp(&staging.table.name, &timestamps, new)
+        .await?
+    {
+        false => Ok(()),
+        true => {
+            let table = staging.table.name.to_string();
+            Err(errors::WriteError::AmbiguousTimestamp { table }.into())
+        }
+    }
+}
+
+/// Sends each new row to its shards.
+async fn rows(
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    run: Run<'_>,
+    ids: &mut Option<Ids>,
+    writer: &mut Writer<'_>,
+) -> Result<(), ExecError> {
+    let columns = &staging.target.columns;
+    let select = staging.new_rows();
+    let conn = gather.conn()?;
+    let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
+    let mut id_column = None;
+    while rows.next(conn).await? {
+        let mut cells = cells(&rows).map_err(|e| conn.broken(e))?;
+        let id = ids
+            .as_mut()
+            .and_then(|ids| Some((ids.at, ids.next(&cells)?)));
+        if let Some((at, id)) = &id {
+            let column = id_column.get_or_insert_with(|| id_column_like(cells[*at].0));
+            cells[*at] = (column, id.as_ref().map(|bytes| &bytes[..]));
+        }
+        let cell = |name: &str| {
+            let at = columns.iter().position(|c| c.is_name(name))?;
+            cells.get(at).copied()
+        };
+        for shard in shards_of(writer.worker(), run.catalog, &staging.table, cell).await? {
+            writer.add(shard, 0, |batch| put_row(batch, &cells)).await?;
+        }
+    }
+    match rows.end() {
+        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the column definition for ids that the proxy generates.
+fn id_column_like(column: &ResultColumn) -> ResultColumn {
+    const UNSIGNED: u16 = 0x20;
+    ResultColumn {
+        kind: column_type::LONGLONG,
+        flags: UNSIGNED,
+        ..column.clone()
+    }
+}
+
+impl Ids {
+    /// Returns the generated id for a row, or `None` if it has an explicit one. `Some(None)` leaves the id to
+    /// the server.
+    fn next(&mut self, row: &[Cell<'_>]) -> Option<Option<[u8; 8]>> {
+        let value = row.get(self.at).and_then(|(column, value)| {
+            let value = ParamRef::of_cell(column, *value);
+            match value {
+                router::args::ParamRef::Int(n) => Some(n),
+                router::args::ParamRef::Double(n) => Some(n as i128),
+                _ => None,
+            }
+        });
+        match value {
+            None => {}
+            Some(0) if !self.zero_is_value => {}
+            Some(n) => {
+                self.last_explicit = u64::try_from(n).ok();
+                return None;
+            }
+        }
+        let id = self
+            .generated
+            .as_mut()
+            .map(|ids| ids.next().unwrap_or_default());
+        self.first = self.first.or(id);
+        Some(id.map(u64::to_le_bytes))
+    }
+}
+
+/// Allocates ids for the rows that have none.
+async fn ids(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    added: &Added,
+) -> Result<Option<Ids>, ExecError> {
+    let Some(name) = &staging.target.auto_increment else {
+        return Ok(None);
+    };
+    let Some(at) = staging.target.columns.iter().position(|c| c == name) else {
+        return Ok(None);
+    };
+    let zero_is_value = s.client.settings.zero_is_value;
+    if zero_is_value && added.has_default_id {
+        let (column, table) = (name.to_string(), staging.table.name.to_string());
+        return Err(InsertError::DefaultId { column, table }.into());
+    }
+    let mut generated = None;
+    // An unsharded table uses its server's own counter.
+    let is_single = matches!(staging.table.placement, Placement::Single(_));
+    if staging.table.auto_increment.is_some() && !is_single {
+        let conn = gather.conn()?;
+        let result = conn.run(&staging.count_ids(name, zero_is_value)).await?;
+        let found = result.text_rows().map_err(|e| conn.broken(e))?;
+        let number = |i: usize| -> u64 {
+            let cell = found.first().and_then(|r| r.get(i));
+            cell.and_then(|c| c.parse().ok()).unwrap_or(0)
+        };
+        let (rows, missing, max) = (number(0), number(1), number(2));
+        let explicit = s.worker.shared.config.explicit_ids;
+        if let Some(id) = staging
+            .table
+            .sequence_key()
+            .filter(|_| rows > missing && !explicit)
+        {
+            let (column, table) = (id.to_string(), staging.table.name.to_string());
+            return Err(InsertError::ExplicitId { column, table }.into());
+        }
+        if max > 0 {
+            s.worker.shared.ids.observe(staging.table.id, max).await?;
+        }
+        let allocated = match missing {
+            0 => Vec::new(),
+            n => auto_increment::allocate_ids(s, &staging.table, n).await?,
+        };
+        generated = Some(allocated.into_iter());
+    }
+    Ok(Some(Ids {
+        at,
+        generated,
+        zero_is_value,
+        first: None,
+        last_explicit: None,
+    }))
+}
+
+/// Returns the client's ON DUPLICATE KEY UPDATE clause, with references to the query's columns replaced.
+fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
+    let Some(range) = added.on_duplicate else {
+        return Vec::new();
+    };
+    let (mut out, mut at) = (vec![b' '], range.start);
+    let put = |out: &mut Vec<u8>, part: TokenRange| {
+        if !part.is_empty() {
+            out.extend_from_slice(&excerpt(run.text, &run.lexed.tokens, part));
+        }
+    };
+    for (column, value) in &added.of_query {
+        put(&mut out, TokenRange::new(at, column.start));
+        out.extend_from_slice(value.as_bytes());
+        at = column.end;
+    }
+    put(&mut out, TokenRange::new(at, range.end));
+    out
+}
+
+/// Replaces the warning count at the end of an OK packet's info string.
+pub(super) fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
+    let text = String::from_utf8_lossy(info);
+    let counts = text.trim_end_matches(|c: char| c.is_ascii_digit());
+    match counts.ends_with("Warnings: ") {
+        true => format!("{counts}{warnings}").into_bytes(),
+        false => info.to_vec(),
+    }
+}
+
+/// Adjusts the LOAD DATA info string ("Records: 3  Deleted: 0  Skipped: 1  Warnings: 0") to `affected` rows.
+fn load_data_info(info: &[u8], affected: u64) -> Vec<u8> {
+    let text = String::from_utf8_lossy(info);
+    let numbers = text.split(|c: char| !c.is_ascii_digit());
+    let numbers: Vec<u64> = numbers.filter_map(|n| n.parse().ok()).collect();
+    let [records, _, skipped, warnings] = numbers[..] else {
+        return info.to_vec();
+    };
+    let deleted = affected.saturating_sub(records);
+    let skipped = skipped + records.saturating_sub(affected);
+    format!("Records: {records}  Deleted: {deleted}  Skipped: {skipped}  Warnings: {warnings}")
+        .into_bytes()
+}
+
+/// Updates the response. Row counts come from the temporary tables, unless the shards decide how duplicates
+/// are handled.
+fn report(
+    response: &mut WriteResponse,
+    sum: Totals,
+    ids: Option<&Ids>,
+    (counts_itself, is_load): (bool, bool),
+) {
+    response.ok.last_insert_id = 0;
+    if counts_itself {
+        response.ok.affected_rows = sum.affected;
+        if is_load {
+            response.ok.info = load_data_info(&response.ok.info, sum.affected);
+        } else if !response.ok.info.is_empty() && !sum.info.is_empty() {
+            response.ok.info = sum.info;
+        }
+        let warnings = sum.diagnostics.count() as u16;
+        response.ok.warnings = response.ok.warnings.saturating_add(warnings);
+        response.diagnostics.add(sum.diagnostics);
+    }
+    if counts_itself {
+        response.ok.info = with_warnings(&response.ok.info, response.ok.warnings);
+    }
+    let Some(ids) = ids.filter(|_| response.ok.affected_rows > 0) else {
+        return;
+    };
+    let by_server = Some(sum.insert_id).filter(|id| *id != 0 && ids.generated.is_none());
+    response.insert_id = ids.first.or(by_server);
+    // LOAD DATA reports no insert id.
+    let reported = response.insert_id.or(ids.last_explicit).filter(|_| !is_load);
+    response.ok.last_insert_id = reported.unwrap_or(0);
+}

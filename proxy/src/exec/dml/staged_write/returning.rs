@@ -1,0 +1,54 @@
+//! RETURNING for staged writes. The temporary table holds the inserted rows as the shards have them, except
+//! for their ids. Once those are filled in, a DELETE ... RETURNING on it gives the client's columns in row
+//! order.
+
+use crate::exec::backend::request::Request;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::session::{Session, ExecError};
+use router::Refusal;
+use router::plan::dml::insert::Param;
+use router::plan::dml::staged_write::{Added, StagingTable, without_condition};
+use shard::prepared::ONCE;
+use sql::Lexed;
+use sql::splice::excerpt;
+use wire::reply::OkPacket;
+
+/// Builds the request that returns the rows of an INSERT; `None` without RETURNING.
+pub(super) fn request(staging: &StagingTable, added: &Added, run: Run<'_>) -> Option<Request> {
+    let clause = excerpt(run.text, &run.lexed.tokens, added.returning?);
+    let text = staging.returning(&clause).into();
+    Some(match run.bound {
+        None => Request::Query(text),
+        Some(bound) => {
+            let params = (added.params_before..bound.refs.len() as u16).map(Param::Client);
+            bound.request_of(text, ONCE, &params.collect::<Vec<_>>())
+        }
+    })
+}
+
+/// Builds the request that returns the rows of a DELETE from a temporary table that holds only the deleted
+/// rows. `ok` is the response to its first run.
+pub(super) fn of_delete(
+    s: &Session,
+    same: Request,
+    run: Run<'_>,
+    ok: &mut OkPacket,
+) -> Result<Request, ExecError> {
+    let text: &[u8] = match &same {
+        Request::Query(text) => text,
+        Request::Execute(e) => &e.text,
+        Request::Bulk(_) => b"",
+    };
+    let lexed = Lexed::new(text, s.client.settings.mode, s.worker.flavor.get());
+    Ok(
+        match without_condition(text, &lexed.map_err(Refusal::syntax)?.tokens) {
+            Some(text) => leased::request_with(s, run, text),
+            None => {
+                // The second run raises the same warnings.
+                ok.warnings = 0;
+                same
+            }
+        },
+    )
+}

@@ -1,0 +1,329 @@
+//! Applies a staged UPDATE or DELETE: writes the rows that changed in the temporary table to their shards.
+
+use super::cascade::cascaded;
+use super::row_routing::{Cell, cells, put_row, shards_of};
+use super::writer::{Options, Writer, counted};
+use crate::exec::Run;
+use crate::exec::read::gather::connection::GatherConn;
+use crate::exec::read::gather::shard_query::start;
+use crate::exec::read::gather::source::{Sources, client_settings};
+use crate::session::{Session, ExecError};
+use catalog::{Catalog, Placement, SameName, ShardId, Table};
+use errors::WriteError;
+use router::args::ParamRef;
+use router::plan::dml::staged_write::{ChangeOrder, StagingTable, RowStatement, StagedWrite, StagingDefinition};
+use shard::{Batch, StreamEnd};
+use smallvec::SmallVec;
+use sql::insert::InsertVerb;
+
+/// The indexes of the writer's statements.
+const DELETE: usize = 0;
+const REWRITE: usize = 1;
+const INSERT: usize = 2;
+
+/// Saves the before images of the copied rows.
+pub(super) async fn save_before_images(
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    order: &ChangeOrder,
+) -> Result<(), ExecError> {
+    if staging.target.primary.is_empty() {
+        let table = staging.table.name.to_string();
+        return Err(WriteError::StagedWithoutKey { table }.into());
+    }
+    let definition = staging.definition_of_before(order);
+    Ok(gather.define(&staging.before(), &[], &definition).await?)
+}
+
+/// The change that the statement made to a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ChangeKind {
+    Unchanged,
+    Deleted,
+    /// Updated in place.
+    Updated,
+    /// A key changed, so the row is deleted, and reinserted after all deletes.
+    Moved,
+}
+
+/// Classifies the changes to the rows of one table.
+struct Classifier<'a> {
+    table: &'a Table,
+    target: &'a StagingDefinition,
+    /// The indexes of the columns whose change moves a row.
+    moving: Vec<usize>,
+    /// A table that has a foreign key to this table.
+    referred_by: Option<String>,
+}
+
+impl<'a> Classifier<'a> {
+    fn new(catalog: &Catalog, staging: &'a StagingTable) -> Self {
+        let (table, target) = (&*staging.table, &staging.target);
+        let refers = |t: &&std::sync::Arc<Table>| {
+            let mut keys = t.definition.foreign_keys.iter();
+            keys.any(|k| k.table == table.name)
+        };
+        let referred_by = catalog.tables.values().find(refers);
+        let sharding = table.sharding().into_iter();
+        let key = sharding.flat_map(|s| s.key.iter().map(|k| k.name.as_str()));
+        let unique = match referred_by {
+            // Other unique columns are updated in place, because child rows must not see a delete.
+            Some(_) => &target.primary,
+            None => &target.unique,
+        };
+        let names: Vec<&str> = key.chain(unique.iter().map(String::as_str)).collect();
+        let columns = target.columns.iter().enumerate();
+        let moves = |c: &str| names.iter().any(|n| n.is_name(c));
+        Self {
+            table,
+            target,
+            moving: columns.filter(|(_, c)| moves(c)).map(|(i, _)| i).collect(),
+            referred_by: referred_by.map(|t| t.name.to_string()),
+        }
+    }
+
+    fn classify(&self, old: &[Cell<'_>], new: &[Cell<'_>], exists: bool) -> ChangeKind {
+        if !exists {
+            return ChangeKind::Deleted;
+        }
+        let differs = |i: usize| old[i].1 != new[i].1;
+        match (0..old.len()).any(differs) {
+            false => ChangeKind::Unchanged,
+            true if self.moving.iter().any(|i| differs(*i)) => ChangeKind::Moved,
+            true => ChangeKind::Updated,
+        }
+    }
+
+    /// Refuses a row move that would behave differently from an update on a single server.
+    fn check(&self, old: &[Cell<'_>], new: &[Cell<'_>], explicit_ids: bool) -> Result<(), ExecError> {
+        let table = || self.table.name.to_string();
+        if let Some(by) = &self.referred_by {
+            let by = by.clone();
+            return Err(WriteError::StagedReferenced { table: table(), by }.into());
+        }
+        let id = self.table.sequence_key().filter(|_| !explicit_ids);
+        let at = id.and_then(|id| self.index_of(id));
+        match at.filter(|i| old[*i].1 != new[*i].1) {
+            Some(at) => {
+                let column = self.target.columns[at].clone();
+                Err(WriteError::IdUpdated {
+                    column,
+                    table: table(),
+                }
+                .into())
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn index_of(&self, column: &str) -> Option<usize> {
+        let mut columns = self.target.columns.iter();
+        columns.position(|c| c.is_name(column))
+    }
+}
+
+/// Applies the row changes of one table to the shards.
+struct Applier<'a, 's> {
+    staging: &'a StagingTable,
+    classifier: Classifier<'a>,
+    catalog: &'a Catalog,
+    writer: Writer<'s>,
+    explicit_ids: bool,
+    /// The number of rows that each statement must affect.
+    expected: [u64; 3],
+    /// Some rows are deleted and reinserted.
+    moves: bool,
+    /// Some of the moved rows change shard.
+    leaves_shard: bool,
+    order: &'a ChangeOrder,
+    /// How many more rows may be deleted.
+    rows_left: u64,
+    /// The statement may also insert rows.
+    adds: bool,
+}
+
+/// Applies the changes to the shards, deleting at most the first `rows_max` deleted rows. Returns how many of
+/// those a cascade had already deleted.
+pub(super) async fn write(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    (staged, rows_max): (&StagedWrite, u64),
+    run: Run<'_>,
+) -> Result<u64, ExecError> {
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
+    let mut triggers = staging.table.definition.triggers.iter();
+    if triggers.any(|t| t.event.ends_with("DELETE")) {
+        // Triggers see times in the client's time zone.
+        sources = sources.with_client_settings();
+        gather
+            .conn()?
+            .plan_session(&client_settings(worker, client), None);
+    }
+    let options = Options {
+        counted: counted(run.catalog, &staging.table),
+        ..Default::default()
+    };
+    let (classifier, order) = (Classifier::new(run.catalog, staging), &staged.order);
+    let statements = vec![
+        RowStatement::delete(staging, classifier.referred_by.as_ref().map(|_| order)),
+        RowStatement::rewrite(staging),
+        RowStatement::insert(staging, InsertVerb::Insert, Vec::new()),
+    ];
+    let mut applier = Applier {
+        staging,
+        classifier,
+        catalog: run.catalog,
+        writer: Writer::new(sources, statements, options),
+        explicit_ids: worker.shared.config.explicit_ids,
+        expected: [0; 3],
+        moves: false,
+        leaves_shard: false,
+        order,
+        rows_left: rows_max,
+        adds: staged.upsert.is_some(),
+    };
+    let mut leaves_shard = false;
+    let work = async {
+        let result = applier.apply(gather).await;
+        leaves_shard = applier.leaves_shard;
+        let sums = applier.writer.end(result).await?;
+        // A rewritten row counts as two affected rows.
+        let found = [sums[REWRITE].affected / 2, sums[INSERT].affected];
+        let expected = applier.expected;
+        match found == [expected[REWRITE], expected[INSERT]] {
+            true => cascaded(order, &staging.table, (expected[DELETE], sums[DELETE].affected)),
+            false => {
+                let table = staging.table.name.to_string();
+                Err(WriteError::StagedRowsMissing { table }.into())
+            }
+        }
+    };
+    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    if leaves_shard && let Some(open) = s.branches.transaction.open_mut() {
+        open.moved.add(staging.table.id);
+    }
+    s.branches.after_steps(client, result).await
+}
+
+impl Applier<'_, '_> {
+    /// Applies deletes and in-place updates first, so that reinserted rows find their keys free.
+    async fn apply(&mut self, gather: &mut GatherConn) -> Result<(), ExecError> {
+        self.pass(gather, false).await?;
+        self.writer.flush().await?;
+        if self.moves {
+            self.pass(gather, true).await?;
+            self.writer.flush().await?;
+        }
+        if self.adds {
+            self.add_new(gather).await?;
+            self.writer.flush().await?;
+        }
+        Ok(())
+    }
+
+    async fn add_new(&mut self, gather: &mut GatherConn) -> Result<(), ExecError> {
+        let select = self.staging.new_rows();
+        let conn = gather.conn()?;
+        let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
+        while rows.next(conn).await? {
+            let cells = cells(&rows).map_err(|e| conn.broken(e))?;
+            self.put(INSERT, &cells).await?;
+        }
+        match rows.end() {
+            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Scans the differences and sends the deletes and updates or, with `reinsert`, the moved rows.
+    async fn pass(&mut self, gather: &mut GatherConn, reinsert: bool) -> Result<(), ExecError> {
+        let select = self.staging.differences(self.order);
+        let conn = gather.conn()?;
+        let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
+        let width = self.classifier.target.columns.len();
+        while rows.next(conn).await? {
+            self.writer.check_interruption()?;
+            let cells = cells(&rows).map_err(|e| conn.broken(e))?;
+            let (old, rest) = cells.split_at(width.min(cells.len()));
+            let (mark, new) = rest.split_at(rest.len().min(1));
+            let exists = mark.first().is_some_and(|m| m.1.is_some());
+            match (self.classifier.classify(old, new, exists), reinsert) {
+                (ChangeKind::Unchanged, _) | (ChangeKind::Deleted | ChangeKind::Updated, true) => {}
+                (ChangeKind::Deleted, false) if self.rows_left == 0 => {}
+                (ChangeKind::Deleted, false) if self.order.is_order_unknown && self.expected[DELETE] > 0 => {
+                    let table = self.classifier.table.name.to_string();
+                    return Err(WriteError::StagedOrder { table }.into());
+                }
+                (ChangeKind::Deleted, false) => {
+                    self.rows_left -= 1;
+                    self.put(DELETE, old).await?;
+                }
+                (ChangeKind::Updated, false) => {
+                    self.observe_id(old, new).await?;
+                    self.put(REWRITE, new).await?;
+                }
+                (ChangeKind::Moved, false) => {
+                    self.classifier.check(old, new, self.explicit_ids)?;
+                    self.observe_id(old, new).await?;
+                    self.moves = true;
+                    self.leaves_shard =
+                        self.leaves_shard || self.shards(old).await? != self.shards(new).await?;
+                    self.put(DELETE, old).await?;
+                }
+                (ChangeKind::Moved, true) => self.put(INSERT, new).await?,
+            }
+        }
+        match rows.end() {
+            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Advances the sequence past an explicitly assigned id, as a single server does.
+    async fn observe_id(&self, old: &[Cell<'_>], new: &[Cell<'_>]) -> Result<(), ExecError> {
+        let table = self.classifier.table;
+        // An unsharded table uses its server's own counter.
+        let is_single = matches!(table.placement, Placement::Single(_));
+        let id = table.auto_increment.as_ref().filter(|_| !is_single);
+        let at = id.and_then(|id| self.classifier.index_of(&id.column));
+        let given = at.filter(|i| old[*i].1 != new[*i].1).map(|i| new[i]);
+        if let Some(ParamRef::Int(id)) =
+            given.map(|(column, value)| ParamRef::of_cell(column, value))
+            && let Ok(id) = u64::try_from(id)
+        {
+            self.writer
+                .worker()
+                .shared
+                .ids
+                .observe(table.id, id)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn shards(&self, row: &[Cell<'_>]) -> Result<SmallVec<[ShardId; 2]>, ExecError> {
+        let cell = |name: &str| self.classifier.index_of(name).and_then(|i| row.get(i).copied());
+        shards_of(self.writer.worker(), self.catalog, self.classifier.table, cell).await
+    }
+
+    async fn put(&mut self, kind: usize, row: &[Cell<'_>]) -> Result<(), ExecError> {
+        let classifier = &self.classifier;
+        let cell = |name: &str| classifier.index_of(name).and_then(|i| row.get(i).copied());
+        for shard in self.shards(row).await? {
+            self.expected[kind] += u64::from(self.writer.counts(shard));
+            let put = |batch: &mut Batch| {
+                let key = classifier.target.primary.iter().filter_map(|c| cell(c));
+                let values: Vec<Cell<'_>> = match kind {
+                    DELETE => key.collect(),
+                    _ => row.to_vec(),
+                };
+                put_row(batch, &values);
+            };
+            self.writer.add(shard, kind, put).await?;
+        }
+        Ok(())
+    }
+}

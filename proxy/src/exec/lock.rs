@@ -1,0 +1,5 @@
+//! Row locks that are taken ahead of a statement, or on every copy of a reference table.
+
+pub(crate) mod reference_keys;
+pub(crate) mod reference_tables;
+pub(crate) mod row_locks;

@@ -1,0 +1,207 @@
+//! FOR UPDATE on a join of reference tables with other tables. The query runs on the other tables' shards;
+//! before its response ends, the reference rows that it used are locked on all shards.
+//!
+//! A transaction first locks the rows predicted by a non-locking read: the other tables' rows, as a server
+//! would, and then the reference rows on the first shard, where sessions queue. This only avoids deadlocks.
+
+use crate::exec::read::gather::reference_locks::for_each_row;
+use crate::exec::read::gather::shard_query::ShardQuery;
+use crate::exec::read::gather::source::Sources;
+use crate::exec::session_state::isolation::isolation_variable;
+use crate::exec::Run;
+use crate::exec::read::scatter;
+use crate::exec::transaction::cross_shard_write;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::ShardId;
+use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
+use router::plan::locking::key_locks::KeyLockRoute;
+use shard::RowStream;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use wire::cells::RowShape;
+use wire::resultset::RowFormat;
+
+/// The rows to lock in one table.
+#[derive(Clone)]
+enum RowKeys {
+    /// Primary key literals, at most `gather_keys_max`.
+    Listed(BTreeSet<String>),
+    /// There are too many rows, or a key cannot be written as a literal.
+    WholeTable,
+}
+
+/// Row keys by shard and by the table's index in the route.
+type KeysByTable = BTreeMap<(ShardId, usize), RowKeys>;
+
+pub(crate) async fn run(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> ExecResult {
+    let first = run.catalog.named_lock_shard();
+    let first = first.ok_or_else(router::plan::no_shards)?;
+    let keeps_locks = s.branches.in_transaction() || !s.client.settings.autocommit;
+    let mut locked = KeysByTable::new();
+    // A separate connection would block on the session's own table locks.
+    if keeps_locks && route.shards[..] != [first] && s.branches.locked().next().is_none() {
+        let mut expected = expected_rows(s, route, run).await?;
+        expected.retain(|_, rows| matches!(rows, RowKeys::Listed(_)));
+        let (references, own) = expected
+            .into_iter()
+            .partition(|((_, n), _)| route.tables[*n].is_reference);
+        lock(s, route, &own).await?;
+        locked = replicate_keys(&references, [first].into_iter());
+        lock(s, route, &locked).await?;
+    }
+    let before_end = async |s: &mut Session| {
+        // Release idle connections before waiting for others.
+        s.branches.release_idle();
+        let used = used_rows(s, route, run).await?;
+        let mut missing = replicate_keys(&used, run.catalog.shards.keys().copied());
+        for (slot, held) in used.iter().chain(&locked) {
+            if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) = (missing.get_mut(slot), held) {
+                keys.retain(|key| !held.contains(key));
+            }
+        }
+        if let [only] = route.shards[..] {
+            missing.retain(|(shard, _), _| *shard != only);
+        }
+        lock(s, route, &missing).await
+    };
+    scatter::run_with(s, &route.shards, run, before_end).await
+}
+
+/// Returns the union of the keys from all shards, once for each of `shards`.
+fn replicate_keys(rows: &KeysByTable, shards: impl Iterator<Item = ShardId>) -> KeysByTable {
+    let mut all = KeysByTable::new();
+    for shard in shards {
+        for ((_, n), more) in rows {
+            let known = all.entry((shard, *n));
+            match (known.or_insert(RowKeys::Listed(BTreeSet::new())), more) {
+                (RowKeys::Listed(keys), RowKeys::Listed(more)) => keys.extend(more.iter().cloned()),
+                (known, _) => *known = RowKeys::WholeTable,
+            }
+        }
+    }
+    all
+}
+
+/// Predicts the rows with a read outside the session's transaction, whose snapshot it would otherwise
+/// establish. Stops silently at the first failure.
+async fn expected_rows(
+    s: &mut Session,
+    route: &KeyLockRoute,
+    run: Run<'_>,
+) -> Result<KeysByTable, ExecError> {
+    let (isolation, time) = (isolation_variable(s), time_of(s, run));
+    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    run_cancellable(s, async |sources| {
+        let mut sources = sources.for_client_text().outside_transaction(isolation);
+        let (select, mut found) = (route.expected(), KeysByTable::new());
+        for &shard in &route.shards {
+            // The sessions that hold the connections may all be waiting for one more.
+            if !matches!(
+                tokio::time::timeout(wait, sources.conn(shard)).await,
+                Ok(Ok(_))
+            ) {
+                break;
+            }
+            let query = (&select[..], time.as_deref());
+            match read_keys(&mut sources, (route, shard), query, run).await {
+                Ok(rows) => found.extend(rows),
+                // The statement itself will report any server error.
+                Err(_) => break,
+            }
+        }
+        sources.abandon().await;
+        Ok(found)
+    })
+    .await
+}
+
+/// Returns the reference rows that satisfy the conditions. The result's rows are locked, and so included.
+async fn used_rows(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> Result<KeysByTable, ExecError> {
+    let time = time_of(s, run);
+    run_cancellable(s, async |sources| {
+        let mut sources = sources.for_client_text();
+        let (select, mut found) = (route.used(), KeysByTable::new());
+        for &shard in &route.shards {
+            let query = (&select[..], time.as_deref());
+            found.extend(read_keys(&mut sources, (route, shard), query, run).await?);
+        }
+        found.retain(|(_, n), _| route.tables[*n].is_reference);
+        Ok(found)
+    })
+    .await
+}
+
+fn time_of(s: &Session, run: Run<'_>) -> Option<String> {
+    cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock)
+}
+
+/// Runs one of the route's key queries on a shard and collects the keys.
+async fn read_keys(
+    sources: &mut Sources<'_>,
+    (route, shard): (&KeyLockRoute, ShardId),
+    (select, time): (&[u8], Option<&str>),
+    run: Run<'_>,
+) -> Result<KeysByTable, ExecError> {
+    let query = ShardQuery {
+        time,
+        ..ShardQuery::plain(select, route.params())
+    };
+    let max = sources.worker.shared.pool.gather_keys_max;
+    let mut found = vec![RowKeys::Listed(BTreeSet::new()); route.tables.len()];
+    let note = |stream: &RowStream| {
+        let (columns, format) = (stream.columns(), RowFormat::Binary);
+        for (n, rows) in found.iter_mut().enumerate() {
+            let RowKeys::Listed(keys) = rows else { continue };
+            let key = match (RowShape { columns, format }).cell(stream.row(), n) {
+                // The outer join matched no row of this table.
+                Ok(Some([])) => continue,
+                cell => cell.ok().flatten().and_then(KeyLiterals::checked),
+            };
+            match key.filter(|key| keys.len() < max || keys.contains(key)) {
+                Some(key) => drop(keys.insert(key)),
+                None => *rows = RowKeys::WholeTable,
+            }
+        }
+    };
+    for_each_row(sources, shard, (&query, run.bound), note).await?;
+    Ok((0..).map(|n| (shard, n)).zip(found).collect())
+}
+
+/// Locks the rows one shard at a time, starting with the first shard. Locks the whole table where the keys
+/// are not listed.
+async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &KeysByTable) -> Result<(), ExecError> {
+    run_cancellable(s, async |mut sources| {
+        // Apply the session's own lock wait timeouts.
+        sources.use_session_settings(true);
+        for ((shard, n), rows) in rows {
+            let locking = |keys: Option<&[String]>| route.locking(&route.tables[*n], keys);
+            let selects = match rows {
+                RowKeys::WholeTable => vec![locking(None)],
+                RowKeys::Listed(keys) => {
+                    let keys = Vec::from_iter(keys.iter().cloned());
+                    let parts = keys.chunks(NAMED_ROWS_MAX as usize);
+                    parts.map(|keys| locking(Some(keys))).collect()
+                }
+            };
+            for select in selects {
+                let query = ShardQuery::plain(&select, &[]);
+                for_each_row(&mut sources, *shard, (&query, None), |_| {}).await?;
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Runs `work` on the session's branches, cancelling it on KILL or a client disconnect.
+async fn run_cancellable<T>(
+    s: &mut Session,
+    work: impl AsyncFnOnce(Sources<'_>) -> Result<T, ExecError>,
+) -> Result<T, ExecError> {
+    let (worker, client, steps) = (&*s.worker, &s.client, s.branches.steps.clone());
+    let sources = Sources::new(worker, client, &mut s.branches, (1, false));
+    let done = steps
+        .wait((worker, &s.io, client), None, work(sources))
+        .await;
+    s.branches.after_steps(client, done).await
+}

@@ -1,0 +1,52 @@
+//! FOR UPDATE on reference tables only. The first shard returns the result; before that response ends, the
+//! other shards run the statement just to take its locks.
+//!
+//! Sessions queue on the first shard while holding no locks elsewhere. The result rows cannot change once
+//! they are locked there, so the other shards find the same rows.
+
+use crate::exec::backend::relay::{Part, RelayOptions};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::read::scatter;
+use crate::session::{ExecResult, Session, ExecError};
+use crate::worker::lock_waits;
+use catalog::ShardId;
+use errors::TransactionError;
+use wire::caps::SERVER_STATUS_IN_TRANS;
+
+/// ER_LOCK_DEADLOCK.
+const DEADLOCK: u16 = 1213;
+
+pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
+    let (first, others) = shards.split_first().ok_or_else(router::plan::no_shards)?;
+    leased::acquire_all(s, shards, run.plan.flags).await?;
+    scatter::run_with(s, &[*first], run, async |s| lock(s, others, run).await).await
+}
+
+async fn lock(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
+    scatter::send(s, shards, run).await?;
+    let (watch, mut failed) = (s.watch_lock_waits(), None);
+    let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
+    for &shard in shards {
+        let options = RelayOptions {
+            part: Part::Discard,
+            deadlock: deadlock.clone(),
+            ..Default::default()
+        };
+        let end = leased::relay_on(s, shard, options).await?;
+        match end.err {
+            // Another error must not hide that the transaction was rolled back.
+            Some(err) if failed.is_none() || err.code == DEADLOCK => failed = Some(err),
+            Some(_) => {}
+            None => s.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0,
+        }
+    }
+    let was_victim = lock_waits::was_victim(watch).await;
+    let Some(err) = failed else { return Ok(()) };
+    if was_victim {
+        s.branches.rollback_all().await;
+        return Err(TransactionError::Deadlock.into());
+    }
+    s.check_after_error(shards).await;
+    Err(ExecError::Server(err))
+}

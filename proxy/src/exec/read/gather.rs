@@ -1,0 +1,93 @@
+//! Gather: copies the rows that a statement needs to one shard (the gather shard) and runs it there
+//! unchanged.
+//!
+//! On a dedicated connection, temporary tables take the names of the real tables and hide them. Loaded with
+//! every row that the statement may use, they give the server's own result for any statement. When the
+//! statement ends, the tables are dropped, or disappear with their connection.
+
+pub(crate) mod aggregates;
+pub(crate) mod final_query;
+mod view_collation;
+mod fetcher;
+pub(crate) mod result_metadata;
+pub(crate) mod temp_tables;
+mod limit_locking;
+mod key_order;
+mod limit_join;
+mod pushdown_error;
+pub(crate) mod pinned_connection;
+mod pass;
+pub(crate) mod probe;
+mod semi_join;
+pub(crate) mod reference_locks;
+pub(crate) mod request;
+pub(crate) mod row_copy;
+pub(crate) mod connection;
+pub(crate) mod shard_query;
+pub(crate) mod source;
+mod exact_definition;
+
+use self::final_query::run_statement;
+use self::connection::GatherConn;
+use crate::exec::Run;
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::session::multi_step::Steps;
+use crate::session::{ExecResult, Session, ExecError};
+use errors::SessionError;
+use router::plan::select::gather::GatherRoute;
+use std::time::Duration;
+
+/// Savepoint around a locking read inside a client's open transaction.
+const SAVEPOINT: &str = "__shardwright_gather";
+
+/// Gathers the rows, runs the statement on the temporary tables and relays its result.
+pub(crate) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
+    if run.plan.flags.named_locks {
+        return Box::pin(pinned_connection::with_named_locks(s, route, run)).await;
+    }
+    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
+    let mut work = async |s: &mut Session| copy_rows(s, &mut gather, route, run).await;
+    let bytes = match run.plan.flags.locking || route.locks_rows() {
+        // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
+        true => Box::pin(run_atomically(s, SAVEPOINT, work)).await?,
+        false => work(s).await?,
+    };
+    let mut outcome = run_statement(s, &mut gather, run).await?;
+    outcome.bytes = bytes;
+    outcome.shards = route.shards();
+    gather.close(&s.worker).await;
+    if !s.branches.in_transaction() {
+        // SET TRANSACTION applied to this statement only.
+        s.branches.next = None;
+    }
+    Ok(outcome)
+}
+
+/// Loads the temporary tables and returns the number of bytes copied.
+async fn copy_rows(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    route: &GatherRoute,
+    run: Run<'_>,
+) -> Result<usize, ExecError> {
+    let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
+    let steps = s.branches.steps.clone();
+    let gathered = with_time_limit((limit, &steps), row_copy::copy(s, gather, (route, None), run)).await;
+    // The timeout may expire in the middle of a response that is not meant for the client.
+    Ok(gathered.inspect_err(|_| s.io.rewind(mark))?.bytes)
+}
+
+/// Runs `work` under the session's statement time limit. The server counts only its own execution time, not
+/// the time spent copying.
+pub(crate) async fn with_time_limit<T>(
+    (limit, steps): (Option<Duration>, &Steps),
+    work: impl Future<Output = Result<T, ExecError>>,
+) -> Result<T, ExecError> {
+    match limit {
+        None => work.await,
+        Some(limit) => {
+            let late = || SessionError::TimeLimit.into();
+            steps.within(limit, late, work).await
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Loads partial aggregates from the shards into temporary tables.
+
+use super::fetcher::{Fetcher, Locking, Progress, count_reads};
+use super::temp_tables::{Budget, copy_from_shards};
+use super::connection::GatherConn;
+use super::shard_query::ShardQuery;
+use super::source::Sources;
+use crate::exec::backend::bound_statement::BoundStatement;
+use crate::session::ExecError;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
+use crate::worker::Worker;
+use catalog::Catalog;
+use router::plan::select::merge::PartialRoute;
+use shard::Batch;
+
+/// Loads the partial aggregates, which the shards compute under the session's settings, and gathers any other
+/// tables that the statement needs, all from one read view. Returns the bytes copied, or `None` if a shard
+/// raises a warning.
+pub(in crate::exec) async fn load_aggregates(
+    (worker, client, branches): (&Worker, &ClientState, &mut Branches),
+    gather: &mut GatherConn,
+    (catalog, route, bound): (&Catalog, &PartialRoute, Option<&BoundStatement<'_>>),
+    time: Option<&str>,
+) -> Result<Option<usize>, ExecError> {
+    let mut budget = Budget::new(worker);
+    let reads = route.parts.len() + route.gather.as_ref().map_or(0, |c| count_reads(c).0);
+    let sources = Sources::new(worker, client, branches, (reads, true));
+    let mut sources = match route.gather {
+        Some(_) => sources.with_default_database(),
+        None => sources.for_client_text(),
+    };
+    let work = async {
+        sources.use_session_settings(route.gather.is_some());
+        for part in &route.parts {
+            let query = ShardQuery {
+                order: &[],
+                shards: &part.shards,
+                select: &part.select,
+                per_shard: &[],
+                params: &part.params,
+                time,
+                reads_view: false,
+            };
+            let batch = Batch::new(&part.table, &part.columns);
+            if copy_from_shards(&mut sources, gather, batch, (query, bound), &mut budget).await? > 0 {
+                return Ok::<_, ExecError>(false);
+            }
+        }
+        if let Some(rest) = &route.gather {
+            let mut fetcher = Fetcher::new((catalog, rest, bound), Locking::NOTHING, time);
+            let reading = (&mut sources, &mut budget);
+            let ended = fetcher.advance(client, reading, gather).await?;
+            return Ok(matches!(ended, Progress::Done));
+        }
+        Ok(true)
+    };
+    let has_no_warnings = work.await?;
+    match has_no_warnings {
+        true => sources.close().await?,
+        false => sources.abandon().await,
+    }
+    Ok(has_no_warnings.then_some(budget.bytes))
+}

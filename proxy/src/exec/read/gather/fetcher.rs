@@ -1,0 +1,229 @@
+//! Runs the reads that load the temporary tables, one at a time in schedule order.
+
+use super::temp_tables::{Budget, copy_from_shards, lock_of, create_tables};
+use super::pushdown_error::is_expression_error;
+use super::semi_join;
+use super::reference_locks;
+use super::connection::GatherConn;
+use super::shard_query::ShardQuery;
+use super::source::Sources;
+use crate::exec::backend::bound_statement::BoundStatement;
+use crate::session::ExecError;
+use crate::session::client_state::ClientState;
+use catalog::{Catalog, ShardId, TableName};
+use router::plan::select::gather::GatherRoute;
+use router::plan::select::gather::estimate::LockScope;
+use router::plan::select::gather::locking_limit::FirstRowsRead;
+use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
+use router::plan::select::gather::schedule::{FetchStep, FetchSchedule, TableRead};
+use router::plan::dml::staged_write::{StagedWrite, StagingDefinition};
+use schema::indexes::indexes;
+use shard::Batch;
+
+/// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards yet.
+const NO_SUCH_INDEX: u16 = 1176;
+
+/// The locking behavior of a gather.
+#[derive(Clone, Copy)]
+pub(super) struct Locking<'r> {
+    /// What the reads lock, which determines the order of the tables.
+    pub locks: LockScope,
+    /// The staged write that the rows are read for, if any.
+    pub staged: Option<&'r StagedWrite>,
+    /// A dry run reads without locks, only to find out which rows are needed.
+    pub is_dry_run: bool,
+}
+
+impl Locking<'_> {
+    pub(super) const NOTHING: Self = Self {
+        locks: LockScope::Nothing,
+        staged: None,
+        is_dry_run: false,
+    };
+}
+
+/// The reason why [`Fetcher::advance`] returned.
+pub(super) enum Progress {
+    /// All rows have been copied.
+    Done,
+    /// A predicate pushed down for this table raised a warning or an error on a shard.
+    PushdownFailed(TableName),
+    /// The caller should lock the next table's first rows with this read. Fetching then resumes, with or
+    /// without a call to [`Fetcher::restrict_to`].
+    FirstRows(FirstRowsRead),
+}
+
+/// Fetches the tables of one route into temporary tables.
+pub(super) struct Fetcher<'r> {
+    statement: (&'r Catalog, &'r GatherRoute, Option<&'r BoundStatement<'r>>),
+    locking: Locking<'r>,
+    time: Option<&'r str>,
+    schedule: FetchSchedule<'r>,
+    /// The suspended read whose first rows are being locked.
+    next: Option<TableRead<'r>>,
+    /// The temporary tables for the tables that the statement may modify.
+    pub targets: Vec<(TableName, StagingDefinition)>,
+}
+
+impl<'r> Fetcher<'r> {
+    /// Creates a fetcher. `time` is the value of NOW() on all shards.
+    pub(super) fn new(
+        statement: (&'r Catalog, &'r GatherRoute, Option<&'r BoundStatement<'r>>),
+        locking: Locking<'r>,
+        time: Option<&'r str>,
+    ) -> Self {
+        Self {
+            statement,
+            locking,
+            time,
+            schedule: FetchSchedule::new(statement.1, locking.locks),
+            next: None,
+            targets: Vec::new(),
+        }
+    }
+
+    /// Returns the shards of the read that [`Progress::FirstRows`] suspended.
+    pub(super) fn next_shards(&self) -> &[ShardId] {
+        self.next.as_ref().map_or(&[], |read| &read.shards)
+    }
+
+    /// Restricts the read that [`Progress::FirstRows`] suspended to the locked `rows`.
+    pub(super) fn restrict_to(&mut self, first: &FirstRowsRead, rows: &[(ShardId, String)]) {
+        self.next
+            .iter_mut()
+            .for_each(|read| read.restrict_to(first, rows));
+    }
+
+    /// Creates all temporary tables and loads those whose rows come from shards. Resumes after
+    /// [`Progress::FirstRows`].
+    pub(super) async fn advance(
+        &mut self,
+        client: &ClientState,
+        (sources, budget): (&mut Sources<'_>, &mut Budget),
+        gather: &mut GatherConn,
+    ) -> Result<Progress, ExecError> {
+        let (catalog, route, _) = self.statement;
+        let mut resumed = self.next.take().map(FetchStep::Copy);
+        if resumed.is_none() {
+            (gather.searches, gather.partitions) =
+                (route.searches.clone(), route.partition_clauses());
+            super::view_collation::check(sources, catalog, route).await?;
+            self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
+        }
+        loop {
+            let is_new = resumed.is_none();
+            let (read, is_estimate) = match resumed.take().or_else(|| self.schedule.step()) {
+                None => return Ok(Progress::Done),
+                Some(FetchStep::Keys(source, link)) => {
+                    let keys = semi_join::keys((sources.worker, client), gather, source, link);
+                    let keys = keys.await?;
+                    let packet = gather.conn()?.packet_bytes_max().await?;
+                    self.schedule.record_keys(link, keys.as_ref(), packet);
+                    continue;
+                }
+                Some(FetchStep::Estimate(read)) => (read, true),
+                Some(FetchStep::Copy(read)) => (read, false),
+            };
+            if is_new
+                && !is_estimate
+                && sources.uses_session_conns()
+                && let Some(first) = read.first_rows_read(catalog, self.lock_of(&read))
+            {
+                self.next = Some(read);
+                return Ok(Progress::FirstRows(first));
+            }
+            let result = self
+                .execute_read((sources, budget), gather, &read, is_estimate)
+                .await;
+            let pushdown_failed = result
+                .as_ref()
+                .map_or_else(is_expression_error, |warnings| *warnings > 0);
+            let lacks_index = matches!(&result, Err(ExecError::Server(e)) if e.code == NO_SUCH_INDEX);
+            if pushdown_failed && read.copied.needs_session()
+                || lacks_index && read.wants_indexes(self.locking.locks)
+            {
+                return Ok(Progress::PushdownFailed(read.copied.table.name.clone()));
+            }
+            result?;
+        }
+    }
+
+    fn lock_of(&self, read: &TableRead<'r>) -> &'r [u8] {
+        match self.locking.is_dry_run {
+            true => b"",
+            false => lock_of(read.copied, self.locking.staged),
+        }
+    }
+
+    /// Copies the rows of a read, or only estimates their number. Returns the warning count.
+    async fn execute_read(
+        &mut self,
+        (sources, budget): (&mut Sources<'_>, &mut Budget),
+        gather: &mut GatherConn,
+        read: &TableRead<'r>,
+        is_estimate: bool,
+    ) -> Result<u32, ExecError> {
+        let (table, needs_session) = (&read.copied.table, read.copied.needs_session());
+        let (lock, mut known) = (self.lock_of(read), Vec::new());
+        if let Some(shard) = read.shards.first()
+            && read.wants_indexes(self.locking.locks)
+            // A full-text search fails if index hints exclude its index.
+            && gather.searches.is_empty()
+        {
+            sources.use_session_settings(false);
+            let create = sources.definition(*shard, &table.name).await?;
+            known = indexes(&create, sources.worker.flavor.get());
+        }
+        match needs_session {
+            true => sources.use_predicate_settings(),
+            false => sources.use_session_settings(table.has_computed_columns),
+        }
+        let ((catalog, _, bound), time) = (self.statement, self.time.filter(|_| needs_session));
+        let locks = !is_estimate && !lock.is_empty();
+        let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
+            Some(free) => {
+                reference_locks::lock_same_rows(sources, (read, free), &known, (time, bound)).await?
+            }
+            None => None,
+        };
+        let read = claimed.as_ref().unwrap_or(read);
+        let (columns, order) = gather.loaded_columns(&table.name);
+        // EXPLAIN needs the locking clause too: a non-locking read would establish the transaction's
+        // snapshot.
+        let with_lock = |select: Vec<u8>| [&select[..], b" ", lock].concat();
+        let select = with_lock(read.select(columns, &order, &known));
+        let per_shard = read.selects_of_locked(columns, &order);
+        let per_shard = Vec::from_iter(per_shard.map(|(shard, select)| (shard, with_lock(select))));
+        let query = ShardQuery {
+            shards: &read.shards,
+            select: &select,
+            per_shard: &per_shard,
+            params: read.params(),
+            order: &order,
+            time,
+            reads_view: table.is_view,
+        };
+        if is_estimate {
+            let estimate = semi_join::estimate(sources, (query, bound)).await?;
+            self.schedule.record_estimate(estimate);
+            return Ok(0);
+        }
+        let batch = Batch::new(&table.name, columns);
+        let warnings = copy_from_shards(sources, gather, batch, (query, bound), budget).await?;
+        if locks && claimed.is_none() && !read.copied.also_locked_on.is_empty() {
+            // With LIMIT, another shard could lock different rows.
+            let (columns, _) = gather.loaded_columns(&table.name);
+            let select = &with_lock(read.without_limit().select(columns, &[], &known));
+            let query = ShardQuery { select, ..query };
+            reference_locks::repeat_on_shards(sources, &read.copied.also_locked_on, (&query, bound)).await?;
+        }
+        Ok(warnings)
+    }
+}
+
+/// Returns the number of reads, and whether any of them has predicates.
+pub(super) fn count_reads(route: &GatherRoute) -> (usize, bool) {
+    let fetches = || route.tables.iter().flat_map(|t| &t.fetches);
+    let filtered = fetches().any(|f| f.filter.is_some() || !f.links.is_empty());
+    (fetches().count(), filtered)
+}

@@ -1,0 +1,199 @@
+//! Limit pushdown for joins: copies the first rows of the leading table, and more on each pass until the
+//! result is complete.
+//!
+//! A locking statement starts with a dry run without locks. It then locks as many leading rows as the dry run
+//! needed, plus their join partners, as a server does that scans the table in this order. The dry run is only
+//! a guess; the result comes from the locked rows. SKIP LOCKED has no dry run, because only a lock shows
+//! whether a row is free.
+
+use super::fetcher::Locking;
+use super::temp_tables::Gathered;
+use super::pass::{self, PassOutcome};
+use super::probe;
+use super::connection::{GatherConn, copy_settings};
+use crate::exec::Run;
+use crate::session::{Session, ExecError};
+use errors::{Cause, ReadError};
+use router::plan::select::gather::GatherRoute;
+use router::plan::select::gather::estimate::LockScope;
+use router::plan::select::gather::leading_table::{LeadingRoute, LeadingRows};
+use std::collections::HashMap;
+
+/// Minimum number of leading rows in the first non-locking pass.
+const INITIAL_ROWS: u64 = 64;
+/// Factor by which the number of leading rows grows with each pass.
+const GROWTH: u64 = 8;
+/// Maximum passes per search, and maximum locking attempts, before all rows are copied.
+const PASSES_MAX: u32 = 3;
+/// Another table is read first if it has at most this many rows per wanted row.
+const SMALL_TABLE_FACTOR: u64 = 16;
+/// With SKIP LOCKED, a pass adds at least one leading row per this many that produced no result.
+const MISSES_PER_EXTRA_ROW: u64 = 4;
+/// Maximum passes with SKIP LOCKED before all rows are copied. The last one covers about 10,000 rows.
+const SKIP_LOCKED_PASSES_MAX: u32 = 40;
+
+/// Whether a pass copied enough leading rows.
+enum PassResult {
+    /// The temporary tables give the full result, which needs this many leading rows.
+    Enough(Gathered, u64),
+    /// The temporary tables give only this many result rows.
+    TooFew(u64),
+    /// Limit pushdown does not work here: there are warnings, errors or too many join partners.
+    Unusable,
+    NotTried,
+}
+
+/// Copies only the rows that a join with LIMIT needs. Returns `None` if all rows must be copied.
+pub(super) async fn copy(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<Option<Gathered>, ExecError> {
+    if route.tables.iter().any(|t| t.skips_locked()) {
+        return copy_skip_locked(s, gather, (route, locking), run).await;
+    }
+    // Under LOCK TABLES, other connections would wait for the session's own locks, and rows need no locks.
+    if locking.locks == LockScope::Nothing || s.branches.locked().next().is_some() {
+        return Ok(match search(s, gather, (route, locking), run).await? {
+            (PassResult::Enough(gathered, _), _) => Some(gathered),
+            _ => None,
+        });
+    }
+    let dry_run = Locking {
+        is_dry_run: true,
+        ..locking
+    };
+    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    for attempt in 0..PASSES_MAX {
+        let (verdict, mut part) = search(s, gather, (route, dry_run), run).await?;
+        part.rows = match verdict {
+            PassResult::Enough(_, rows) => rows,
+            PassResult::NotTried => wanted * GROWTH.pow(attempt),
+            PassResult::TooFew(_) | PassResult::Unusable => break,
+        };
+        match run_pass(s, gather, (route, locking), part, run).await? {
+            PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
+            PassResult::TooFew(_) => {}
+            PassResult::Unusable | PassResult::NotTried => break,
+        }
+    }
+    Ok(None)
+}
+
+/// Adds on each pass only as many unlocked leading rows as the result lacks, because other sessions would
+/// skip any extra row.
+async fn copy_skip_locked(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<Option<Gathered>, ExecError> {
+    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    let mut part = LeadingRows {
+        rows: wanted,
+        yields_to: SMALL_TABLE_FACTOR * wanted,
+    };
+    for _ in 0..SKIP_LOCKED_PASSES_MAX {
+        let found = match run_pass(s, gather, (route, locking), part, run).await? {
+            PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
+            PassResult::TooFew(found) => found,
+            PassResult::Unusable | PassResult::NotTried => break,
+        };
+        let misses = part.rows.saturating_sub(found);
+        part.rows += wanted.saturating_sub(found).max(misses / MISSES_PER_EXTRA_ROW);
+    }
+    Ok(None)
+}
+
+/// Runs passes with a growing number of leading rows. Returns the verdict and the size of the last pass.
+async fn search(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<(PassResult, LeadingRows), ExecError> {
+    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    let rows = INITIAL_ROWS.max(2 * wanted);
+    let yields_to = SMALL_TABLE_FACTOR * if locking.is_dry_run { wanted } else { rows };
+    let mut part = LeadingRows { rows, yields_to };
+    for _ in 1..PASSES_MAX {
+        match run_pass(s, gather, (route, locking), part, run).await? {
+            PassResult::TooFew(_) => part.rows *= GROWTH,
+            verdict => return Ok((verdict, part)),
+        }
+        part.yields_to = part.yields_to.max(part.rows);
+    }
+    Ok((
+        run_pass(s, gather, (route, locking), part, run).await?,
+        part,
+    ))
+}
+
+async fn run_pass(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    part: LeadingRows,
+    run: Run<'_>,
+) -> Result<PassResult, ExecError> {
+    let gathered = match pass::run(s, gather, (&route.with_leading_rows(part), locking), run).await {
+        Ok(PassOutcome::Gathered(gathered)) => gathered,
+        Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
+        Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
+        // If the statement itself is at fault, the server reports the error again later.
+        Err(ExecError::Server(_)) if locking.is_dry_run => return Ok(PassResult::NotTried),
+        Err(ExecError::Error(e)) if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) => {
+            return Ok(PassResult::Unusable);
+        }
+        Err(error) => return Err(error),
+    };
+    match &route.leading {
+        Some(leading) => {
+            check(
+                s,
+                gather,
+                (leading, part.rows),
+                (gathered, locking.is_dry_run),
+                run,
+            )
+            .await
+        }
+        None => Ok(PassResult::Unusable),
+    }
+}
+
+/// Queries the temporary tables to see whether the result comes from the first `rows` of the leading table.
+async fn check(
+    s: &Session,
+    gather: &mut GatherConn,
+    (leading, rows): (&LeadingRoute, u64),
+    (gathered, is_dry_run): (Gathered, bool),
+    run: Run<'_>,
+) -> Result<PassResult, ExecError> {
+    let (settings, select) = (copy_settings(&s.worker), leading.first_keys(rows));
+    gather.conn()?.plan_session(&settings, None);
+    let Some(first) = probe::query_rows(s, gather, (select.as_bytes(), &[]), None).await? else {
+        return Ok(PassResult::Unusable);
+    };
+    let are_all = (first.len() as u64) < rows;
+    if are_all && !is_dry_run {
+        return Ok(PassResult::Enough(gathered, rows));
+    }
+    gather.conn_for(&s.client)?;
+    let result = (&leading.result_keys.text[..], &leading.result_keys.params[..]);
+    let result = probe::query_rows(s, gather, result, run.bound).await?;
+    gather.conn()?.plan_session(&settings, None);
+    let Some(result) = result else {
+        return Ok(PassResult::Unusable);
+    };
+    let positions: HashMap<_, _> = first.iter().zip(1..).collect();
+    let last = result
+        .last()
+        .filter(|_| result.len() as u64 == leading.wanted);
+    Ok(match last.and_then(|key| positions.get(key)) {
+        Some(position) => PassResult::Enough(gathered, *position),
+        None if are_all => PassResult::Enough(gathered, rows),
+        None => PassResult::TooFew(result.iter().filter(|key| positions.contains_key(key)).count() as u64),
+    })
+}

@@ -1,0 +1,40 @@
+//! Locks the first rows across all shards with a merged read, before a locking read with LIMIT copies them.
+//! Otherwise every shard would lock LIMIT rows.
+
+use super::pushdown_error::is_expression_error;
+use crate::exec::Run;
+use crate::exec::read::{internal_query, merge};
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use errors::TransactionError;
+use router::plan::select::gather::locking_limit::FirstRowsRead;
+use router::{QueryPlan, Operator};
+
+/// Locks the rows and returns the shard and key of each, or `None` if every shard must lock its own first
+/// rows.
+pub(super) async fn lock(
+    s: &mut Session,
+    read: &FirstRowsRead,
+    run: Run<'_>,
+) -> Result<Option<Vec<(ShardId, String)>>, ExecError> {
+    let is_readable = s.client.settings.strings.preserves_text(&read.text);
+    if !is_readable || !s.branches.in_transaction() || s.branches.locked().next().is_some() {
+        return Ok(None);
+    }
+    let lock = async |s: &mut Session, f: &QueryPlan, run: Run<'_>| {
+        let Ok(Operator::Merge(route)) = f.route(&run.route_context(s)).map(Operator::unresolved)
+        else {
+            return Ok(None);
+        };
+        merge::lock_first_rows(s, &route, read.may_tie, run).await
+    };
+    match Box::pin(internal_query::run(s, (&read.text, &read.params), run, lock)).await {
+        Some(Err(error)) if is_expression_error(&error) => match s.branches.in_transaction() {
+            // The read that copies the rows hits the same error and handles it.
+            true => Ok(None),
+            // Another shard has rolled the transaction back in the meantime.
+            false => Err(TransactionError::Deadlock.into()),
+        },
+        locked => Ok(locked.transpose()?.flatten()),
+    }
+}

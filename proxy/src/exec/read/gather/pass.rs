@@ -1,0 +1,107 @@
+//! A gather pass: recreates and loads all temporary tables of a route.
+
+use super::fetcher::{Fetcher, Locking, Progress, count_reads};
+use super::temp_tables::{Budget, Gathered};
+use super::limit_locking;
+use super::probe;
+use super::connection::GatherConn;
+use super::source::Sources;
+use crate::exec::Run;
+use crate::exec::session_state::isolation::isolation_variable;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use catalog::TableName;
+use router::plan::select::gather::GatherRoute;
+use std::time::Duration;
+
+/// The outcome of a gather pass.
+pub(super) enum PassOutcome {
+    /// All rows were copied.
+    Gathered(Gathered),
+    /// A predicate pushed down for this table raised a warning or an error on a shard, or may evaluate
+    /// differently on the temporary table.
+    PushdownFailed(TableName),
+    /// A dry run could not get its connections in time.
+    NotTried,
+}
+
+pub(super) async fn run(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<PassOutcome, ExecError> {
+    let (time, isolation) = (gather.time.clone(), isolation_variable(s));
+    let mut fetcher = Fetcher::new((run.catalog, route, run.bound), locking, time.as_deref());
+    let mut budget = Budget::new(&s.worker);
+    gather.clear(&s.worker).await?;
+    let steps = s.branches.steps.clone();
+    loop {
+        let (worker, client, thread) = (&*s.worker, &s.client, gather.thread());
+        let sources = Sources::new(worker, client, &mut s.branches, count_reads(route));
+        let mut sources = match locking.staged {
+            _ if locking.is_dry_run => sources.outside_transaction(isolation),
+            // Connections must be set up for writing before the transaction uses the tables.
+            Some(_) => sources.writing(),
+            None => sources,
+        };
+        let work = async {
+            if locking.is_dry_run && !connect(&mut sources, route).await {
+                return Ok(None);
+            }
+            let progress = fetcher
+                .advance(client, (&mut sources, &mut budget), gather)
+                .await?;
+            match &progress {
+                Progress::Done => sources.close().await?,
+                Progress::PushdownFailed(_) => sources.abandon().await,
+                Progress::FirstRows(_) => {
+                    // As above: the merged read would acquire its connections for reading only.
+                    for shard in fetcher
+                        .next_shards()
+                        .iter()
+                        .filter(|_| locking.staged.is_some())
+                    {
+                        sources.conn(*shard).await?;
+                    }
+                }
+            }
+            Ok::<_, ExecError>(Some(progress))
+        };
+        let result = steps.wait((worker, &s.io, client), thread, work).await;
+        drop(sources);
+        match s.branches.after_steps(client, result).await? {
+            None => return Ok(PassOutcome::NotTried),
+            Some(Progress::Done) => break,
+            Some(Progress::PushdownFailed(table)) => return Ok(PassOutcome::PushdownFailed(table)),
+            Some(Progress::FirstRows(read)) => {
+                let info = s.client.info.clone();
+                if let Some(rows) = steps.lend(info, limit_locking::lock(s, &read, run)).await? {
+                    fetcher.restrict_to(&read, &rows);
+                }
+            }
+        }
+    }
+    if let Some(table) = probe::find_repeated_hour(s, gather, route).await? {
+        return Ok(PassOutcome::PushdownFailed(table));
+    }
+    let views = gather.compute_views(&s.worker, &s.client, (run.catalog, route));
+    cancellable(&s.worker, &s.io, &s.client.info, views).await??;
+    let (bytes, targets) = (budget.bytes, fetcher.targets);
+    Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
+}
+
+/// Acquires a dry run's connections with a timeout, because all holders of pooled connections may be waiting
+/// for one more. Returns false on failure.
+async fn connect(sources: &mut Sources<'_>, route: &GatherRoute) -> bool {
+    let wait = Duration::from_millis(sources.worker.shared.pool.probe_wait_ms);
+    let all = async {
+        let mut shards = Vec::from_iter(route.tables.iter().flat_map(|t| &t.shards));
+        shards.sort_unstable();
+        for &shard in shards {
+            sources.conn(shard).await?;
+        }
+        Ok::<_, ExecError>(())
+    };
+    matches!(tokio::time::timeout(wait, all).await, Ok(Ok(())))
+}

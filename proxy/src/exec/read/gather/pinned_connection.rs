@@ -1,0 +1,94 @@
+//! Runs a gather on the session's pinned connection, which holds its temporary tables or named locks.
+
+use super::final_query::run_statement;
+use super::row_copy;
+use super::connection::{GatherConn, check_binlog_format};
+use crate::exec::Run;
+use crate::session::transaction::{OpenTransaction, Transaction};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use errors::{AvailabilityError, ReadError};
+use router::plan::select::gather::GatherRoute;
+use shard::Begin;
+
+/// True if the rows can be read on other connections. Those would not see a transaction's changes, would wait
+/// for its locks, and share no snapshot.
+pub(in crate::exec) fn is_possible(s: &Session) -> bool {
+    s.client.settings.autocommit
+        && !s.client.transactions.consistent_read
+        && !s.branches.in_transaction()
+        && s.branches.locked().next().is_none()
+}
+
+/// Runs a read that calls GET_LOCK or another named-lock function.
+pub(super) async fn with_named_locks(
+    s: &mut Session,
+    route: &GatherRoute,
+    statement: Run<'_>,
+) -> ExecResult {
+    if !is_possible(s) {
+        return Err(ReadError::NamedLock.into());
+    }
+    let variables = statement.plan.flags.reads_user_variables;
+    let branch = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, route.gather_shard, variables);
+    branch.await?.pins.named_locks = true;
+    run(s, route, statement).await
+}
+
+/// Copies the rows to the session's connection on the gather shard and runs the statement there.
+pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
+    let shard = route.gather_shard;
+    let conn = s.branches.held(shard)?.conn()?;
+    check_binlog_format(conn, &s.worker, shard).await?;
+    let lost = AvailabilityError::Disconnected;
+    let branch = s.branches.take(shard).ok_or(lost)?;
+    // Until the connection is returned, the session's state on it counts as lost.
+    let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
+    let mut gather = GatherConn::from_session(s, branch)?;
+    // Interrupting the statement in the middle of a response also closes the connection.
+    let pinned = |s: &Session| s.branches.iter().filter(|b| !b.pins.is_empty()).count();
+    let pinned_before = pinned(s);
+    let gathered = fill(s, &mut gather, route, run).await;
+    let had_lost = had_lost || pinned(s) < pinned_before;
+    let result = match gathered {
+        Ok(()) => run_statement(s, &mut gather, run).await,
+        Err(error) => Err(error),
+    };
+    if let Some(branch) = gather.into_branch(&s.worker).await {
+        s.branches.put(branch);
+        s.branches.lost_locks = had_lost;
+    }
+    result.map(|outcome| Outcome {
+        shards: route.shards(),
+        ..outcome
+    })
+}
+
+/// Loads the temporary tables. Shared locks must last until all rows are read, which needs a transaction; its
+/// lock waits are monitored for deadlocks, and it uses a second connection on the gather shard.
+async fn fill(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    route: &GatherRoute,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    let shares = route.locks_rows() && !run.plan.flags.locking;
+    if shares {
+        s.branches.transaction = Transaction::Open(OpenTransaction::by(Begin {
+            snapshot: false,
+            read_only: Some(true),
+        }));
+    }
+    let gathered = row_copy::copy(s, gather, (route, None), run).await;
+    if shares {
+        s.branches.rollback_all().await;
+        if gathered.is_ok() {
+            // The connections go to other sessions, whose lock waits must not be attributed to this
+            // statement.
+            s.branches.watch = None;
+        }
+        s.branches.release_idle();
+    }
+    gathered.map(drop)
+}

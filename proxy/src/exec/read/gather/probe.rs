@@ -1,0 +1,68 @@
+//! Small queries on the temporary tables that check whether the statement can run on them.
+
+use super::connection::{GatherConn, copy_settings};
+use super::shard_query::start;
+use crate::exec::backend::bound_statement::BoundStatement;
+use crate::session::cancellation::{StatementCanceller, cancellable};
+use crate::session::{Session, ExecError};
+use catalog::TableName;
+use router::plan::select::gather::GatherRoute;
+use shard::{RowStream, ServerConn, ShardError, StreamEnd};
+
+/// Finds a table whose pushed-down LIMIT or DISTINCT dropped rows in favor of one that the temporary table
+/// may reject, because its TIMESTAMP is in a repeated daylight saving hour.
+pub(in crate::exec) async fn find_repeated_hour(
+    s: &Session,
+    gather: &mut GatherConn,
+    route: &GatherRoute,
+) -> Result<Option<TableName>, ExecError> {
+    for copied in &route.tables {
+        let Some(select) = copied.ambiguous_timestamp_query() else {
+            continue;
+        };
+        let settings = copy_settings(&s.worker);
+        let mut in_zone = (*settings).clone();
+        in_zone.restore("time_zone", &s.client.settings.all);
+        gather
+            .conn()?
+            .plan_session(&s.worker.intern(in_zone), None);
+        let found = query_rows(s, gather, (select.as_bytes(), &[]), None).await?;
+        gather.conn()?.plan_session(&settings, None);
+        if found.is_none_or(|rows| !rows.is_empty()) {
+            return Ok(Some(copied.table.name.clone()));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the raw rows of a single-column query with LIMIT, or `None` if it raises a warning or fails.
+pub(super) async fn query_rows(
+    s: &Session,
+    gather: &mut GatherConn,
+    (select, params): (&[u8], &[u16]),
+    bound: Option<&BoundStatement<'_>>,
+) -> Result<Option<Vec<Vec<u8>>>, ExecError> {
+    let (_, login) = gather.pool_and_login()?;
+    let conn = gather.conn()?;
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    let started = start(conn, select, (params, bound));
+    let rows = match cancellable(&s.worker, &s.io, &s.client.info, started).await? {
+        Err(ExecError::Server(_)) => return Ok(None),
+        rows => rows?,
+    };
+    Ok(ending
+        .wait(&s.io, &s.client.info, rows_unless_warned(conn, rows))
+        .await?)
+}
+
+async fn rows_unless_warned(
+    conn: &mut ServerConn,
+    mut rows: RowStream,
+) -> Result<Option<Vec<Vec<u8>>>, ShardError> {
+    let mut all = Vec::new();
+    while rows.next(conn).await? {
+        all.push(rows.row().to_vec());
+    }
+    let has_no_warnings = matches!(rows.end(), Some(StreamEnd::Rows(end)) if end.warnings == 0);
+    Ok(has_no_warnings.then_some(all))
+}

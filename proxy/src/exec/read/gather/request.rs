@@ -1,0 +1,49 @@
+//! Rewrites the client's statement so that the server can run it on the temporary tables.
+
+use super::connection::GatherConn;
+use crate::exec::backend::request::Request;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::session_state::session_functions;
+use crate::session::cancellation::StatementCanceller;
+use crate::session::{Session, ExecError};
+use catalog::TableName;
+use router::Refusal;
+use sql::{Lexed, Statement};
+
+/// Builds the request for the gather connection, and creates any extra temporary tables that it needs.
+pub(in crate::exec) async fn build(
+    s: &Session,
+    gather: &mut GatherConn,
+    run: Run<'_>,
+) -> Result<Request, ExecError> {
+    let (searches, partitions) = (&gather.searches, &gather.partitions);
+    let request = match searches.strip_pushed_down(partitions, run.text, &run.lexed.tokens) {
+        None => leased::request(s, run),
+        Some(text) => {
+            let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());
+            let tokens = lexed.map_err(Refusal::syntax)?.tokens;
+            leased::request_with(s, run, session_functions::replace(s, &text, &tokens))
+        }
+    };
+    let text = match &request {
+        Request::Query(text) => text,
+        Request::Execute(e) => &e.text,
+        Request::Bulk(_) => return Ok(request),
+    };
+    let ctx = s.client.plan_context(&s.worker, run.catalog);
+    let added = match &run.plan.statement {
+        Statement::Insert(Some(insert)) => {
+            let database = insert.table.database.as_deref().or(ctx.database);
+            database.map(|d| TableName::new(d, &insert.table.name))
+        }
+        _ => None,
+    };
+    let (_, login) = gather.pool_and_login()?;
+    let ending = StatementCanceller::with_client(login, gather.conn()?.thread_id);
+    let rewrite = gather.avoid_reopen(&s.worker, (ctx, text), added.as_ref());
+    let Some(text) = ending.wait(&s.io, &s.client.info, rewrite).await? else {
+        return Ok(request);
+    };
+    Ok(leased::request_with(s, run, text))
+}

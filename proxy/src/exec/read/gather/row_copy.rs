@@ -1,0 +1,72 @@
+//! Copies the rows of a statement: as few as possible at first, and more if a pushdown fails.
+
+use super::fetcher::Locking;
+use super::temp_tables::{Gathered, with_gather_timeout};
+use super::limit_join;
+use super::pass::{self, PassOutcome};
+use super::connection::GatherConn;
+use crate::exec::session_state::isolation::locks_gaps;
+use crate::exec::Run;
+use crate::exec::transaction::{key_moves, cross_shard_write};
+use crate::session::{Session, ExecError};
+use errors::AvailabilityError;
+use router::plan::select::gather::GatherRoute;
+use router::plan::select::gather::estimate::LockScope;
+use router::plan::dml::staged_write::StagedWrite;
+use std::borrow::Cow;
+
+/// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.
+pub(in crate::exec) async fn copy(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, staged): (&GatherRoute, Option<&StagedWrite>),
+    run: Run<'_>,
+) -> Result<Gathered, ExecError> {
+    let locks = match staged.is_some() || run.plan.flags.locking || route.locks_rows() {
+        false => LockScope::Nothing,
+        true if locks_gaps(s) => LockScope::RowsRead(s.worker.shared.pool.gather_keys_max as u64),
+        true => LockScope::RowsFound,
+    };
+    let locking = Locking {
+        locks,
+        staged,
+        is_dry_run: false,
+    };
+    let evaluates_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
+    if evaluates_twice && run.plan.flags.clock {
+        gather.time = cross_shard_write::common_time(s);
+    }
+    let (worker, steps, mark) = (s.worker.clone(), s.branches.steps.clone(), s.io.mark());
+    let passes = Box::pin(passes(s, gather, (route, locking), run));
+    let gathered = with_gather_timeout((&worker, &steps), passes).await;
+    // The timeout may expire in the middle of a response that is not meant for the client.
+    let gathered = gathered.inspect_err(|_| s.io.rewind(mark))?;
+    key_moves::check(s)?;
+    Ok(gathered)
+}
+
+async fn passes(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<Gathered, ExecError> {
+    let mut route = Cow::Borrowed(route);
+    if s.has_short_sort_length() {
+        route.to_mut().disable_string_limit_pushdown();
+    }
+    if route.leading.is_some()
+        && let Some(gathered) = Box::pin(limit_join::copy(s, gather, (&route, locking), run)).await?
+    {
+        return Ok(gathered);
+    }
+    // Pushdown fails at most once per table.
+    for _ in 0..=route.tables.len() {
+        match pass::run(s, gather, (&route, locking), run).await? {
+            PassOutcome::Gathered(gathered) => return Ok(gathered),
+            PassOutcome::PushdownFailed(table) => route.to_mut().disable_session_pushdown(&table),
+            PassOutcome::NotTried => break,
+        }
+    }
+    Err(AvailabilityError::Disconnected.into())
+}

@@ -1,0 +1,326 @@
+//! The connections that a gather reads from: the session's own branches, which see its uncommitted changes,
+//! or leased connections with one read view for all tables of a shard.
+
+use super::connection::adjust_for_copy;
+use crate::exec::backend::side_connections::SideLease;
+use crate::exec::backend::row_streams::ServerConns;
+use crate::session::ExecError;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
+use crate::worker::Worker;
+use catalog::{ShardId, TableName};
+use errors::{AvailabilityError, WriteError};
+use shard::{Begin, ServerConn, Settings};
+use std::rc::Rc;
+
+/// SQL modes under which SHOW CREATE TABLE omits collations, AUTO_INCREMENT or ON UPDATE.
+const HIDING_MODES: [&str; 7] = [
+    "ANSI",
+    "DB2",
+    "MAXDB",
+    "ORACLE",
+    "POSTGRESQL",
+    "NO_FIELD_OPTIONS",
+    "NO_TABLE_OPTIONS",
+];
+
+/// The shard connections from which a statement reads its rows.
+pub(in crate::exec) struct Sources<'s> {
+    pub(in crate::exec) worker: &'s Worker,
+    client: &'s ClientState,
+    branches: &'s mut Branches,
+    settings: Rc<Settings>,
+    /// Settings derived from the session's that replace `settings` for the next queries.
+    override_settings: Option<Rc<Settings>>,
+    /// Use the session's connections: only they see its transaction's changes and can access its locked
+    /// tables.
+    in_session: bool,
+    /// Several tables are read from each shard, so they need a common read view.
+    needs_snapshot: bool,
+    leases: Vec<(ShardId, SideLease)>,
+    /// The queries read user variables.
+    variables: bool,
+    /// Rows are modified, so the branches must commit atomically.
+    writes: bool,
+    /// Unqualified table names refer to the session's default database.
+    uses_database: bool,
+    /// The name of the isolation level variable, if reading outside the session's transaction.
+    isolation_variable: Option<&'static str>,
+}
+
+/// Returns the session's settings with the connection character set changed to utf8mb4.
+pub(in crate::exec) fn client_settings(worker: &Worker, client: &ClientState) -> Rc<Settings> {
+    let mut settings = (*client.settings.all).clone();
+    settings.set_names("utf8mb4", None);
+    worker.intern(settings)
+}
+
+impl<'s> Sources<'s> {
+    /// Creates the sources for a statement with `tables` tables. `filtered` is true if predicates of the
+    /// client's statement are pushed down.
+    pub(in crate::exec) fn new(
+        worker: &'s Worker,
+        client: &'s ClientState,
+        branches: &'s mut Branches,
+        (tables, filtered): (usize, bool),
+    ) -> Self {
+        branches.begin_cross_shard_read(client);
+        // Other connections would wait for the session's own locks.
+        let in_session = branches.in_transaction() || branches.locked().next().is_some();
+        // Changing autocommit would end the transaction.
+        let mut settings = adjust_for_copy(match in_session {
+            true => (*client.settings.plain).clone(),
+            false => Settings::default(),
+        });
+        if filtered {
+            // Reads are not validated, and predicates must evaluate under the client's SQL mode.
+            let mode = client.settings.all.get("sql_mode");
+            settings.set("sql_mode", mode.unwrap_or("DEFAULT"));
+        }
+        let settings = worker.intern(settings);
+        Self {
+            worker,
+            client,
+            branches,
+            settings,
+            override_settings: None,
+            in_session,
+            needs_snapshot: tables > 1,
+            leases: Vec::new(),
+            variables: false,
+            writes: false,
+            uses_database: false,
+            isolation_variable: None,
+        }
+    }
+
+    /// Reads on separate connections, so that the session's snapshot is not established, and at READ
+    /// UNCOMMITTED, so that its changes are visible. `isolation` names the isolation level variable.
+    pub(in crate::exec) fn outside_transaction(mut self, isolation: &'static str) -> Self {
+        (self.in_session, self.needs_snapshot, self.isolation_variable) = (false, false, Some(isolation));
+        let mut settings = (*self.settings).clone();
+        settings.set("autocommit", "DEFAULT");
+        self.settings = self.interned(settings);
+        self
+    }
+
+    fn interned(&self, mut settings: Settings) -> Rc<Settings> {
+        if let Some(isolation) = self.isolation_variable {
+            settings.set(isolation, "'READ-UNCOMMITTED'");
+            // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind
+            // it.
+            settings.set("lock_wait_timeout", "1");
+        }
+        self.worker.intern(settings)
+    }
+
+    /// Acquires the connections for writing.
+    pub(in crate::exec) fn writing(mut self) -> Self {
+        self.writes = true;
+        self
+    }
+
+    /// Publishes the number of rows written so far as the session's progress.
+    pub(in crate::exec) fn show_progress(&self, rows: u64) {
+        let info = &self.client.info;
+        info.set_progress(format!("{rows} rows written"));
+    }
+
+    /// Uses the client's settings, including user variables and time zone, but with values in UTF-8.
+    pub(in crate::exec) fn with_client_settings(mut self) -> Self {
+        self.settings = client_settings(self.worker, self.client);
+        self.variables = true;
+        self
+    }
+
+    /// Uses the session's settings unchanged, along with its default database. Its SQL and values must be
+    /// UTF-8.
+    pub(in crate::exec) fn for_client_text(mut self) -> Self {
+        self.settings = self.client.settings.all.clone();
+        self.uses_database = true;
+        self
+    }
+
+    /// Allows unqualified table names in the queries.
+    pub(super) fn with_default_database(mut self) -> Self {
+        self.uses_database = true;
+        self
+    }
+
+    /// Sets whether the next queries evaluate expressions, and so need the session's settings.
+    pub(in crate::exec) fn use_session_settings(&mut self, computes: bool) {
+        self.override_settings = computes.then(|| {
+            let mut settings = (*self.client.settings.plain).clone();
+            settings.set_names("utf8mb4", None);
+            settings.set("sql_select_limit", "DEFAULT");
+            // Changing autocommit would end the read view.
+            settings.restore("autocommit", &self.settings);
+            self.interned(settings)
+        });
+    }
+
+    /// Uses the session's settings, including its connection collation, for the predicates of the next
+    /// queries. Queries and results are in UTF-8.
+    pub(super) fn use_predicate_settings(&mut self) {
+        let mut settings = (*self.client.settings.plain).clone();
+        if settings.client_charset() != "utf8mb4" || settings.get("character_set_results").is_some()
+        {
+            settings.set("character_set_client", "utf8mb4");
+            settings.set("character_set_results", "utf8mb4");
+        }
+        for own in ["autocommit", "sql_select_limit", "max_sort_length"] {
+            settings.restore(own, &self.settings);
+        }
+        self.override_settings = Some(self.interned(settings));
+    }
+
+    /// Returns the complete SHOW CREATE TABLE output, regardless of the session's `sql_mode`.
+    pub(super) async fn definition(
+        &mut self,
+        shard: ShardId,
+        name: &TableName,
+    ) -> Result<String, ExecError> {
+        let (before, defaults) = (self.override_settings.clone(), self.worker.shared.defaults());
+        let settings = before.as_ref().unwrap_or(&self.settings);
+        let mode = settings.get("sql_mode").filter(|mode| *mode != "DEFAULT");
+        let mut parts = mode.unwrap_or(defaults.sql_mode()).split([',', '\'']);
+        if parts.any(|part| HIDING_MODES.iter().any(|m| m.eq_ignore_ascii_case(part))) {
+            let mut settings = (**settings).clone();
+            settings.set("sql_mode", "''");
+            self.override_settings = Some(self.interned(settings));
+        }
+        let create = self
+            .conn(shard)
+            .await?
+            .table_definition(&name.quoted())
+            .await;
+        self.override_settings = before;
+        Ok(schema::with_backticks(create?))
+    }
+
+    /// True if the connections are those of the session's transaction.
+    pub(in crate::exec) fn uses_session_conns(&self) -> bool {
+        self.in_session
+    }
+
+    /// Returns an error if the statement is being interrupted.
+    pub(in crate::exec) fn check_interruption(&self) -> Result<(), ExecError> {
+        self.branches.steps.check()
+    }
+
+    fn database(&self) -> Option<&'s Rc<str>> {
+        let client = self.client;
+        client.database.on_servers().filter(|_| self.uses_database)
+    }
+
+    /// Returns the connection to `shard`, acquiring it on first use.
+    pub(in crate::exec) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        if self.in_session {
+            self.check_interruption()?;
+            let branches = &self.branches;
+            if branches.locked().next().is_some() && branches.locked().all(|s| s != shard) {
+                // The server would not report this error, because this shard holds no table locks.
+                return Err(WriteError::NotLocked.into());
+            }
+            let (worker, client, variables) = (self.worker, self.client, self.variables);
+            match self.writes {
+                true => {
+                    self.branches
+                        .acquire(worker, client, shard, variables)
+                        .await?
+                }
+                false => {
+                    let reads = self
+                        .branches
+                        .acquire_to_read(worker, client, shard, variables);
+                    reads.await?
+                }
+            };
+            let (session, database) = (self.client.info.id, self.database());
+            self.branches
+                .follow_lock_waits(&self.worker.lock_waits, session);
+            let steps = self.branches.steps.clone();
+            let branch = self.branches.held(shard)?;
+            steps.note(&mut branch.lease);
+            let conn = branch.conn()?;
+            let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
+            conn.plan_session(settings, database);
+            if self.writes && self.worker.flavor.get().mariadb {
+                conn.plan_no_bulk(settings);
+            }
+            // Staged writes send absolute values, even if the statement's assignments are relative.
+            conn.plan_relative_updates(false);
+            return Ok(conn);
+        }
+        if !self.leases.iter().any(|(s, _)| *s == shard) {
+            self.lease(shard).await?;
+        }
+        let settings = self.override_settings.as_ref().unwrap_or(&self.settings).clone();
+        let conn = self.open(shard)?;
+        if !Rc::ptr_eq(&conn.settings, &settings) {
+            conn.use_session(&settings, None).await?;
+        }
+        Ok(conn)
+    }
+
+    /// Returns a connection that was acquired earlier.
+    fn open(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        if self.in_session {
+            return Ok(self.branches.held(shard)?.conn()?);
+        }
+        let lease = self.leases.iter_mut().find(|(s, _)| *s == shard);
+        match lease {
+            Some((_, lease)) => Ok(lease.conn()?),
+            None => {
+                let shard = self.worker.catalog().shard_name(shard).to_string();
+                Err(AvailabilityError::ConnectionLost { shard }.into())
+            }
+        }
+    }
+
+    async fn lease(&mut self, shard: ShardId) -> Result<(), ExecError> {
+        let pool = self.worker.pool(shard)?;
+        let database = self.database();
+        let lease = pool.lease(self.client.class, &self.settings, database);
+        let mut lease = SideLease(lease.await?);
+        lease.note_calls(&self.branches.calls, shard.0);
+        let conn = lease.conn()?;
+        conn.plan_session(&self.settings, database);
+        if self.needs_snapshot {
+            let begin = Begin {
+                snapshot: true,
+                read_only: Some(true),
+            };
+            conn.plan_transaction(None, Some(begin), &[]);
+        }
+        conn.confirm().await?;
+        self.leases.push((shard, lease));
+        Ok(())
+    }
+
+    /// Like [`Self::close`], after a read may have failed: connections with a pending response are closed.
+    pub(in crate::exec) async fn abandon(&mut self) {
+        let is_clean = |lease: &mut SideLease| lease.conn().is_ok_and(|conn| !conn.dirty);
+        self.leases.retain_mut(|(_, lease)| is_clean(lease));
+        if self.close().await.is_err() {
+            self.leases.clear();
+        }
+    }
+
+    /// Ends the read views and releases the connections, once all rows are read.
+    pub(in crate::exec) async fn close(&mut self) -> Result<(), ExecError> {
+        for (_, lease) in &mut self.leases {
+            if self.needs_snapshot {
+                lease.conn()?.rollback().await?;
+            }
+        }
+        self.leases.clear();
+        Ok(())
+    }
+}
+
+impl ServerConns for Sources<'_> {
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        self.open(shard)
+    }
+}

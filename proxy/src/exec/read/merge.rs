@@ -1,0 +1,322 @@
+//! Merge: each shard sorts, groups and limits its own rows, and the proxy merges the streams into one result.
+//!
+//! Nothing is sent to the client until the columns of all shards are known. If the values cannot be compared
+//! exactly, the statement falls back to a gather.
+
+mod skip_locked_keys;
+mod contention;
+pub(crate) mod decimal;
+mod column_metadata;
+mod double_text;
+mod limit_locking;
+mod row_layout;
+mod fold;
+mod gap_locks;
+mod group;
+mod unlocked_probe;
+mod request;
+mod stream_merge;
+mod shard_reads;
+mod skip_locked;
+mod sort;
+mod drain;
+mod value;
+
+use self::limit_locking::LockPlan;
+use self::fold::{TRUNCATION_CODE, Truncations};
+use self::request::request;
+use self::stream_merge::{Abort, Merge, MergedRows};
+use self::shard_reads::{client_error, send};
+use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::Run;
+use super::validate;
+use crate::exec::transaction::key_moves;
+use crate::exec::backend::leased;
+use crate::session::branches::Branches;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::outcome::Path;
+use crate::session::{Outcome, Session, ExecError};
+use crate::worker::lock_waits;
+use catalog::ShardId;
+use errors::ReadError;
+use router::plan::locking::key_literals::NAMED_ROWS_MAX;
+use router::plan::select::merge::{ColumnAt, MergeRoute};
+use shard::{ServerConn, StreamEnd};
+use wire::caps::SERVER_STATUS_IN_TRANS;
+use wire::rows::RowsEnd;
+
+/// Maximum number of digests that a worker remembers as having oversized groups.
+const LONG_GROUPS_MAX: usize = 10_000;
+/// ER_WRONG_FIELD_WITH_GROUP: a shard may raise it for helper columns that the client's statement does not
+/// have.
+const NOT_GROUPED: u16 = 1055;
+/// ER_OUT_OF_SORTMEMORY: for a fold, shards sort rows that a single server would not have to sort.
+const OUT_OF_SORT_MEMORY: u16 = 1038;
+
+/// The outcome of a merge. Except for `ExecResult`, nothing was sent to the client.
+pub(crate) enum MergeOutcome {
+    /// The statement completed.
+    Done(Box<Outcome>),
+    /// The proxy cannot compare this plan's values exactly.
+    Unsupported,
+    /// This execution needs a server that sees all rows; others with the same plan may still be merged.
+    Declined,
+    /// No shard has a matching row, so this shard alone can compute the aggregates of the empty set.
+    NoRows(ShardId),
+}
+
+impl ServerConns for Branches {
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+        Ok(self.held(shard)?.conn()?)
+    }
+}
+
+/// Runs the statement on each shard and merges the results.
+pub(crate) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<MergeOutcome, ExecError> {
+    let has_long_groups = s.worker.long_groups.borrow().contains(&run.plan.digest.id);
+    if has_long_groups || s.has_short_sort_length() {
+        // Strings that are sorted by a prefix only are not merged.
+        return Ok(MergeOutcome::Declined);
+    }
+    if route.fold.is_some() && !can_fold(s, route) {
+        return Ok(MergeOutcome::Declined);
+    }
+    if let Some(variant) = route.regrouped {
+        Box::pin(validate::check(s, &route.shards, variant, run)).await?;
+    }
+    if route.first_locked.is_some() {
+        for plan in Box::pin(lock_plans(s, route, run)).await? {
+            match Box::pin(attempt(s, route, Some(&plan), run)).await?.0 {
+                MergeOutcome::Declined => s.branches.release_idle(),
+                merged => return Ok(merged),
+            }
+        }
+    }
+    match attempt(s, route, None, run).await {
+        // For a prepared statement, a shard raises this error on prepare, before there are results to merge.
+        Err(ExecError::Server(e)) if e.code == NOT_GROUPED => Ok(MergeOutcome::Unsupported),
+        done => Ok(done?.0),
+    }
+}
+
+/// False if the session's settings format numbers, strings or warnings differently from the proxy.
+fn can_fold(s: &Session, route: &MergeRoute) -> bool {
+    let settings = &s.client.settings.all;
+    if route.has_concat() {
+        let of_warnings = ["lc_messages", "max_error_count"];
+        return s.client.settings.sends_utf8()
+            && of_warnings.iter().all(|name| settings.get(name).is_none());
+    }
+    let results = settings.get("character_set_results").unwrap_or_default();
+    let results = results.to_ascii_lowercase();
+    !["ucs2", "utf16", "utf32"]
+        .iter()
+        .any(|c| results.contains(c))
+}
+
+/// Locks the rows of a read with LIMIT without sending them to the client. Returns each row's shard and the
+/// key literals in its first column, or `None` if every shard must lock its own first rows.
+pub(crate) async fn lock_first_rows(
+    s: &mut Session,
+    route: &MergeRoute,
+    may_tie: bool,
+    run: Run<'_>,
+) -> Result<Option<Vec<(ShardId, String)>>, ExecError> {
+    let first = route.first_locked.as_ref();
+    let has_order = !route.keys.is_empty() || run.plan.flags.skips_locked;
+    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && has_order) else {
+        return Ok(None);
+    };
+    // Only a server that has all tied rows can decide which of them come first.
+    let is_cut = s.has_short_sort_length();
+    if is_cut || may_tie && limit_locking::ends_in_tie(s, (route, first), run).await? {
+        return Ok(None);
+    }
+    let route = MergeRoute {
+        literals: Some(ColumnAt::Visible(0)),
+        offset: first.rows,
+        limit: Some(0),
+        ..route.clone()
+    };
+    for plan in lock_plans(s, &route, run).await? {
+        let mark = s.io.mark();
+        let tried = attempt(s, &route, Some(&plan), run).await;
+        s.io.rewind(mark);
+        if let (MergeOutcome::Done(_), taken) = tried? {
+            let rows = taken.streams.iter().zip(taken.literals);
+            return Ok(rows
+                .map(|(n, key)| Some((route.shards[*n], key?)))
+                .collect());
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the lock plans to try before every shard locks LIMIT rows.
+async fn lock_plans(
+    s: &mut Session,
+    route: &MergeRoute,
+    run: Run<'_>,
+) -> Result<Vec<LockPlan>, ExecError> {
+    // Other connections would wait for the session's own table locks.
+    let has_tables = s.branches.locked().next().is_some();
+    match route.first_locked.as_ref().filter(|_| !has_tables) {
+        Some(first) if !run.plan.flags.skips_locked => {
+            limit_locking::lock_plans(s, (route, first), run).await
+        }
+        Some(first) if limit_locking::keeps_locks(s) => Ok(Vec::from_iter(
+            skip_locked_keys::lock_plan(s, (route, first), run).await?,
+        )),
+        _ => Ok(Vec::new()),
+    }
+}
+
+/// Runs one merge attempt. With `plan`, the shards may be asked for fewer rows than the result needs.
+async fn attempt(
+    s: &mut Session,
+    route: &MergeRoute,
+    plan: Option<&LockPlan>,
+    run: Run<'_>,
+) -> Result<(MergeOutcome, MergedRows), ExecError> {
+    let described = Box::pin(column_metadata::columns(s, route, run)).await?;
+    leased::acquire_all(s, &route.shards, run.plan.flags).await?;
+    let releases = plan.is_none() && skip_locked::prepare(s, route, run.plan.flags)?;
+    let for_all = request(s, &route.text, route, run);
+    let request_of = |n| (n, plan.map_or(&for_all, |p| &p.requests[n]));
+    let mut streams = send(s, route, (0..route.shards.len()).map(request_of), run).await?;
+    let watch = s.watch_lock_waits();
+    let (status, mark) = (s.status() | run.more, s.io.mark());
+    let client = (&*s.worker, &mut s.io, &*s.client.info);
+    let counts_all = run.plan.flags.calc_found_rows;
+    let mut merge = Merge::of(client, &mut s.branches, &mut streams, status, counts_all);
+    merge.buffer_limits = plan.map(|p| &p.limits[..]);
+    merge.described = described.as_deref();
+    let merged = merge.run(route, run.format()).await;
+    let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
+    let (found_rows, taken, truncations) = (merge.found_rows(), merge.taken, merge.folds.truncations);
+    let stopped = drain::drain_all(s, &mut streams).await;
+    let is_victim = lock_waits::was_victim(watch).await;
+    let merged = match (merged, plan) {
+        // Every shard raises a warning that a single server would raise once.
+        (Ok(_) | Err(Abort::NoRows), _)
+            if !is_flushed && streams.warnings() > 0 && !route.has_no_fallback =>
+        {
+            Err(Abort::Ambiguous)
+        }
+        (Ok(writer), Some(p)) if stopped.is_ok() => {
+            let is_proven = Box::pin(limit_locking::is_proven(s, (route, p), &taken, run)).await;
+            let is_proven = is_proven.inspect_err(|_| s.io.rewind(mark))?;
+            is_proven.then_some(writer).ok_or(Abort::Unproven)
+        }
+        (merged, _) => merged,
+    };
+    if route.first_locked.is_some() && (is_victim || matches!(merged, Err(Abort::Unproven))) {
+        contention::note(s, run);
+    }
+    if plan.is_some() && merged.is_err() || matches!(merged, Err(Abort::Ambiguous)) {
+        s.io.rewind(mark);
+    }
+    let merged = match merged {
+        Ok(writer) => {
+            stopped?;
+            let truncations = route.has_concat().then_some(&truncations);
+            let (end, outcome) = build_outcome(s, &streams, (writer.rows, found_rows), truncations).await?;
+            key_moves::check(s)?;
+            skip_locked::release(s, &unused.unwrap_or_default()).await?;
+            let status = status | (s.status() & SERVER_STATUS_IN_TRANS);
+            s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
+            Ok(MergeOutcome::Done(Box::new(outcome)))
+        }
+        Err(Abort::Failed(error)) if !is_rewrite_error(&error, route) => {
+            Err(client_error(s, route, (error, stopped), is_victim).await)
+        }
+        Err(end) => stopped.and_then(|()| fall_back(s, route, (end, is_flushed, mark), run)),
+    };
+    Ok((merged?, taken))
+}
+
+/// True for a shard error caused only by what the rewrite added to the statement.
+fn is_rewrite_error(error: &ExecError, route: &MergeRoute) -> bool {
+    let ExecError::Server(e) = error else { return false };
+    e.code == NOT_GROUPED || e.code == OUT_OF_SORT_MEMORY && route.fold.is_some()
+}
+
+/// Chooses the fallback for an aborted merge, and discards the output queued since `mark`.
+fn fall_back(
+    s: &mut Session,
+    route: &MergeRoute,
+    (end, is_flushed, mark): (Abort, bool, (usize, u8)),
+    run: Run<'_>,
+) -> Result<MergeOutcome, ExecError> {
+    let merged = match (end, route.shards.first()) {
+        // Rows have been sent, and later rows may belong to the same groups.
+        (Abort::Inexact(error), _) if is_flushed => {
+            note_long_groups(s, run);
+            return Err(error.into());
+        }
+        (Abort::Failed(error), _) if is_flushed => return Err(error),
+        (Abort::NoRows, Some(shard)) => MergeOutcome::NoRows(*shard),
+        // The same statement may be mergeable with other values.
+        (Abort::Ambiguous | Abort::Unproven | Abort::Inexact(ReadError::InexactAggregate), _) => MergeOutcome::Declined,
+        _ => MergeOutcome::Unsupported,
+    };
+    s.io.rewind(mark);
+    Ok(merged)
+}
+
+/// Builds the end packet and the outcome from the ends of the shards' results. `truncations` are the warnings
+/// of the proxy's own GROUP_CONCAT.
+async fn build_outcome(
+    s: &mut Session,
+    streams: &Streams,
+    (sent, found): (u64, u64),
+    truncations: Option<&Truncations>,
+) -> Result<(RowsEnd, Outcome), ExecError> {
+    let mut outcome = Outcome {
+        path: Path::MultiShard,
+        row_count: Some(-1),
+        found_rows: Some(found),
+        rows_sent: Some(sent),
+        ..Default::default()
+    };
+    let mut all = RowsEnd::default();
+    let mut diagnostics = Diagnostics::default();
+    for n in 0..streams.len() {
+        let (shard, stream) = streams.get(n);
+        outcome.shards.push(shard);
+        outcome.bytes += stream.bytes();
+        let Some(StreamEnd::Rows(end)) = stream.end() else {
+            continue;
+        };
+        let branch = s.branches.held(shard)?;
+        branch.open = end.status & SERVER_STATUS_IN_TRANS != 0;
+        if end.warnings == 0 {
+            continue;
+        }
+        let (mut own, mut count) = (diagnostics::fetch(branch.conn()?).await?, end.warnings);
+        if truncations.is_some() && own.conditions.iter().any(|c| c.1 == TRUNCATION_CODE) {
+            // The shard truncated the value of a single row, and its row numbers differ from the result's.
+            own.conditions.retain(|c| c.1 != TRUNCATION_CODE);
+            count = u16::try_from(own.count()).unwrap_or(u16::MAX);
+        }
+        all.warnings = all.warnings.saturating_add(count);
+        diagnostics.add(own);
+    }
+    if let Some(truncations) = truncations {
+        all.warnings = all.warnings.saturating_add(truncations.count);
+        diagnostics.add(truncations.diagnostics());
+    }
+    outcome.conditions = diagnostics.into();
+    if !s.branches.in_transaction() {
+        s.branches.next = None;
+    }
+    Ok((all, outcome))
+}
+
+fn note_long_groups(s: &Session, run: Run<'_>) {
+    let mut known = s.worker.long_groups.borrow_mut();
+    if known.len() >= LONG_GROUPS_MAX {
+        known.clear();
+    }
+    known.insert(run.plan.digest.id);
+}

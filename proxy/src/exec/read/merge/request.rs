@@ -1,0 +1,41 @@
+//! Builds the requests that a merge sends to the shards.
+
+use crate::exec::Run;
+use crate::exec::backend::bound_statement::statement_key;
+use crate::exec::backend::request::Request;
+use crate::session::Session;
+use router::plan::dml::insert::Param;
+use router::plan::select::merge::MergeRoute;
+use shard::prepared::ONCE;
+
+/// Maximum size of a merged row: the server's maximum packet size.
+pub(super) const ROW_BYTES_MAX: usize = 1 << 30;
+
+/// Builds a request for `text` with the route's parameters.
+pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
+    request_with(s, text, route.params.iter().copied(), run)
+}
+
+/// Builds a request for `text` with the client statement's parameters at the indexes `params`.
+pub(super) fn request_with(
+    s: &Session,
+    text: &[u8],
+    params: impl Iterator<Item = u16>,
+    run: Run<'_>,
+) -> Request {
+    let Some(bound) = run.bound else {
+        return Request::Query(text.into());
+    };
+    let key = statement_key(s, text, s.client.database.on_servers());
+    let params: Vec<Param> = params.map(Param::Client).collect();
+    bound.request_of(text.into(), key, &params)
+}
+
+/// Builds a request that is not cached as a prepared statement, for SQL that contains literal values.
+pub(super) fn once(text: &[u8], params: &[u16], run: Run<'_>) -> Request {
+    let params: Vec<Param> = params.iter().map(|n| Param::Client(*n)).collect();
+    match run.bound {
+        None => Request::Query(text.into()),
+        Some(bound) => bound.request_of(text.into(), ONCE, &params),
+    }
+}

@@ -1,0 +1,105 @@
+//! Sends a merge's reads on the session's own connections.
+
+use super::request::ROW_BYTES_MAX;
+use super::drain::drain_all;
+use crate::exec::backend::request::Request;
+use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::transaction::cross_shard_write;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use crate::worker::lock_waits;
+use errors::TransactionError;
+use router::plan::select::merge::MergeRoute;
+use shard::RowStream;
+use wire::cells::RowShape;
+use wire::resultset::RowFormat;
+
+/// Maximum size of a retained cell. It exceeds the literals of the longest primary key.
+const CELL_BYTES_MAX: usize = 8 << 10;
+
+/// Sends each request to the shard at its index in the route. The order is ascending, so that two sessions
+/// never wait for each other's connections.
+pub(super) async fn send(
+    s: &mut Session,
+    route: &MergeRoute,
+    requests: impl Iterator<Item = (usize, &Request)>,
+    run: Run<'_>,
+) -> Result<Streams, ExecError> {
+    let flags = run.plan.flags;
+    let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
+    let mut streams = Streams::default();
+    for (n, request) in requests {
+        let shard = route.shards[n];
+        let queued = leased::send(s, shard, request, (flags, time.as_deref())).await?;
+        if let Err(err) = queued {
+            // The earlier shards accepted the statement and are sending results.
+            drain_all(s, &mut streams).await?;
+            s.check_after_error(&route.shards).await;
+            return Err(ExecError::Server(err));
+        }
+        let conn = s.branches.held(shard)?.conn()?;
+        if let Err(e) = conn.flush().await {
+            return Err(s.branches.abort(e).await);
+        }
+        streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));
+    }
+    Ok(streams)
+}
+
+/// Runs internal locking reads with LIMIT and returns the first column of each result.
+pub(super) async fn first_cells(
+    s: &mut Session,
+    route: &MergeRoute,
+    reads: &[(usize, Request)],
+    run: Run<'_>,
+) -> Result<Vec<Vec<Vec<u8>>>, ExecError> {
+    leased::acquire_all(s, &route.shards, run.plan.flags).await?;
+    let mut streams = send(s, route, reads.iter().map(|(n, r)| (*n, r)), run).await?;
+    let watch = s.watch_lock_waits();
+    let reading = async {
+        let mut found = vec![Vec::new(); reads.len()];
+        while let Some(n) = streams.next_of_any(&mut s.branches).await? {
+            let (shard, stream) = streams.get(n);
+            let format = match reads[n].1 {
+                Request::Query(_) => RowFormat::Text,
+                _ => RowFormat::Binary,
+            };
+            let columns = stream.columns();
+            let cell = match (RowShape { columns, format }).cell(stream.row(), 0) {
+                Ok(cell) => cell.filter(|c| c.len() <= CELL_BYTES_MAX),
+                Err(e) => return Err(s.branches.server_conn(shard)?.broken(e).into()),
+            };
+            found[n].push(cell.unwrap_or_default().to_vec());
+        }
+        Ok::<_, ExecError>(found)
+    };
+    let found = cancellable(&s.worker, &s.io, &s.client.info, reading).await;
+    let stopped = drain_all(s, &mut streams).await;
+    let is_victim = lock_waits::was_victim(watch).await;
+    match found.and_then(|found| found) {
+        Ok(found) => stopped.map(|()| found),
+        Err(error) => Err(client_error(s, route, (error, stopped), is_victim).await),
+    }
+}
+
+/// Returns the client's error for reads that failed. `stopped` is the result of draining them.
+pub(super) async fn client_error(
+    s: &mut Session,
+    route: &MergeRoute,
+    (error, stopped): (ExecError, Result<(), ExecError>),
+    is_victim: bool,
+) -> ExecError {
+    if is_victim {
+        // The server only interrupted the statement, so the transaction must be rolled back on all shards.
+        s.branches.rollback_all().await;
+        return TransactionError::Deadlock.into();
+    }
+    // A lost connection also lost the transaction, which the client must be told.
+    if let Err(lost) = stopped {
+        return lost;
+    }
+    s.check_after_error(&route.shards).await;
+    error
+}

@@ -1,0 +1,45 @@
+//! Releases unneeded locks of a LIMIT with SKIP LOCKED whose rows cannot be locked one by one in order. Each
+//! shard locks its first rows, and other queue consumers would skip those that this session does not return.
+//!
+//! A shard that contributed no row rolls back to a savepoint. That frees its locks if the transaction had not
+//! used a table there before; otherwise InnoDB keeps them. Without SKIP LOCKED the locks must stay, because
+//! they block new rows that would sort first.
+
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use router::StatementFlags;
+use router::plan::select::merge::MergeRoute;
+
+const SAVEPOINT: &str = "__shardwright_skip_locked";
+
+/// Sets the savepoints for a LIMIT with SKIP LOCKED whose locks outlive it. Returns true if it set them.
+pub(super) fn prepare(s: &mut Session, route: &MergeRoute, flags: StatementFlags) -> Result<bool, ExecError> {
+    let takes_some = flags.skips_locked && route.limit.is_some() && route.groups.is_none();
+    let is_open = |shard: &ShardId| s.branches.iter().any(|b| b.shard == *shard && b.open);
+    if !takes_some || !flags.changes_nothing || !route.shards.iter().all(is_open) {
+        return Ok(false);
+    }
+    for shard in &route.shards {
+        s.branches
+            .held(*shard)?
+            .conn()?
+            .plan_transaction_savepoint(SAVEPOINT);
+    }
+    Ok(true)
+}
+
+/// Releases the row locks on `shards` by rolling back to the savepoint.
+pub(super) async fn release(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+    for shard in shards {
+        if let Err(e) = s
+            .branches
+            .held(*shard)?
+            .conn()?
+            .rollback_to(SAVEPOINT)
+            .await
+        {
+            return Err(s.branches.abort(e).await);
+        }
+    }
+    Ok(())
+}

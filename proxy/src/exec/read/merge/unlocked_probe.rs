@@ -1,0 +1,96 @@
+//! Probes for the first rows of a locking read without taking locks. The probe runs outside the session's
+//! transaction, whose snapshot it would otherwise establish.
+
+use super::request::{ROW_BYTES_MAX, request};
+use super::stream_merge::{Abort, Merge, MergedRows};
+use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
+use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::Run;
+use crate::exec::transaction::cross_shard_write;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use router::plan::select::merge::{ColumnAt, LockingRead, MergeRoute};
+use shard::RowStream;
+use std::time::Duration;
+
+/// Probes for the first `rows` of a table, with their key literals.
+pub(super) async fn with_literals(
+    s: &mut Session,
+    (route, table): (&MergeRoute, &LockingRead),
+    rows: u64,
+    run: Run<'_>,
+) -> Result<Option<MergedRows>, ExecError> {
+    let wider = MergeRoute {
+        text: table.with_literals(rows),
+        hidden: route.hidden + 1,
+        literals: Some(ColumnAt::Hidden(route.hidden)),
+        offset: rows,
+        limit: Some(0),
+        ..route.clone()
+    };
+    probe(s, (&wider, &wider.text), UNCOMMITTED, run).await
+}
+
+/// Returns the rows that `text` selects at an isolation level, or `None` if the probe is inconclusive.
+pub(super) async fn probe(
+    s: &mut Session,
+    (route, text): (&MergeRoute, &[u8]),
+    level: &str,
+    run: Run<'_>,
+) -> Result<Option<MergedRows>, ExecError> {
+    // Use a timeout: all holders of pooled connections may be waiting for one more.
+    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    let leased = tokio::time::timeout(wait, SideConns::of(s, &route.shards, level));
+    let Ok(Ok(mut conns)) = cancellable(&s.worker, &s.io, &s.client.info, leased).await? else {
+        return Ok(None);
+    };
+    let mark = s.io.mark();
+    let taken = merged(s, &mut conns, (route, text), run).await;
+    s.io.rewind(mark);
+    match taken {
+        Ok(taken) => Ok(Some(taken)),
+        Err(Abort::Failed(error @ (ExecError::Gone | ExecError::Error(_)))) => Err(error),
+        // If the statement itself is at fault, the server reports the error again later.
+        Err(_) => Ok(None),
+    }
+}
+
+async fn merged(
+    s: &mut Session,
+    conns: &mut SideConns,
+    (route, text): (&MergeRoute, &[u8]),
+    run: Run<'_>,
+) -> Result<MergedRows, Abort> {
+    let request = request(s, text, route, run);
+    let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
+    let mut streams = Streams::default();
+    let sent = async {
+        for &shard in &route.shards {
+            let conn = conns.server_conn(shard)?;
+            if let Some(time) = &time {
+                conn.plan_clock(time);
+            }
+            request.queue(conn).await?.map_err(ExecError::Server)?;
+            conn.flush().await?;
+            streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));
+        }
+        Ok::<_, ExecError>(())
+    };
+    cancellable(&s.worker, &s.io, &s.client.info, sent).await??;
+    let client = (&*s.worker, &mut s.io, &*s.client.info);
+    let mut merge = Merge::of(client, conns, &mut streams, 0, false);
+    merge.buffer_limits = Some(&[]);
+    let result = merge.run(route, run.format()).await;
+    let taken = merge.into_rows();
+    if !matches!(result, Err(Abort::Failed(_))) {
+        for n in 0..streams.len() {
+            let drained = streams.drain(n, conns);
+            cancellable(&s.worker, &s.io, &s.client.info, drained).await??;
+        }
+    }
+    if result.is_ok() && streams.warnings() > 0 && !run.plan.flags.skips_locked {
+        // A shard that is asked for fewer rows would not reach the rows that raise the warnings.
+        return Err(Abort::Ambiguous);
+    }
+    result.map(|_| taken)
+}

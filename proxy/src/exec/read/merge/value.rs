@@ -1,0 +1,318 @@
+//! Decodes and compares the column values that a merge sorts or aggregates.
+
+use super::decimal::Decimal;
+use router::analyze::comparison::Comparison;
+use shard::commands::collation::Pad;
+use std::cmp::Ordering;
+use wire::Malformed;
+use wire::cells::RowShape;
+use wire::column::{ResultColumn, column_type as t};
+use wire::resultset::RowFormat;
+
+pub(super) const UNSIGNED: u16 = 0x20;
+/// A column with at least this many decimals is floating-point.
+pub(super) const DECIMALS_FLOATING: u8 = 31;
+
+/// A decoded, comparable value.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Value {
+    Null,
+    /// Integers, and temporal values as order-preserving microsecond counts.
+    Int(i128),
+    Double(f64),
+    Decimal(Decimal),
+    Bytes(Vec<u8>),
+}
+
+/// How the bytes of a cell are decoded.
+#[derive(Debug, Clone)]
+enum Decoding {
+    Int,
+    Double,
+    Decimal,
+    DateTime,
+    Time,
+    Bytes(Pad),
+}
+
+/// Decodes and compares the values of one column.
+#[derive(Debug, Clone)]
+pub(super) struct ColumnReader {
+    /// The column's index in the row.
+    pub at: usize,
+    decoding: Decoding,
+    kind: u8,
+    is_unsigned: bool,
+    format: RowFormat,
+    /// The number of leading bytes of a string that are compared.
+    bytes_max: usize,
+    pub is_descending: bool,
+}
+
+impl ColumnReader {
+    /// Creates a reader from a column definition. Returns `None` if its values cannot be compared.
+    pub(super) fn new(
+        (at, column): (usize, &ResultColumn),
+        format: RowFormat,
+        by: &Comparison,
+        pad: Option<Pad>,
+        is_descending: bool,
+    ) -> Option<Self> {
+        let decoding = match (by, column.kind) {
+            (Comparison::Text(_), _) => Decoding::Bytes(pad?),
+            (Comparison::Bytes, _) => Decoding::Bytes(Pad::None),
+            (_, t::TINY | t::SHORT | t::LONG | t::LONGLONG | t::INT24 | t::YEAR) => Decoding::Int,
+            // A column that contains only NULL.
+            (_, t::NULL) => Decoding::Int,
+            (_, t::NEWDECIMAL | t::DECIMAL) => Decoding::Decimal,
+            // A server sorts these values by more digits than it returns.
+            (Comparison::Computed, t::DOUBLE) if column.decimals < DECIMALS_FLOATING => {
+                return None;
+            }
+            (_, t::DOUBLE) => Decoding::Double,
+            (_, t::DATE | t::DATETIME) => Decoding::DateTime,
+            (_, t::TIME) => Decoding::Time,
+            _ => return None,
+        };
+        Some(Self {
+            at,
+            decoding,
+            kind: column.kind,
+            is_unsigned: column.flags & UNSIGNED != 0,
+            format,
+            bytes_max: usize::MAX,
+            is_descending,
+        })
+    }
+
+    /// Creates a reader for a numeric or temporal column.
+    pub(super) fn of_value(shape: &RowShape<'_>, at: usize) -> Option<Self> {
+        let column = (at, shape.columns.get(at)?);
+        Self::new(column, shape.format, &Comparison::Value, None, false)
+    }
+
+    /// Limits comparisons to the prefix that the servers sorted by. MySQL sorts unpadded strings in full.
+    pub(super) fn of_sorted(self, mariadb: bool, sort_bytes: usize) -> Self {
+        let is_truncated = match self.decoding {
+            Decoding::Bytes(Pad::Spaces(_)) => true,
+            Decoding::Bytes(Pad::None) => mariadb,
+            _ => false,
+        };
+        let bytes_max = if is_truncated { sort_bytes } else { usize::MAX };
+        Self { bytes_max, ..self }
+    }
+
+    /// True for a string that servers sorted by a prefix only, so that equal strings may not be adjacent.
+    pub(super) fn is_truncated(&self, value: &Value) -> bool {
+        matches!(value, Value::Bytes(bytes) if bytes.len() >= self.bytes_max)
+    }
+
+    /// Decodes the column's value in `row`.
+    pub(super) fn value(&self, shape: &RowShape<'_>, row: &[u8]) -> Result<Value, Malformed> {
+        match shape.cell(row, self.at)? {
+            None => Ok(Value::Null),
+            Some(cell) => self
+                .read(cell)
+                .ok_or(Malformed("value does not match its column type")),
+        }
+    }
+
+    fn read(&self, cell: &[u8]) -> Option<Value> {
+        let is_text = self.format == RowFormat::Text;
+        Some(match &self.decoding {
+            Decoding::Bytes(_) => Value::Bytes(cell[..cell.len().min(self.bytes_max)].to_vec()),
+            Decoding::Decimal => Value::Decimal(Decimal::parse(cell)?),
+            Decoding::Int if is_text => Value::Int(parse_int(cell)?),
+            Decoding::Int => Value::Int(little_endian(cell, self.is_unsigned)?),
+            Decoding::Double if is_text => {
+                Value::Double(std::str::from_utf8(cell).ok()?.parse().ok()?)
+            }
+            Decoding::Double => Value::Double(f64::from_le_bytes(cell.try_into().ok()?)),
+            Decoding::DateTime if is_text => Value::Int(datetime_of_text(cell)?),
+            Decoding::DateTime => Value::Int(datetime_of_binary(cell)?),
+            Decoding::Time if is_text => Value::Int(time_of_text(cell)?),
+            Decoding::Time => Value::Int(time_of_binary(cell)?),
+        })
+    }
+
+    /// Compares two values in the column's sort direction. NULL is the smallest value.
+    pub(super) fn compare(&self, a: &Value, b: &Value) -> Ordering {
+        let ascending = match (a, b) {
+            (Value::Null, Value::Null) => Ordering::Equal,
+            (Value::Null, _) => Ordering::Less,
+            (_, Value::Null) => Ordering::Greater,
+            (Value::Int(a), Value::Int(b)) => a.cmp(b),
+            // Servers have no NaN, and -0 equals 0.
+            (Value::Double(a), Value::Double(b)) => a.partial_cmp(b).unwrap_or(Ordering::Equal),
+            (Value::Decimal(a), Value::Decimal(b)) => a.compare(b),
+            (Value::Bytes(a), Value::Bytes(b)) => self.compare_bytes(a, b),
+            _ => Ordering::Equal,
+        };
+        match self.is_descending {
+            true => ascending.reverse(),
+            false => ascending,
+        }
+    }
+
+    fn compare_bytes(&self, a: &[u8], b: &[u8]) -> Ordering {
+        match &self.decoding {
+            Decoding::Bytes(Pad::Spaces(space)) => compare_padded(a, b, space),
+            _ => a.cmp(b),
+        }
+    }
+
+    pub(super) fn is_double(&self) -> bool {
+        matches!(self.decoding, Decoding::Double)
+    }
+
+    /// True for an integer or DECIMAL column.
+    pub(super) fn is_exact_number(&self) -> bool {
+        matches!(self.decoding, Decoding::Int | Decoding::Decimal) && self.kind != t::NULL
+    }
+}
+
+/// Compares weight strings, padding the shorter one with the weight of a space.
+fn compare_padded(a: &[u8], b: &[u8], space: &[u8]) -> Ordering {
+    let common = a.len().min(b.len());
+    let rest_against_spaces = |rest: &[u8]| {
+        let spaces = space.iter().cycle();
+        rest.iter()
+            .zip(spaces)
+            .map(|(x, y)| x.cmp(y))
+            .find(|o| o.is_ne())
+    };
+    a[..common].cmp(&b[..common]).then_with(|| {
+        let of_a = rest_against_spaces(&a[common..]);
+        let of_b = rest_against_spaces(&b[common..]).map(Ordering::reverse);
+        of_a.or(of_b).unwrap_or(Ordering::Equal)
+    })
+}
+
+/// Parses a decimal integer.
+pub(super) fn parse_int(text: &[u8]) -> Option<i128> {
+    let (negative, digits) = match text {
+        [b'-', rest @ ..] => (true, rest),
+        rest => (false, rest),
+    };
+    if digits.is_empty() || digits.len() > 38 {
+        return None;
+    }
+    let mut out = 0i128;
+    for d in digits {
+        out = out * 10 + i128::from(d.is_ascii_digit().then(|| d - b'0')?);
+    }
+    Some(if negative { -out } else { out })
+}
+
+/// Decodes an integer of the binary protocol.
+pub(super) fn little_endian(cell: &[u8], is_unsigned: bool) -> Option<i128> {
+    let mut bytes = [0u8; 8];
+    bytes.get_mut(..cell.len())?.copy_from_slice(cell);
+    let unsigned = u64::from_le_bytes(bytes);
+    if is_unsigned || cell.is_empty() {
+        return Some(unsigned.into());
+    }
+    let shift = 64 - 8 * cell.len() as u32;
+    Some(((unsigned << shift) as i64 >> shift).into())
+}
+
+/// Maps a date and time to an order-preserving number. It is not a duration: months have 32 days.
+fn pack_datetime(date: (i128, i128, i128), micros: i128) -> i128 {
+    ((date.0 * 13 + date.1) * 32 + date.2) * 86_400_000_000 + micros
+}
+
+fn datetime_of_text(cell: &[u8]) -> Option<i128> {
+    let part = |from: usize, to: usize| parse_int(cell.get(from..to)?);
+    let date = (part(0, 4)?, part(5, 7)?, part(8, 10)?);
+    match cell.len() {
+        10 => Some(pack_datetime(date, 0)),
+        _ => Some(pack_datetime(date, parse_clock_time(cell.get(11..)?)?)),
+    }
+}
+
+/// Parses `HH:MM:SS[.f]` into microseconds. The hours are unbounded.
+fn parse_clock_time(text: &[u8]) -> Option<i128> {
+    let mut parts = text.split(|b| *b == b':');
+    let (hours, minutes, seconds) = (parts.next()?, parts.next()?, parts.next()?);
+    let mut seconds = seconds.splitn(2, |b| *b == b'.');
+    let whole_seconds = parse_int(seconds.next()?)?;
+    let micros = match seconds.next() {
+        None => 0,
+        Some(f) => parse_int(f)? * 10i128.pow(6u32.checked_sub(f.len() as u32)?),
+    };
+    Some(((parse_int(hours)? * 60 + parse_int(minutes)?) * 60 + whole_seconds) * 1_000_000 + micros)
+}
+
+fn time_of_text(cell: &[u8]) -> Option<i128> {
+    match cell {
+        [b'-', rest @ ..] => parse_clock_time(rest).map(|c| -c),
+        rest => parse_clock_time(rest),
+    }
+}
+
+fn number(cell: &[u8], from: usize, to: usize) -> i128 {
+    cell.get(from..to)
+        .and_then(|b| little_endian(b, true))
+        .unwrap_or(0)
+}
+
+fn datetime_of_binary(cell: &[u8]) -> Option<i128> {
+    let (len, c) = cell.split_first()?;
+    if usize::from(*len) != c.len() {
+        return None;
+    }
+    let date = (number(c, 0, 2), number(c, 2, 3), number(c, 3, 4));
+    let seconds = (number(c, 4, 5) * 60 + number(c, 5, 6)) * 60 + number(c, 6, 7);
+    Some(pack_datetime(date, seconds * 1_000_000 + number(c, 7, 11)))
+}
+
+fn time_of_binary(cell: &[u8]) -> Option<i128> {
+    let (len, c) = cell.split_first()?;
+    if usize::from(*len) != c.len() {
+        return None;
+    }
+    let hours = number(c, 1, 5) * 24 + number(c, 5, 6);
+    let seconds = (hours * 60 + number(c, 6, 7)) * 60 + number(c, 7, 8);
+    let micros = seconds * 1_000_000 + number(c, 8, 12);
+    Some(if number(c, 0, 1) == 1 {
+        -micros
+    } else {
+        micros
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn weight_strings_are_padded_with_spaces() {
+        let space = [0, 0x20];
+        let weights = |text: &str| -> Vec<u8> { text.bytes().flat_map(|b| [0, b]).collect() };
+        let cmp = |a: &str, b: &str| compare_padded(&weights(a), &weights(b), &space);
+        assert_eq!(cmp("A", "A  "), Ordering::Equal);
+        assert_eq!(cmp("A", "A\t"), Ordering::Greater);
+        assert_eq!(cmp("A \t", "A"), Ordering::Less);
+        assert_eq!(cmp("A", "AB"), Ordering::Less);
+        assert_eq!(cmp("B", "AB"), Ordering::Greater);
+        assert_eq!(cmp("", ""), Ordering::Equal);
+    }
+
+    #[test]
+    fn decodes_numbers_and_times_in_both_protocols() {
+        assert_eq!(parse_int(b"-0007"), Some(-7));
+        assert_eq!(parse_int(b"1.5"), None);
+        assert_eq!(little_endian(&[0xff], false), Some(-1));
+        assert_eq!(little_endian(&[0xff, 0], false), Some(255));
+        assert_eq!(little_endian(&[0xff; 8], true), Some(u64::MAX.into()));
+        assert_eq!(time_of_text(b"-00:00:01.50"), Some(-1_500_000));
+        assert_eq!(time_of_text(b"838:59:59"), Some(3_020_399_000_000));
+        let binary = [12, 1, 0, 0, 0, 0, 0, 0, 1, 0x20, 0xa1, 7, 0];
+        assert_eq!(time_of_binary(&binary), Some(-1_500_000));
+        let text = datetime_of_text(b"2026-02-28 23:59:59.123456");
+        let binary = [11, 0xea, 7, 2, 28, 23, 59, 59, 0x40, 0xe2, 1, 0];
+        assert_eq!(datetime_of_binary(&binary), text);
+        assert_eq!(datetime_of_binary(&[0]), datetime_of_text(b"0000-00-00"));
+        assert!(datetime_of_text(b"2026-03-01") > text);
+    }
+}

@@ -1,0 +1,298 @@
+//! Partial aggregation: the shards aggregate their own rows, the results go to temporary tables on one shard,
+//! and the client's statement combines them there. `COALESCE(SUM(x), 0)` thus moves one row per shard instead
+//! of all rows.
+
+use super::gather::result_metadata::describe_columns;
+use super::gather::temp_tables::with_gather_timeout;
+use super::gather::connection::{GatherConn, copy_settings};
+use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
+use super::merge::MergeOutcome;
+use crate::exec::backend::request::Request;
+use crate::exec::Run;
+use crate::exec::transaction::cross_shard_write;
+use crate::session::client_io::OUT_BYTES_MAX;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::outcome::Path;
+use crate::session::cancellation::cancellable;
+use crate::session::{Outcome, Session, ExecError};
+use errors::{Cause, ClientError, ReadError};
+use router::plan::dml::insert::Param;
+use router::plan::select::merge::{PartRoute, PartialRoute};
+use shard::conn::ServerResponse;
+use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
+use wire::column::{ResultColumn, column_type as t};
+use wire::result_writer::ResultWriter;
+use wire::rows::RowsEnd;
+
+/// Maximum precision of a DECIMAL.
+pub(crate) const DIGITS_MAX: u32 = 65;
+/// The collation id of non-string columns.
+const BINARY: u16 = 63;
+/// Column flags that depend on the execution plan: the key flags, BINARY_FLAG, PART_KEY_FLAG and GROUP_FLAG.
+const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | 1 << 15;
+
+/// Runs the statement with partial aggregation. If its values do not allow that, nothing is sent to the
+/// client.
+pub(crate) async fn run(
+    s: &mut Session,
+    route: &PartialRoute,
+    run: Run<'_>,
+) -> Result<MergeOutcome, ExecError> {
+    // Client SQL is mixed with the proxy's UTF-8 names, and values are relayed unconverted. With a low
+    // `max_sort_length`, shards would group by a prefix where a single server uses the whole value.
+    if !s.client.settings.sends_utf8() || s.has_short_sort_length() {
+        return Ok(MergeOutcome::Declined);
+    }
+    let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
+    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
+    let work = create_tables(s, &mut gather, route, run);
+    let columns = cancellable(&s.worker, &s.io, &s.client.info, work).await??;
+    let Some(columns) = columns else {
+        gather.close(&s.worker).await;
+        return Ok(MergeOutcome::Unsupported);
+    };
+    let bytes = match load_tables(s, &mut gather, route, (run, time.as_deref())).await? {
+        Some(bytes) if !is_ambiguous(s, &mut gather, route).await? => bytes,
+        _ => {
+            gather.close(&s.worker).await;
+            return Ok(MergeOutcome::Declined);
+        }
+    };
+    let finished = finish(s, &mut gather, route, (run, &columns, time)).await?;
+    gather.close(&s.worker).await;
+    Ok(match finished {
+        Some(outcome) => MergeOutcome::Done(Box::new(Outcome {
+            bytes,
+            shards: route.shards.iter().copied().collect(),
+            ..outcome
+        })),
+        // The columns were compared beforehand, so these particular rows caused the failure.
+        None if route.is_nested => MergeOutcome::Declined,
+        None => MergeOutcome::Unsupported,
+    })
+}
+
+/// Loads the temporary tables and returns the bytes copied, or `None` to fall back to a gather.
+async fn load_tables(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    route: &PartialRoute,
+    (run, time): (Run<'_>, Option<&str>),
+) -> Result<Option<usize>, ExecError> {
+    let limit = s
+        .client
+        .settings
+        .time_limit()
+        .filter(|_| route.gather.is_some());
+    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
+    let session = (&*s.worker, &s.client, &mut s.branches);
+    // Gives up on warnings: every shard raises one that a single server would raise once.
+    let filling = load_aggregates(session, gather, (run.catalog, route, run.bound), time);
+    let is_too_much =
+        |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
+    let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client), thread, filling));
+    let result = with_time_limit((limit, &steps), with_gather_timeout((&s.worker, &steps), filling)).await;
+    let bytes = match s.branches.after_steps(&s.client, result).await {
+        Err(ExecError::Error(e)) if route.is_linked && is_too_much(&e) => None,
+        other => other?,
+    };
+    let Some(gather_route) = route.gather.as_ref().filter(|_| bytes.is_some()) else {
+        return Ok(bytes);
+    };
+    let cut = probe::find_repeated_hour(s, gather, gather_route).await?;
+    Ok(bytes.filter(|_| cut.is_none()))
+}
+
+/// Creates the temporary tables and returns the column definitions of the client's statement, or `None` if
+/// its aggregates cannot be combined exactly. A column is `None` if the temporary tables give the same
+/// definition.
+async fn create_tables(
+    s: &Session,
+    gather: &mut GatherConn,
+    route: &PartialRoute,
+    run: Run<'_>,
+) -> Result<Option<Vec<Option<ResultColumn>>>, ExecError> {
+    let conn = gather.conn()?;
+    conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
+    let Ok(columns) = describe_columns(conn, run.text).await? else {
+        return Ok(None);
+    };
+    for part in &route.parts {
+        if !create(gather, part).await? {
+            return Ok(None);
+        }
+    }
+    let mut columns: Vec<_> = columns.into_iter().map(Some).collect();
+    if route.is_nested {
+        let Ok(finished) = describe_columns(gather.conn()?, &route.finish).await? else {
+            return Ok(None);
+        };
+        let values = |c: &ResultColumn| (c.kind, c.decimals, c.collation);
+        if !finished
+            .iter()
+            .map(values)
+            .eq(columns.iter().flatten().map(values))
+        {
+            return Ok(None);
+        }
+        for (own, finished) in columns.iter_mut().zip(&finished) {
+            own.take_if(|own| own == finished);
+        }
+    }
+    gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+    Ok(Some(columns))
+}
+
+/// Creates the temporary table for one part. Returns false if its aggregates cannot be combined exactly.
+async fn create(gather: &mut GatherConn, route: &PartRoute) -> Result<bool, ExecError> {
+    let Ok(parts) = describe_columns(gather.conn()?, &route.definition).await? else {
+        return Ok(false);
+    };
+    // A sum of maximum precision may already have been truncated, without a warning.
+    let is_exact = |c: &ResultColumn| c.kind == t::NEWDECIMAL && c.length <= DIGITS_MAX;
+    let exact = |n: &usize| parts.get(*n).is_some_and(is_exact);
+    // These types arrive unchanged only when read the way that a gather reads them.
+    let may_change = |c: &ResultColumn| matches!(c.kind, t::TIMESTAMP | t::JSON);
+    // Which of several equal strings is the minimum depends on the row order.
+    let is_text = |c: &ResultColumn| c.collation != BINARY;
+    let has_text = parts.iter().skip(route.groups).any(is_text);
+    if !route.sums.iter().all(exact) || parts.iter().any(may_change) || has_text {
+        return Ok(false);
+    }
+    let definition = format!(
+        "ENGINE=InnoDB {}",
+        String::from_utf8_lossy(&route.definition)
+    );
+    let created = gather
+        .define(&route.table, &route.columns, &definition)
+        .await;
+    if let Err(ShardError::Server { .. }) = created {
+        // A server or session setting forbids such a table.
+        return Ok(false);
+    }
+    created?;
+    Ok(true)
+}
+
+/// True if strings that compare as equal have different bytes. A single server returns the one it reads
+/// first.
+async fn is_ambiguous(
+    s: &Session,
+    gather: &mut GatherConn,
+    route: &PartialRoute,
+) -> Result<bool, ExecError> {
+    for query in route.parts.iter().filter_map(|p| p.ambiguity.as_ref()) {
+        let running = gather.conn()?.run(query);
+        let response: Result<ServerResponse, ShardError> =
+            cancellable(&s.worker, &s.io, &s.client.info, running).await?;
+        if response?.number() != Some(0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Runs the final aggregation on the temporary tables. Returns `None` if the server rejects it.
+async fn finish(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    route: &PartialRoute,
+    (run, columns, time): (Run<'_>, &[Option<ResultColumn>], Option<String>),
+) -> Result<Option<Outcome>, ExecError> {
+    let text = route.finish.as_slice();
+    let database = s.client.database.on_servers();
+    let request = match run.bound {
+        None => Request::Query(text.into()),
+        Some(bound) => {
+            let params = route.finish_params.iter();
+            let params: Vec<Param> = params.map(|n| Param::Client(*n)).collect();
+            bound.request_of(text.into(), shard::prepared::ONCE, &params)
+        }
+    };
+    let conn = gather.conn()?;
+    conn.plan_session(&s.client.settings.all, database);
+    if let Some(time) = &time {
+        conn.plan_clock(time);
+    }
+    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await??;
+    if queued.is_err() {
+        return Ok(None);
+    }
+    conn.flush().await?;
+    let Some((writer, end)) = relay_rows(s, conn, columns, run.more).await? else {
+        return Ok(None);
+    };
+    let warnings = match end.warnings {
+        0 => Diagnostics::default(),
+        _ => diagnostics::fetch(conn).await?,
+    };
+    let (rows, status) = (writer.rows, s.status() | run.more);
+    s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
+    Ok(Some(Outcome {
+        path: Path::MultiShard,
+        row_count: Some(-1),
+        found_rows: Some(rows),
+        conditions: warnings.into(),
+        ..Default::default()
+    }))
+}
+
+/// Combines a column's definition from before execution with the flags that only execution sets.
+fn with_runtime_flags((described, run): (&Option<ResultColumn>, &ResultColumn)) -> ResultColumn {
+    let described = described.as_ref().unwrap_or(run);
+    ResultColumn {
+        flags: described.flags & !RUNTIME_FLAGS | run.flags & RUNTIME_FLAGS,
+        ..described.clone()
+    }
+}
+
+/// Relays the pending result under the definitions in `columns`; the caller sends the end packet. Returns
+/// `None`, with nothing sent, if the result does not match them.
+async fn relay_rows(
+    s: &mut Session,
+    conn: &mut ServerConn,
+    columns: &[Option<ResultColumn>],
+    more: u16,
+) -> Result<Option<(ResultWriter, RowsEnd)>, ExecError> {
+    let (mark, status, capabilities) = (s.io.mark(), s.status() | more, s.io.capabilities);
+    let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
+    cancellable(&s.worker, &s.io, &s.client.info, rows.open(conn)).await??;
+    let count = columns.len();
+    let columns: Vec<ResultColumn> = columns.iter().zip(rows.columns()).map(with_runtime_flags).collect();
+    let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
+    let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
+    let mut is_flushed = false;
+    let mut begun = None;
+    s.io.put_packets(|out, seq| {
+        begun = Some(ResultWriter::begin(
+            out,
+            seq,
+            &columns,
+            capabilities,
+            status,
+        ));
+    });
+    let Some(mut writer) = begun else {
+        return Ok(None);
+    };
+    while cancellable(&s.worker, &s.io, &s.client.info, rows.next(conn)).await?? {
+        if !is_alike {
+            continue;
+        }
+        s.io.put_packets(|out, seq| writer.row(out, seq, rows.row()));
+        if s.io.queued() > OUT_BYTES_MAX {
+            is_flushed = true;
+            s.io.flush().await.map_err(|_| ExecError::Gone)?;
+        }
+    }
+    let end = match rows.end() {
+        Some(StreamEnd::Rows(end)) if is_alike => *end,
+        // The error terminates the rows already sent.
+        Some(StreamEnd::Err(err)) if is_flushed => return Err(ExecError::Server(err.clone())),
+        _ => {
+            s.io.rewind(mark);
+            return Ok(None);
+        }
+    };
+    Ok(Some((writer, end)))
+}

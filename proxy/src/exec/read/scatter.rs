@@ -1,0 +1,153 @@
+//! Scatter reads: all shards run the query in parallel, and their rows are concatenated.
+
+use crate::exec::backend::relay::{Part, RelayOptions};
+use crate::exec::Run;
+use crate::exec::transaction::{key_moves, cross_shard_write};
+use crate::exec::backend::leased;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::outcome::Path;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::worker::lock_waits;
+use catalog::ShardId;
+use std::cell::Cell;
+use std::rc::Rc;
+use wire::caps::SERVER_STATUS_IN_TRANS;
+use wire::reply::{OkPacket, put_eof};
+
+/// Sends the statement to each shard and relays the rows, shard by shard.
+pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
+    if s.branches.move_watch.is_some() {
+        return Box::pin(run_with(s, shards, run, async |_| Ok(()))).await;
+    }
+    Ok(relay_rows(s, shards, Part::Last, run).await?.0)
+}
+
+/// Like [`run`], but calls `before_end` before the terminating packet, which its error replaces.
+pub(crate) async fn run_with(
+    s: &mut Session,
+    shards: &[ShardId],
+    run: Run<'_>,
+    before_end: impl AsyncFnOnce(&mut Session) -> Result<(), ExecError>,
+) -> ExecResult {
+    let (outcome, warnings) = relay_rows(s, shards, Part::Middle, run).await?;
+    if outcome.error.is_none() {
+        before_end(s).await?;
+        key_moves::check(s)?;
+        let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
+        let ok = OkPacket {
+            status,
+            warnings,
+            ..OkPacket::default()
+        };
+        s.io.put_with(|out| match s.client.class.deprecate_eof {
+            true => ok.encode(out, 0xfe, capabilities),
+            false => put_eof(out, warnings, status),
+        });
+    }
+    Ok(outcome)
+}
+
+/// Relays the rows of all shards; returns the outcome and the warning count. `last_part` applies to the last
+/// shard, unless it is the only one.
+async fn relay_rows(
+    s: &mut Session,
+    shards: &[ShardId],
+    last_part: Part,
+    run: Run<'_>,
+) -> Result<(Outcome, u16), ExecError> {
+    send(s, shards, run).await?;
+    let watch = s.watch_lock_waits();
+    let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
+    let mut outcome = Outcome {
+        path: Path::MultiShard,
+        shards: shards.into(),
+        row_count: Some(-1),
+        ..Default::default()
+    };
+    let (mut rows, mut warnings, last) = (0, 0u16, shards.len() - 1);
+    let mut columns: Option<Rc<[u8]>> = None;
+    for (i, &shard) in shards.iter().enumerate() {
+        let part = match i {
+            0 => Part::First,
+            i if i == last => last_part,
+            _ => Part::Middle,
+        };
+        let options = RelayOptions {
+            part,
+            status_set: run.more,
+            warnings_before: warnings,
+            columns: columns.clone(),
+            deadlock: deadlock.clone(),
+            ..Default::default()
+        };
+        let end = leased::relay_on(s, shard, options).await?;
+        outcome.bytes += end.bytes;
+        if let Some(err) = end.err {
+            // Drain the other pending responses, or their connections would have to be closed.
+            discard(s, &shards[i + 1..], deadlock).await?;
+            outcome.error = Some(Box::new(err));
+            if lock_waits::was_victim(watch).await {
+                s.branches.rollback_all().await;
+            }
+            // Any of the shards may have rolled back its branch.
+            s.check_after_error(shards).await;
+            return Ok((outcome, warnings));
+        }
+        columns = columns.or_else(|| Some(end.columns.into()));
+        s.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0;
+        rows += end.rows;
+        warnings = warnings.saturating_add(end.warnings);
+    }
+    outcome.found_rows = Some(rows);
+    let mut diagnostics = Diagnostics::default();
+    if warnings > 0 {
+        for &shard in shards {
+            let more = diagnostics::fetch(s.branches.held(shard)?.conn()?).await?;
+            diagnostics.add(more);
+        }
+    }
+    outcome.conditions = diagnostics.into();
+    if !s.branches.in_transaction() {
+        s.branches.next = None;
+    }
+    Ok((outcome, warnings))
+}
+
+/// Sends the statement to each shard in ascending order, so that two sessions never wait for each other's
+/// connections.
+pub(crate) async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
+    let request = leased::request(s, run);
+    let flags = run.plan.flags;
+    leased::acquire_all(s, shards, flags).await?;
+    let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
+    for (n, &shard) in shards.iter().enumerate() {
+        let queued = leased::send(s, shard, &request, (flags, time.as_deref())).await?;
+        if let Err(err) = queued {
+            // The preceding shards accepted the statement and will respond.
+            discard(s, &shards[..n], None).await?;
+            s.check_after_error(&shards[..=n]).await;
+            return Err(ExecError::Server(err));
+        }
+        let sent = s.branches.held(shard)?.conn()?.flush().await;
+        if let Err(e) = sent {
+            return Err(s.branches.abort(e).await);
+        }
+    }
+    Ok(())
+}
+
+async fn discard(
+    s: &mut Session,
+    shards: &[ShardId],
+    deadlock: Option<Rc<Cell<bool>>>,
+) -> Result<(), ExecError> {
+    for &shard in shards {
+        let options = RelayOptions {
+            part: Part::Discard,
+            deadlock: deadlock.clone(),
+            ..Default::default()
+        };
+        leased::relay_on(s, shard, options).await?;
+    }
+    Ok(())
+}

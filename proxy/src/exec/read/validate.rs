@@ -1,0 +1,50 @@
+//! Validates the client's original statement on a server. A rewrite that removes the ORDER BY or a subquery,
+//! or adds grouping columns, can hide errors, such as `ONLY_FULL_GROUP_BY` violations.
+
+use super::gather::result_metadata::describe_columns;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::session::cancellation::cancellable;
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+/// `ER_NO_SUCH_TABLE`: an unsharded table of the statement is on another shard.
+const NO_SUCH_TABLE: u16 = 1146;
+/// `ER_MAX_PREPARED_STMT_COUNT_REACHED`, which says nothing about the statement's validity.
+const TOO_MANY_PREPARED: u16 = 1461;
+
+/// Prepares the statement on the first shard, unless the plan records that it is valid. A server error is
+/// returned to the client. `variant` distinguishes texts of one plan whose literals may affect validity.
+pub(crate) async fn check(
+    s: &mut Session,
+    shards: &[ShardId],
+    variant: u64,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    let mut hasher = DefaultHasher::new();
+    (variant, s.client.settings.all.get("sql_mode")).hash(&mut hasher);
+    let fingerprint = Some(hasher.finish());
+    let is_known = run.plan.validated.get() == fingerprint;
+    let Some(&shard) = shards.first().filter(|_| !is_known) else {
+        return Ok(());
+    };
+    let flags = run.plan.flags;
+    leased::acquire_all(s, shards, flags).await?;
+    let (worker, client) = (&s.worker, &s.client);
+    let variables = flags.reads_user_variables;
+    let acquiring = s.branches.acquire_to_read(worker, client, shard, variables);
+    cancellable(worker, &s.io, &client.info, acquiring).await??;
+    match leased::run_command(s, shard, async |conn| describe_columns(conn, run.text).await).await {
+        Ok(Err(err)) if err.code == TOO_MANY_PREPARED => Ok(()),
+        Ok(Err(err)) if err.code != NO_SUCH_TABLE => {
+            s.check_after_error(shards).await;
+            Err(ExecError::Server(err))
+        }
+        Ok(_) => {
+            run.plan.validated.set(fingerprint);
+            Ok(())
+        }
+        Err(e) => Err(s.branches.abort_unless_server(e).await),
+    }
+}

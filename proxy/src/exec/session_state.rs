@@ -1,0 +1,10 @@
+//! Session state that execution reads or updates: variables, isolation level and temporary tables.
+
+pub(crate) mod isolation;
+pub(crate) mod prepare_context;
+pub(crate) mod session_functions;
+pub(crate) mod set_var_hints;
+pub(crate) mod state_changes;
+pub(crate) mod statement_variables;
+pub(crate) mod temporary_tables;
+pub(crate) mod user_variables;

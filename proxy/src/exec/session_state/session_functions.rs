@@ -1,0 +1,136 @@
+//! Rewrites the parts of a statement that a shard would get wrong. Substitutes the session's values for
+//! FOUND_ROWS() and similar functions, and restricts trigger listings to the clients' triggers.
+
+use crate::session::Session;
+use crate::session::client_state::ClientState;
+use sql::ident::quote_string;
+use sql::lexer::{Op, Token, TokenKind};
+use sql::splice::Splices;
+
+/// A literal long enough to have the type BIGINT.
+const BIG: u64 = 1_000_000_000_000;
+
+/// Returns the text with the session's values substituted.
+pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
+    let client = &s.client;
+    let mut splices = Splices::default();
+    for (range, with) in router::undo_trigger_filter::replaced(client.database.name(), text, tokens) {
+        splices.replace(range, with);
+    }
+    let server_id_tokens = router::is_used_lock::compared_ids(text, tokens).unwrap_or_default();
+    let keeps_conditions =
+        !s.worker.flavor.get().mariadb || !router::stored_code::opens_tables(text, tokens);
+    for (i, t) in tokens.iter().enumerate() {
+        let called = |n: usize, op| {
+            tokens
+                .get(i + n)
+                .is_some_and(|t| t.kind == TokenKind::Op(op))
+        };
+        let before = i.checked_sub(1).map(|b| tokens[b]);
+        let is_call = called(1, Op::LParen) && called(2, Op::RParen);
+        if is_call && router::table_references::has_column_list(text, tokens, i)
+            || before.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
+            || server_id_tokens.contains(&(i as u32))
+        {
+            continue;
+        }
+        let value = match t.kind {
+            TokenKind::SysVar => variable(client, &text[t.range()], keeps_conditions),
+            TokenKind::Word => function(client, &text[t.range()], is_call),
+            _ => None,
+        };
+        let Some(value) = value else {
+            continue;
+        };
+        let last = if is_call { i + 2 } else { i };
+        let range = t.start as usize..tokens[last].end as usize;
+        splices.replace(range, delimited(&value, tokens.get(last + 1)));
+    }
+    splices.keep_column_names(text, tokens);
+    splices.apply(text)
+}
+
+/// Wraps a value so that it neither merges with adjacent tokens nor becomes a column position in ORDER BY or
+/// GROUP BY.
+fn delimited(value: &str, next: Option<&Token>) -> String {
+    let is_before_text = next.is_some_and(|t| t.kind == TokenKind::Str);
+    match value.as_bytes().first() {
+        Some(b'0'..=b'9') => format!(" COALESCE({value})"),
+        Some(b'\'') if is_before_text => format!(" CONCAT({value})"),
+        _ => format!(" {value} "),
+    }
+}
+
+/// Formats a count as a nullable unsigned expression, matching the variable's type.
+fn nullable_count(n: usize) -> String {
+    format!("NULLIF(CAST(COALESCE({n}, {BIG}) AS UNSIGNED), NULL)")
+}
+
+/// Returns a `session_track_*` value as the client sees it: its own setting or the server default. The value
+/// on the shard belongs to the proxy.
+fn tracking(client: &ClientState, whole: &str, variable: &str) -> Option<String> {
+    if whole.contains("GLOBAL.") {
+        return None;
+    }
+    let variable = variable.to_ascii_lowercase();
+    let set = client.settings.all.get(&variable).map(str::to_string);
+    Some(set.unwrap_or_else(|| format!("@@global.{variable}")))
+}
+
+/// Returns the value of a `shardwright_*` variable, which no server knows.
+fn proxy_variable(client: &ClientState, name: &str) -> Option<String> {
+    let chosen = &client.transactions;
+    match name {
+        "SHARDWRIGHT_TRANSACTION_MODE" => {
+            let mode = chosen.mode.unwrap_or(client.default_mode);
+            Some(format!("'{}'", mode.name()))
+        }
+        "SHARDWRIGHT_CONSISTENT_READ" => Some(u8::from(chosen.consistent_read).to_string()),
+        "SHARDWRIGHT_GID" => Some(match chosen.last_gid {
+            Some(gid) => format!("'{gid}'"),
+            None => "NULL".to_string(),
+        }),
+        _ => None,
+    }
+}
+
+/// Returns the replacement for a system variable. On MariaDB a statement that opens a table starts with no
+/// warnings; other statements keep those of the previous one.
+fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Option<String> {
+    let name = String::from_utf8_lossy(written).to_ascii_uppercase();
+    let conditions = |n| Some(nullable_count(if keeps_conditions { n } else { 0 }));
+    match router::statement_flags::variable_name(&name) {
+        // The name is spliced into the statement, so it must be a plain identifier.
+        odd if !odd.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => None,
+        own if own.starts_with("SESSION_TRACK_") => tracking(client, &name, own),
+        own if own.starts_with("SHARDWRIGHT_") => proxy_variable(client, own),
+        "WARNING_COUNT" => conditions(client.last.diagnostics.count()),
+        "ERROR_COUNT" => conditions(client.last.diagnostics.errors()),
+        "PSEUDO_THREAD_ID" => Some(client.info.id.to_string()),
+        "IN_TRANSACTION" => Some(nullable_count(client.info.in_transaction().into())),
+        _ => None,
+    }
+}
+
+fn function(client: &ClientState, word: &[u8], is_call: bool) -> Option<String> {
+    let name = String::from_utf8_lossy(word).to_ascii_uppercase();
+    let last = &client.last;
+    let host = client.info.host.rsplit_once(':').map_or("%", |(h, _)| h);
+    let user = &client.user.name;
+    let quote = |s: String| quote_string(&s, client.settings.mode.no_backslash_escapes);
+    match name.as_str() {
+        "CURRENT_USER" => Some(quote(format!("{user}@%"))),
+        _ if !is_call => None,
+        // These forms preserve the functions' types: BIGINT, and INT UNSIGNED.
+        "FOUND_ROWS" => Some(format!("COALESCE({}, {BIG})", last.found_rows)),
+        "ROW_COUNT" => Some(format!("COALESCE({}, {BIG})", last.row_count)),
+        "CONNECTION_ID" => Some(format!("CAST({} AS UNSIGNED)", client.info.id)),
+        // A server connection cannot deselect its database.
+        "DATABASE" | "SCHEMA" if client.database.name().is_none() => {
+            Some("NULLIF(DATABASE(), DATABASE())".to_string())
+        }
+        "DATABASE" | "SCHEMA" => client.database.name_if_not_on_servers().map(|d| quote(d.into())),
+        "USER" | "SESSION_USER" | "SYSTEM_USER" => Some(quote(format!("{user}@{host}"))),
+        _ => None,
+    }
+}

@@ -1,0 +1,145 @@
+//! Session state changed by a stored procedure, function or trigger. The session copies the variables that
+//! can be read back, and pins the connection for the rest.
+
+use crate::session::setting_checks::check_supported;
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use shard::Settings;
+use shard::commands::variable_literals::system_variables;
+use wire::session_state::{StateEntry, entries};
+
+/// Variables that are read back when a server does not report all changes.
+const COMMON_VARIABLES: [&str; 9] = [
+    "autocommit",
+    "character_set_client",
+    "character_set_results",
+    "collation_connection",
+    "foreign_key_checks",
+    "sql_auto_is_null",
+    "sql_mode",
+    "time_zone",
+    "unique_checks",
+];
+/// The session clock, which is read separately because it advances unless it is set.
+const CLOCK: &str = "timestamp";
+/// Variables that are specific to a connection, or that do not read back as the value that was set.
+const NEVER_READ: [&str; 7] = [
+    "identity",
+    "insert_id",
+    "last_insert_id",
+    "pseudo_thread_id",
+    "rand_seed1",
+    "rand_seed2",
+    "timestamp",
+];
+
+/// Copies to the session the system variables changed by the last statement on a shard's connection. `state`
+/// is the session state of its OK packet, if any. If only these and user variables may have changed, the
+/// connection can be shared again; otherwise it stays pinned until it is closed.
+pub(crate) async fn sync_variables(s: &mut Session, shard: ShardId, state: &[u8]) -> Result<(), ExecError> {
+    let changed = changed_variables(s, shard, state).await?;
+    let conn = s.branches.held(shard)?.conn()?;
+    let readable = |n: &&String| !NEVER_READ.contains(&n.as_str());
+    let names: Vec<String> = changed.iter().filter(readable).cloned().collect();
+    // A function's change is reported with the old value, so read the current one.
+    let mut readings = system_variables(conn, &names).await?;
+    if changed.iter().any(|n| n == CLOCK) {
+        readings.push((CLOCK.to_string(), conn.clock().await?));
+    }
+    let all_read = readings.len() == changed.len();
+    let is_known = conn.only_variables_changed().await? && all_read;
+    let (mut session, mut on_conn) = ((*s.client.settings.all).clone(), (*conn.settings).clone());
+    for (name, value) in &readings {
+        if is_initial_value(name, value, &session, conn.tracks_all_variables()) {
+            continue;
+        }
+        session.set(name, value);
+        on_conn.set(name, value);
+    }
+    if check_supported(&session).is_err() {
+        // The client already has its response, so no error can be returned: revert the variables instead.
+        tracing::warn!("stored code set a session variable to an unsupported value; reverting it");
+        session = (*s.client.settings.all).clone();
+        if let Some(back) = on_conn.change_to(&session) {
+            conn.run(&back).await?;
+        }
+        on_conn = session.clone();
+    }
+    conn.settings = s.worker.intern(on_conn);
+    match is_known {
+        true => conn.mark_state_known(),
+        false => conn.mark_state_unknown(),
+    }
+    s.client.settings.put(&s.worker, session);
+    Ok(())
+}
+
+/// Returns the names of the system variables that may have changed.
+async fn changed_variables(
+    s: &mut Session,
+    shard: ShardId,
+    state: &[u8],
+) -> Result<Vec<String>, ExecError> {
+    let mariadb = s.worker.flavor.get().mariadb;
+    let conn = s.branches.held(shard)?.conn()?;
+    let reported = match state.is_empty() {
+        true => conn.unreported_changes().await?,
+        false => state.to_vec(),
+    };
+    let entries = entries(&reported).map_err(|e| conn.broken(e))?;
+    let mut names: Vec<String> = entries.iter().filter_map(variable).collect();
+    if !conn.tracks_all_variables() {
+        let known = s.client.settings.plain.names();
+        names.extend(known.filter(|n| *n != "names").map(str::to_string));
+        names.extend(COMMON_VARIABLES.map(str::to_string));
+        let transaction = if mariadb { "tx" } else { "transaction" };
+        names.push(format!("{transaction}_isolation"));
+        names.push(format!("{transaction}_read_only"));
+    }
+    if names.iter().any(|n| n == "character_set_connection") {
+        // The collation implies the character set.
+        names.push("collation_connection".to_string());
+    }
+    names.retain(|n| n != "character_set_connection" && !n.starts_with("session_track_"));
+    names.sort();
+    names.dedup();
+    Ok(names)
+}
+
+fn variable(entry: &StateEntry<'_>) -> Option<String> {
+    match entry {
+        StateEntry::Variable(name, _) => {
+            let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+            let is_name = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
+            name.bytes().all(is_name).then_some(name)
+        }
+        StateEntry::Database(_) | StateEntry::Changed => None,
+    }
+}
+
+/// Returns true if the session has not set the variable and `value` is the default of a new connection, or
+/// follows from SET NAMES.
+///
+/// `is_named` means that the server reported the variable as changed.
+fn is_initial_value(name: &str, value: &str, settings: &Settings, is_named: bool) -> bool {
+    let set = settings.get(name);
+    let value = value.trim_matches('\'');
+    let charset = settings.client_charset();
+    match name {
+        "character_set_client" | "character_set_results" if set.is_none() => {
+            return value == charset;
+        }
+        "collation_connection" if set.is_none() => {
+            let names = settings.get("names").unwrap_or_default();
+            let is_default = names.is_empty() && value.starts_with(charset) && !is_named;
+            return is_default || names.ends_with(value);
+        }
+        _ => {}
+    }
+    let on = matches!(name, "autocommit" | "foreign_key_checks" | "unique_checks");
+    let off = matches!(
+        name,
+        "sql_auto_is_null" | "tx_read_only" | "transaction_read_only"
+    );
+    set.is_none() && (on && value == "1" || off && value == "0")
+}

@@ -1,0 +1,40 @@
+//! Session variables that last for one statement, from SET STATEMENT and `SET_VAR` hints.
+
+use crate::session::setting_checks::check_supported;
+use crate::session::{ExecResult, Session};
+use crate::worker::text_caches::Assigned;
+
+/// Maximum number of texts whose values a worker caches.
+const CACHE_ENTRIES_MAX: usize = 256;
+
+/// Caches the values that a server computed for a text. They must be the same for every session.
+pub(crate) fn cache_values(s: &Session, text: &[u8], assigned: &Assigned) {
+    let mut cache = s.worker.statement_variables.borrow_mut();
+    if cache.len() >= CACHE_ENTRIES_MAX {
+        cache.clear();
+    }
+    cache.insert(text.into(), assigned.clone());
+}
+
+/// Runs a statement with the variables set on the session, and so on every shard that it uses.
+pub(crate) async fn run_with_variables(
+    s: &mut Session,
+    assigned: &Assigned,
+    statement: impl AsyncFnOnce(&mut Session) -> ExecResult,
+) -> ExecResult {
+    let before = s.client.settings.all.clone();
+    let mut with = (*before).clone();
+    assigned
+        .iter()
+        .for_each(|(name, value)| with.set(name, value));
+    check_supported(&with)?;
+    s.client.settings.put(&s.worker, with);
+    let done = Box::pin(statement(s)).await;
+    // The statement may have changed other variables.
+    let mut after = (*s.client.settings.all).clone();
+    for (name, _) in assigned.iter() {
+        after.restore(name, &before);
+    }
+    s.client.settings.put(&s.worker, after);
+    done
+}

@@ -1,0 +1,129 @@
+//! Detects a session's temporary tables by querying its connections.
+
+use crate::exec::Run;
+use crate::session::{Session, ExecError};
+use catalog::{Placement, ShardId, TableName};
+use errors::DdlError;
+use router::Plan;
+use shard::ShardError;
+use sql::ObjectName;
+use sql::ddl::Ddl;
+
+/// Errors of a statement that was killed, or ran out of time or memory, before it had a result.
+const INTERRUPTED: [u16; 8] = [1037, 1041, 1053, 1290, 1317, 1927, 1969, 3024];
+
+/// Returns the shards on which the session may have temporary tables.
+pub(crate) fn owning_shards(s: &Session) -> Vec<ShardId> {
+    let all = s.branches.iter().filter(|b| b.pins.may_have_tables());
+    all.map(|b| b.shard).collect()
+}
+
+/// Returns the tables that must already exist for a DDL statement to succeed.
+pub(crate) fn existing_tables(ddl: &Ddl) -> Vec<&ObjectName> {
+    match ddl {
+        Ddl::DropTable { tables, .. } => tables.iter().collect(),
+        Ddl::RenameTable { pairs, .. } => pairs.iter().map(|(from, _)| from).collect(),
+        Ddl::AlterTable { table, .. }
+        | Ddl::Truncate(table)
+        | Ddl::CreateIndex { table, .. }
+        | Ddl::DropIndex(table) => vec![table],
+        Ddl::CreateTable(t) => t.like.iter().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Lets a user with write privileges alter temporary tables. Returns `refused` unless the statement affects
+/// only temporary tables and all of the session's are on one connection.
+pub(crate) async fn authorize_temporary(
+    s: &mut Session,
+    run: Run<'_>,
+    refused: ExecError,
+) -> Result<(), ExecError> {
+    let tables = match &run.plan.plan {
+        Plan::Ddl(d) => match &d.ddl {
+            Ddl::CreateTable(_) => Vec::new(),
+            // MySQL renames only permanent tables, and a later pair may name one that is no longer shadowed.
+            Ddl::RenameTable { pairs, .. } if pairs.len() > 1 || !s.worker.flavor.get().mariadb => {
+                Vec::new()
+            }
+            other => existing_tables(other),
+        },
+        _ => Vec::new(),
+    };
+    let needed = run.plan.privileges.of_temporary_tables();
+    if tables.is_empty() || s.client.authorize(run.catalog, &needed).is_err() {
+        return Err(refused);
+    }
+    let [owner] = owning_shards(s)[..] else {
+        return Err(refused);
+    };
+    for table in tables {
+        if definition(s, owner, table).await?.is_none() {
+            return Err(refused);
+        }
+    }
+    Ok(())
+}
+
+/// Returns a table's definition if it is a temporary table.
+pub(crate) async fn definition(
+    s: &mut Session,
+    shard: ShardId,
+    table: &ObjectName,
+) -> Result<Option<String>, ExecError> {
+    let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+    acquired.await?;
+    read_definition(s, shard, table).await
+}
+
+/// Like [`definition`], but uses the connection in its current state. `table` must include its database.
+async fn read_definition(
+    s: &mut Session,
+    shard: ShardId,
+    table: &ObjectName,
+) -> Result<Option<String>, ExecError> {
+    let conn = s.branches.held(shard)?.conn()?;
+    match conn.table_definition(&table.quoted()).await {
+        Ok(text) => {
+            Ok(schema::show_create::is_temporary_table(&text).then(|| schema::with_backticks(text)))
+        }
+        // Treating this as "not temporary" would direct the statement at the permanent table.
+        Err(ShardError::Server { err, .. }) if INTERRUPTED.contains(&err.code) => {
+            Err(ExecError::Server(err))
+        }
+        Err(ShardError::Server { .. }) => Ok(None),
+        Err(e) => Err(s.branches.lost(shard, e).await),
+    }
+}
+
+/// Refuses a statement that would bypass a temporary table. A temporary table shadows the permanent table of
+/// the same name, even one created later, but only if all the statement's tables are on its shard.
+pub(crate) async fn check_shadowed(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    for owner in owning_shards(s) {
+        check_shadowed_on(s, owner, run).await?;
+    }
+    Ok(())
+}
+
+async fn check_shadowed_on(s: &mut Session, owner: ShardId, run: Run<'_>) -> Result<(), ExecError> {
+    let is_on_owner = |name: &TableName| {
+        let table = run.catalog.table(&name.database, &name.table);
+        table.is_some_and(
+            |t| matches!(t.placement, Placement::Single(s) | Placement::View(s) if s == owner),
+        )
+    };
+    if run.plan.tables.iter().all(is_on_owner) {
+        return Ok(());
+    }
+    for name in run.plan.tables.iter() {
+        let object = ObjectName {
+            database: Some(name.database.clone()),
+            name: name.table.clone(),
+        };
+        // This is only a check, so the shard must not join the transaction.
+        if read_definition(s, owner, &object).await?.is_some() {
+            return Err(DdlError::TemporaryTableShard.into());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! Copies user variables that a statement may have assigned into the session, so that they follow it to later
+//! connections.
+
+use crate::exec::Run;
+use crate::session::setting_checks::{SETTINGS_BYTES_MAX, check_size};
+use crate::session::client_state::ClientState;
+use crate::session::{Session, ExecError};
+use crate::worker::Worker;
+use catalog::ShardId;
+use shard::commands::variable_literals::{VariableValue, user_variables, user_variables_within};
+use shard::{ServerConn, ShardError};
+use sql::TokenKind;
+
+/// Returns the names of the user variables in a statement.
+pub(crate) fn names_in(run: Run<'_>) -> Vec<String> {
+    let tokens = run.lexed.tokens.iter();
+    let variables = tokens.filter(|t| t.kind == TokenKind::UserVar);
+    let name = |t: &sql::Token| sql::user_variable::user_variable_name(run.text.get(t.range())?);
+    let mut names: Vec<String> = variables.filter_map(name).collect();
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// Copies the named variables from the session's connection to a shard.
+pub(crate) async fn sync(
+    s: &mut Session,
+    shard: ShardId,
+    names: &[String],
+) -> Result<(), ExecError> {
+    let branch = s.branches.held(shard)?;
+    match user_variables_within(branch.conn()?, names, SETTINGS_BYTES_MAX).await {
+        Ok(Some(readings)) => store(s, shard, readings),
+        Ok(None) => {
+            branch.pins.local_variables = true;
+            Ok(())
+        }
+        Err(e) => {
+            branch.lease.discard();
+            // The client already has its response, and its next statement must not see the old values.
+            s.client.release = true;
+            Err(e.into())
+        }
+    }
+}
+
+/// Like [`sync`], for a connection that the session holds for one statement only.
+pub(crate) async fn sync_from(
+    (worker, client): (&Worker, &mut ClientState),
+    conn: &mut ServerConn,
+    names: &[String],
+) -> Result<(), ExecError> {
+    let readings = user_variables(conn, names).await?;
+    let (mut session, mut on_conn) = ((*client.settings.all).clone(), (*conn.settings).clone());
+    for (name, value) in &readings {
+        on_conn.set(name, value);
+        if value != "NULL" || session.get(name).is_some() {
+            session.set(name, value);
+        }
+    }
+    check_size(&session)?;
+    conn.settings = worker.intern(on_conn);
+    client.settings.put(worker, session);
+    Ok(())
+}
+
+/// Copies all user variables, since stored code may have assigned any of them.
+pub(crate) async fn sync_all(s: &mut Session, shard: ShardId) -> Result<(), ExecError> {
+    let mariadb = s.worker.flavor.get().mariadb;
+    let branch = s.branches.held(shard)?;
+    let conn = branch.conn()?;
+    match conn.user_variable_names(mariadb).await {
+        Ok(Some(names)) => sync(s, shard, &names).await,
+        // The server cannot list the variables, so only this connection has them.
+        Ok(None) | Err(ShardError::Server { .. }) => {
+            branch.pins.local_variables = true;
+            Ok(())
+        }
+        Err(e) => Err(s.branches.abort(e).await),
+    }
+}
+
+/// Records the values for both the session and the connection. If they exceed the session's size limit, they
+/// stay on the connection, which is pinned.
+fn store(s: &mut Session, shard: ShardId, readings: Vec<VariableValue>) -> Result<(), ExecError> {
+    let (mut session, mut changed) = ((*s.client.settings.all).clone(), false);
+    // A statement that uses no variables runs without them, so a NULL left by an earlier session is not a
+    // value.
+    let previous = s.branches.held(shard)?.conn()?.settings.clone();
+    let is_leftover = |name: &str| previous.get(name).is_none_or(|v| v == "NULL");
+    for (name, value) in &readings {
+        let nothing = value == "NULL" && (session.get(name).is_none() || is_leftover(name));
+        if !nothing && session.get(name) != Some(value) {
+            session.set(name, value);
+            changed = true;
+        }
+    }
+    let branch = s.branches.held(shard)?;
+    if check_size(&session).is_err() {
+        branch.pins.local_variables = true;
+        return Ok(());
+    }
+    let conn = branch.conn()?;
+    let mut on_conn = (*conn.settings).clone();
+    readings
+        .iter()
+        .for_each(|(name, value)| on_conn.set(name, value));
+    conn.settings = s.worker.intern(on_conn);
+    if changed {
+        s.client.settings.put(&s.worker, session);
+    }
+    Ok(())
+}

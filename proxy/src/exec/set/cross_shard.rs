@@ -1,0 +1,64 @@
+//! `SET @a = (SELECT ...)` with a cross-shard subquery, run as `SELECT ... INTO`.
+
+use super::read_back::shard_for;
+use super::assignments::{ServerSet, lex};
+use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::Run;
+use crate::exec::dispatch::statement;
+use crate::session::{Session, ExecError};
+use router::plan::locking::subquery_locks::with_shared_subqueries;
+use router::statement_flags::is_word;
+use sql::ident::quote_name;
+use sql::set::{Assignment, SetTarget};
+
+/// Returns true if the SET assigns only user variables and no single shard can compute the values.
+pub(super) fn applies(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<bool, ExecError> {
+    let mut tokens = run.lexed.tokens.iter();
+    let reads = tokens.any(|t| is_word(run.text, *t, b"SELECT"));
+    let users = list
+        .iter()
+        .all(|a| matches!(a.target, SetTarget::UserVariable(_)));
+    if !reads || !users || run.bound.is_some_and(|b| !b.refs.is_empty()) {
+        return Ok(false);
+    }
+    let set = ServerSet::of(s, list, run)?;
+    Ok(shard_for(s, &set)?.is_none())
+}
+
+/// Reads all values, then assigns them.
+pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), ExecError> {
+    // Read all values into a derived table first: one may use the old value of another variable.
+    let (mut text, mut into) = (b"SELECT * ".to_vec(), Vec::new());
+    let mut values = Vec::new();
+    let whole = sql::splice::without_version_delimiters(run.text, &run.lexed.tokens);
+    for a in list {
+        let SetTarget::UserVariable(name) = &a.target else {
+            continue;
+        };
+        let value = whole.get(a.value.clone()).unwrap_or_default();
+        let named = format!(" AS v{}", into.len());
+        values.push([value, named.as_bytes()].concat());
+        into.push(format!("@{}", quote_name(name)));
+    }
+    text.extend_from_slice(format!("INTO {} FROM (SELECT ", into.join(", ")).as_bytes());
+    text.extend_from_slice(&values.join(&b", "[..]));
+    text.extend_from_slice(b" LIMIT 1) AS read_first");
+    if s.branches.in_transaction() || !s.client.settings.autocommit {
+        // As in every statement except SELECT, a server reads the latest rows and locks them.
+        text = with_shared_subqueries(&text, &lex(s, &text)?.tokens);
+    }
+    let query = PlannedText::new(s, run.catalog, &text)?;
+    let inner = query.in_place_of(Run { bound: None, ..run });
+    // The client must get only the SET's response. The query's output is discarded from the buffer, so flush
+    // earlier output first.
+    s.io.flush().await.map_err(|_| ExecError::Gone)?;
+    let mark = s.io.mark();
+    let done = Box::pin(statement::run(s, inner)).await;
+    s.io.rewind(mark);
+    let outcome = done?;
+    if let Some(err) = outcome.error {
+        return Err(ExecError::Server(*err));
+    }
+    s.client.last.insert_id = outcome.insert_id.unwrap_or(s.client.last.insert_id);
+    Ok(())
+}

@@ -1,0 +1,166 @@
+//! Runs a SET on a server connection and reads the variables back.
+
+use super::assignments::{ServerSet, lex};
+use crate::exec::{Run, any_shard, default_shard, or_any_available, shard_without_tables};
+use crate::exec::session_state::{state_changes, user_variables};
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::cancellation::StatementCanceller;
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use errors::SettingError;
+use router::{Operator, Plan, PlannedStatement, RouteContext, SessionFacts};
+use shard::commands::variable_literals::{VariableValue, system_variables, user_variables};
+use shard::{ServerConn, ShardError};
+use wire::reply::ErrPacket;
+
+/// The result of a SET on a server.
+pub(super) struct SetResult {
+    /// The shard that ran it.
+    pub shard: ShardId,
+    /// The resulting system variables.
+    pub system: Vec<VariableValue>,
+    /// The resulting user variables.
+    pub user: Vec<VariableValue>,
+    pub warnings: Diagnostics,
+    /// The session state changes that the server reported.
+    state: Vec<u8>,
+}
+
+/// Runs the SET on a connection with the session's settings, and reads back every variable that it names. A
+/// SET that the server refuses changes no setting.
+pub(super) async fn run(s: &mut Session, set: &ServerSet, run: Run<'_>) -> Result<SetResult, ExecError> {
+    let flags = run.plan.flags;
+    let shard = shard_for(s, set)?.ok_or(SettingError::CrossShardSet)?;
+    let branch = s
+        .branches
+        .acquire(&s.worker, &s.client, shard, true)
+        .await?;
+    if flags.named_locks {
+        branch.pins.named_locks = true;
+    }
+    if flags.last_insert_id {
+        branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
+    }
+    // The SET may wait for a lock, or sleep.
+    let login = branch.lease.login();
+    let conn = branch.conn()?;
+    let ending = StatementCanceller::with_client(login, conn.thread_id);
+    let work = exchange(conn, shard, set, flags.sets_last_insert_id);
+    match ending.wait(&s.io, &s.client.info, work).await {
+        Ok((Ok(done), id)) => {
+            s.client.last.insert_id = id.unwrap_or(s.client.last.insert_id);
+            if flags.stored_code {
+                // A stored function may have set other variables too.
+                state_changes::sync_variables(s, shard, &done.state).await?;
+                user_variables::sync_all(s, shard).await?;
+            }
+            Ok(done)
+        }
+        Ok((Err(err), _)) => {
+            // All values are evaluated before any is refused.
+            if flags.stored_code {
+                state_changes::sync_variables(s, shard, &[]).await?;
+                user_variables::sync_all(s, shard).await?;
+            } else if !set.user.is_empty() {
+                user_variables::sync(s, shard, &set.user).await?;
+            }
+            let branch = s.branches.held(shard)?;
+            if branch.pins.is_empty() && !branch.open {
+                // Part of the SET may have taken effect.
+                branch.lease.discard();
+            }
+            let autocommit = s.client.settings.autocommit;
+            s.branches.check_after_error(shard, autocommit).await;
+            Err(ExecError::Server(err))
+        }
+        Err(e) => Err(s.branches.abort(e).await),
+    }
+}
+
+type ExchangeResult = (Result<SetResult, ErrPacket>, Option<u64>);
+
+async fn exchange(
+    conn: &mut ServerConn,
+    shard: ShardId,
+    set: &ServerSet,
+    sets_insert_id: bool,
+) -> Result<ExchangeResult, ShardError> {
+    let result = conn.assign(&set.assignments).await?;
+    if let Some(err) = result.err {
+        return Ok((Err(err), None));
+    }
+    let ok = result.ok.unwrap_or_default();
+    let warnings = match ok.warnings {
+        0 => Diagnostics::default(),
+        _ => diagnostics::fetch(conn).await?,
+    };
+    let mut insert_id = None;
+    if sets_insert_id || set.system.iter().any(|n| is_insert_id(n)) {
+        insert_id = conn.last_insert_id().await?;
+    }
+    let system: Vec<String> = set
+        .system
+        .iter()
+        .filter(|n| !is_insert_id(n))
+        .cloned()
+        .collect();
+    let mut system = system_variables(conn, &system).await?;
+    if let Some((_, time)) = system.iter_mut().find(|(name, _)| name == "timestamp") {
+        // Any value that evaluates to 0 leaves the clock running.
+        *time = conn.clock().await?;
+    }
+    let done = SetResult {
+        shard,
+        system,
+        user: user_variables(conn, &set.user).await?,
+        warnings,
+        state: ok.session_state,
+    };
+    // Everything that changed has been read back.
+    conn.mark_state_known();
+    Ok((Ok(done), insert_id))
+}
+
+/// Returns true for the aliases of LAST_INSERT_ID(), which is session state and not a setting.
+fn is_insert_id(name: &str) -> bool {
+    matches!(name, "last_insert_id" | "identity")
+}
+
+/// Returns a shard that can evaluate the values: the one with the tables they read, or one that the session
+/// is connected to. `None` if no single shard has all the rows.
+pub(super) fn shard_for(s: &Session, set: &ServerSet) -> Result<Option<ShardId>, ExecError> {
+    let catalog = s.worker.catalog();
+    if set.expressions.is_empty() {
+        return match s.branches.iter().next() {
+            Some(branch) => Ok(Some(branch.shard)),
+            None => Ok(Some(or_any_available(s, &catalog, default_shard(s, &catalog)?))),
+        };
+    }
+    let mut select = b"SELECT ".to_vec();
+    select.extend_from_slice(&set.expressions.join(&b", "[..]));
+    let lexed = lex(s, &select)?;
+    let planned = PlannedStatement::of(s.client.plan_context(&s.worker, &catalog), &select, &lexed);
+    s.client.authorize(&catalog, &planned.privileges)?;
+    let args = s
+        .client
+        .args(&s.worker.text_keys, &select, &lexed.tokens, &[]);
+    let operator = match &planned.plan {
+        Plan::Query(f) if !f.sized(&catalog, &args).is_empty() => return Ok(None),
+        Plan::Query(f) => f.route(&RouteContext {
+            catalog: &catalog,
+            args,
+            session: SessionFacts::default(),
+        })?,
+        Plan::Temporary(t) => return Err(t.refusal.clone().into()),
+        Plan::Refuse(r) => return Err(r.clone().into()),
+        _ => Operator::Any,
+    };
+    match (operator, &planned.plan) {
+        (Operator::One(shard), Plan::Query(f)) if f.tables.is_empty() => {
+            Ok(Some(shard_without_tables(s, &catalog, f, shard)))
+        }
+        (Operator::One(shard), _) => Ok(Some(shard)),
+        (Operator::Any, _) => Ok(Some(any_shard(s, &catalog))),
+        _ => Ok(None),
+    }
+}

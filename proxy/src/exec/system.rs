@@ -1,0 +1,8 @@
+//! System tables and commands that the proxy serves itself: account tables, virtual tables, table sizes and
+//! KILL.
+
+pub(crate) mod account_tables;
+pub(crate) mod kill;
+pub(crate) mod table_sizes;
+pub(crate) mod table_substitution;
+pub(crate) mod virtual_tables;

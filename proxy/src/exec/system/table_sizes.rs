@@ -1,0 +1,86 @@
+//! Row counts and sizes of sharded tables, summed over their shards. Shards are queried outside the session's
+//! transaction but with its account, which sees only the tables that the user may see.
+
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::session_state::session_functions;
+use crate::session::cancellation::cancellable;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::{Catalog, ShardId, TableName};
+use futures_util::future::try_join_all;
+use router::Refusal;
+use router::table_sizes::{SIZE_COLUMNS, TotalSizes, with_totals};
+use shard::{ServerConn, ShardError};
+use sql::Lexed;
+use std::collections::BTreeSet;
+
+/// Runs a query on `information_schema.TABLES` that may show the sizes of these tables.
+pub(crate) async fn run(
+    s: &mut Session,
+    shard: ShardId,
+    tables: &[TableName],
+    run: Run<'_>,
+) -> ExecResult {
+    let totals = totals(s, run.catalog, tables).await?;
+    if totals.is_empty() {
+        return leased::run(s, shard, None, run).await;
+    }
+    let columns = run_on_shard(s, shard, async |conn| conn.columns_about_tables().await).await?;
+    let flavor = s.worker.flavor.get();
+    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
+    let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
+    let session = (s.client.database.name(), flavor);
+    let text = with_totals(session, (&text, &lexed.tokens), &columns, &totals);
+    let request = leased::request_with(s, run, text);
+    leased::run_request(s, shard, (request, None, run.plan.flags), run).await
+}
+
+/// Returns the total sizes of the sharded tables among `tables`. Fails if a shard does not respond.
+pub(crate) async fn totals(
+    s: &Session,
+    catalog: &Catalog,
+    tables: &[TableName],
+) -> Result<TotalSizes, ExecError> {
+    let shards_of = |name: &TableName| {
+        let sharding = catalog
+            .tables
+            .get(name)
+            .filter(|t| !t.is_view())
+            .and_then(|t| t.sharding());
+        sharding.map_or(&[][..], |s| s.shards())
+    };
+    let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));
+    let (raw, columns) = (
+        s.worker.default_mode().0.no_backslash_escapes,
+        SIZE_COLUMNS.map(|c| c.0),
+    );
+    let shards: BTreeSet<ShardId> = sharded.iter().flat_map(|t| shards_of(t)).copied().collect();
+    let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, &columns, raw).await;
+    let results = try_join_all(shards.iter().map(|shard| run_on_shard(s, *shard, &sizes)));
+    let mut totals = TotalSizes::new();
+    for (shard, rows) in shards.iter().zip(results.await?) {
+        for (name, sizes) in rows {
+            if shards_of(&name).contains(shard) {
+                for (sum, size) in totals.entry(name).or_default().iter_mut().zip(sizes) {
+                    *sum = sum.saturating_add(size);
+                }
+            }
+        }
+    }
+    Ok(totals)
+}
+
+async fn run_on_shard<T>(
+    s: &Session,
+    shard: ShardId,
+    command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+) -> Result<T, ExecError> {
+    let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
+    let querying = async {
+        let mut lease = pool.lease(s.client.class, fresh, None).await?;
+        let conn = lease.conn()?;
+        conn.plan_session(fresh, None);
+        command(conn).await
+    };
+    Ok(cancellable(&s.worker, &s.io, &s.client.info, querying).await??)
+}

@@ -1,0 +1,99 @@
+//! Queries on the virtual tables of the `shardwright` database. The proxies' data is embedded as derived
+//! tables, and a shard runs the query.
+
+mod cell;
+pub(crate) mod columns;
+mod rows;
+
+use self::cell::{Cell, Rows};
+use self::columns::Columns;
+use crate::exec::Run;
+use super::table_substitution::{Substitution, substitute_tables};
+use crate::session::{Session, ExecError};
+use errors::PrivilegeError;
+use peers::SessionScope;
+use router::listing;
+use router::virtual_tables::{VirtualName, VirtualTable};
+use sql::ident::quote_string;
+
+/// Returns the query with each virtual table replaced by its rows.
+pub(crate) async fn rewrite_query(
+    s: &mut Session,
+    names: &[VirtualName],
+    run: Run<'_>,
+) -> Result<Vec<u8>, ExecError> {
+    let visibility = s.client.view_scope(run.catalog)?;
+    let raw = s.client.settings.mode.no_backslash_escapes;
+    let mariadb = s.worker.flavor.get().mariadb;
+    let mut known: Vec<(VirtualTable, String)> = Vec::new();
+    let mut substitutions = Vec::new();
+    for name in names {
+        let query = match known.iter().find(|(table, _)| *table == name.table) {
+            Some((_, query)) => query.clone(),
+            None => {
+                check_access(&visibility, name.table)?;
+                let rows = rows::of(s, name.table, &visibility, run.catalog).await?;
+                let query = rows_query(columns::of(name.table), &rows, raw, mariadb);
+                known.push((name.table, query.clone()));
+                query
+            }
+        };
+        substitutions.push(Substitution {
+            tokens: name.tokens.clone(),
+            name: name.table.name(),
+            role: name.role,
+            rows: query,
+        });
+    }
+    Ok(substitute_tables(substitutions, run))
+}
+
+/// Limits a user who may not see everything to the tables whose rows belong to a user.
+fn check_access(visibility: &SessionScope, table: VirtualTable) -> Result<(), PrivilegeError> {
+    match (visibility, table) {
+        (SessionScope::All, _) | (_, VirtualTable::Sessions | VirtualTable::SlowLog) => Ok(()),
+        (SessionScope::User(user), _) => Err(PrivilegeError::VirtualTableDenied {
+            table: table.name(),
+            user: user.clone(),
+        }),
+    }
+}
+
+/// Builds a query that returns the rows.
+fn rows_query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String {
+    let cell = |cell: &Cell| match cell {
+        Cell::Text(text) => quote_string(text, raw),
+        Cell::Number(n) => n.to_string(),
+        // Use the server's temporal type, so that comparisons and date arithmetic work.
+        Cell::Timestamp(ms) => {
+            let text = stats::UtcTimestamp(*ms).to_string();
+            format!(
+                "TIMESTAMP({})",
+                quote_string(&text[..23].replace('T', " "), raw)
+            )
+        }
+        Cell::Null => "NULL".to_string(),
+    };
+    // The first row gives the columns their names and types.
+    let named = |cells: &[Cell]| {
+        listing::row(columns.iter().zip(cells).map(|((name, kind), c)| match c {
+            Cell::Null => (name, kind.null().to_string()),
+            other => (name, cell(other)),
+        }))
+    };
+    let Some((first, others)) = rows.split_first() else {
+        let nothing = vec![Cell::Null; columns.len()];
+        return format!("{} LIMIT 0", named(&nothing));
+    };
+    // Use a single UNION for any number of rows: parsers and servers nest each one.
+    let row = |cells: &Vec<Cell>| {
+        let cells: Vec<_> = cells.iter().map(cell).collect();
+        let keyword = if mariadb { "" } else { "ROW" };
+        format!("{keyword}({})", cells.join(", "))
+    };
+    let others: Vec<_> = others.iter().map(row).collect();
+    match others.is_empty() {
+        true => named(first),
+        false => format!("{} UNION ALL VALUES {}", named(first), others.join(", ")),
+    }
+}

@@ -1,0 +1,80 @@
+//! Produces the rows of the virtual tables in the `shardwright` database.
+
+mod cluster;
+mod statements;
+
+use super::cell::{ROWS_MAX, Rows};
+use crate::session::{Session, ExecError};
+use catalog::Catalog;
+use peers::SessionScope;
+use peers::call::{CountersRequest, DigestsRequest, PartitionsRequest, SessionsRequest, SlowLogRequest};
+use router::virtual_tables::VirtualTable;
+use stats::{DigestOrder, merge_partitions};
+use txn::in_doubt;
+use txn::in_doubt::ShardConnections;
+
+/// Returns the rows of a virtual table, querying all proxies if it holds per-proxy data.
+pub(super) async fn of(
+    s: &mut Session,
+    table: VirtualTable,
+    visibility: &SessionScope,
+    catalog: &Catalog,
+) -> Result<Rows, ExecError> {
+    let peers = s.worker.shared.peers.clone();
+    Ok(match table {
+        VirtualTable::Digests => {
+            let request = DigestsRequest {
+                order: DigestOrder::Time,
+                limit: ROWS_MAX,
+                only: None,
+            };
+            statements::digests(s.cancellable(peers.call_all(request)).await?)
+        }
+        VirtualTable::SlowLog => {
+            let request = SlowLogRequest {
+                visible_to: visibility.clone(),
+                digest: None,
+                limit: ROWS_MAX,
+            };
+            statements::slow_log(s.cancellable(peers.call_all(request)).await?, visibility)
+        }
+        VirtualTable::Sessions => {
+            let visible_to = visibility.clone();
+            let request = peers.call_all(SessionsRequest { visible_to });
+            statements::sessions(s.cancellable(request).await?)
+        }
+        VirtualTable::Shards => cluster::shards(s, catalog),
+        VirtualTable::Instances => cluster::instances(catalog),
+        VirtualTable::Pools => {
+            cluster::pools(&s.cancellable(peers.call_all(CountersRequest {})).await?)
+        }
+        VirtualTable::GlobalTransactions => {
+            let shared = s.worker.shared.clone();
+            let mut servers = ShardConnections::new(&shared.directory, catalog);
+            let found = s.cancellable(in_doubt::list(&mut servers)).await?;
+            cluster::global_transactions(catalog, &found)
+        }
+        VirtualTable::Partitions => {
+            let replies = s
+                .cancellable(peers.call_all(PartitionsRequest {}))
+                .await?
+                .per_proxy;
+            let loads = replies.into_iter().filter_map(|h| h.result.ok());
+            let loads = merge_partitions(loads);
+            let shards = s.worker.shared.shards();
+            let known = s.worker.shared.sizes.clone();
+            let sizes = s.cancellable(known.of(&shards, catalog)).await?;
+            cluster::partitions(catalog, &loads, &sizes)
+        }
+        VirtualTable::Jobs => cluster::jobs(catalog),
+        VirtualTable::TrafficRules => cluster::traffic_rules(s, catalog),
+        VirtualTable::Settings | VirtualTable::Audit => {
+            let meta = s.worker.shared.meta.clone();
+            let state = s.cancellable(meta.state()).await??;
+            match table {
+                VirtualTable::Settings => cluster::settings(&state),
+                _ => cluster::audit(&state),
+            }
+        }
+    })
+}

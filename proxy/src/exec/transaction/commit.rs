@@ -1,0 +1,70 @@
+//! COMMIT: a plain commit on one shard, or the protocol of the transaction mode on several.
+
+mod key_move_announcement;
+mod two_phase;
+mod best_effort;
+mod compensation;
+
+use crate::session::branch::Branch;
+use crate::session::transaction::Transaction;
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use errors::TransactionError;
+use smallvec::SmallVec;
+
+/// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
+/// shard, so it cannot decide for the others.
+async fn check_shards_in_cluster(s: &mut Session) -> Result<(), ExecError> {
+    let open = s.branches.iter().filter(|b| b.open).map(|b| b.shard);
+    let open: SmallVec<[ShardId; 4]> = open.collect();
+    if open.len() < 2 {
+        return Ok(());
+    }
+    let catalog = s.worker.catalog();
+    let Some(removed) = open.iter().find(|o| !catalog.shards.contains_key(o)) else {
+        return Ok(());
+    };
+    let cause = format!("{} has been removed from the cluster", catalog.shard_name(*removed));
+    s.branches.rollback_all().await;
+    Err(TransactionError::RolledBack { cause }.into())
+}
+
+/// Commits every branch and ends the transaction.
+pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
+    s.branches.check_aborted().await?;
+    let gid = s.branches.transaction.gid();
+    s.client.transactions.last_gid = gid.or(s.client.transactions.last_gid);
+    if gid.is_none() {
+        best_effort::check_branches_live(s).await?;
+    }
+    check_shards_in_cluster(s).await?;
+    let moved = s.branches.transaction.open().map(|open| open.moved);
+    let announced = match moved.filter(|tables| !tables.is_empty()) {
+        Some(tables) => Some(Box::pin(key_move_announcement::announce(s, tables)).await?),
+        None => None,
+    };
+    s.branches.transaction = Transaction::Committing;
+    let mut branches = s.branches.take_open();
+    if branches.is_empty() {
+        // SET TRANSACTION applied to this transaction, even if it never began.
+        s.branches.next = None;
+        s.branches.transaction = Transaction::Idle;
+        return Ok(());
+    }
+    let done = match gid.filter(|_| branches.iter().any(Branch::can_prepare)) {
+        Some(gid) => {
+            let _own = s.worker.shared.recovery.local.begin(gid);
+            Box::pin(two_phase::run(s, gid, &mut branches)).await
+        }
+        None => best_effort::run(s, &mut branches).await.map(|()| true),
+    };
+    s.branches.next = None;
+    s.branches.transaction = Transaction::Idle;
+    for branch in branches {
+        s.branches.keep_if_pinned(branch);
+    }
+    if let (Some(announced), Ok(true)) = (announced, &done) {
+        announced.end(s);
+    }
+    done.map(drop)
+}

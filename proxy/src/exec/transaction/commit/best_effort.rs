@@ -1,0 +1,173 @@
+//! One-phase commit for the `best_effort` mode and for single-shard transactions: COMMIT is sent to all
+//! branches at once.
+
+use crate::metrics::count;
+use crate::registry::Kill;
+use crate::session::branch::Branch;
+use crate::session::transaction::Transaction;
+use crate::session::cancellation::{StatementCanceller, cancellable_with_grace};
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use errors::TransactionError;
+use shard::ShardError;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+use txn::best_effort::{BranchResult, Outcome as Verdict, evaluate};
+
+/// Commits the branches without preparing them.
+pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
+    let several = branches.len() > 1;
+    let _gate_permit = match several {
+        true => Some(s.worker.shared.commits.pass().await),
+        false => None,
+    };
+    let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
+    // With a single branch, KILL is forwarded to its server, which then reports the COMMIT's outcome.
+    let ending = match branches {
+        [one] => {
+            let login = one.lease.login();
+            let thread_id = one.lease.conn().ok().map(|c| c.thread_id);
+            thread_id.map(|id| StatementCanceller::with_kill(login, id))
+        }
+        _ => None,
+    };
+    let mut results = Vec::new();
+    let ended = {
+        // Pin the future once here; passing it by value would copy it through each wrapper.
+        let round = pin!(commit_round(branches, &mut results));
+        match ending {
+            Some(ending) => cancellable_with_grace(worker, io, info, ending.wait(io, info, round)).await,
+            None => cancellable_with_grace(worker, io, info, round).await,
+        }
+    };
+    if s.client.info.kill_state() != Kill::No {
+        // A KILL that is still in flight must not hit the next session's statement.
+        for branch in branches.iter_mut() {
+            let is_pinned = !branch.pins.is_empty() && !branch.lease.is_dirty();
+            match branch.conn() {
+                Ok(conn) if is_pinned => drop(conn.absorb_late_kill().await),
+                _ => branch.lease.discard(),
+            }
+        }
+    }
+    for branch in branches.iter_mut().skip(results.len()) {
+        results.push((branch.shard, poll_commit_result(branch).await));
+    }
+    if let Err(ExecError::Gone) = ended {
+        return Err(ExecError::Gone);
+    }
+    client_result(s, &results)
+}
+
+/// Turns the responses of the branches into the client's result, and updates the commit metrics.
+fn client_result(s: &Session, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
+    if let [(shard, BranchResult::Unknown(cause))] = results {
+        let shard = s.worker.catalog().shard_name(*shard).to_string();
+        let cause = cause.clone();
+        return Err(TransactionError::OutcomeUnknown { shard, cause }.into());
+    }
+    let metrics = &s.worker.shared.metrics;
+    match evaluate(results) {
+        Verdict::Committed => {
+            if results.len() > 1 {
+                count(&metrics.commits);
+            }
+            Ok(())
+        }
+        Verdict::RolledBack(cause) => Err(TransactionError::CommitFailed { cause }.into()),
+        Verdict::PartiallyCommitted {
+            committed,
+            refused,
+            unknown,
+        } => {
+            let catalog = s.worker.catalog();
+            let names = |list: &[ShardId]| list.iter().map(|s| catalog.shard_name(*s)).collect();
+            let error = TransactionError::PartiallyCommitted {
+                committed: names(&committed),
+                refused: names(&refused),
+                unknown: names(&unknown),
+            };
+            count(&metrics.commits_partial);
+            tracing::error!(%error, "transaction was partially committed");
+            Err(error.into())
+        }
+    }
+}
+
+/// Pings every shard before several branches commit. A shard that has died since its last statement then
+/// aborts the transaction instead of breaking its atomicity. This only narrows the window.
+pub(super) async fn check_branches_live(s: &mut Session) -> Result<(), ExecError> {
+    let open = s.branches.iter_mut().filter(|b| b.open);
+    let mut branches: Vec<&mut Branch> = open.collect();
+    if branches.len() < 2 {
+        return Ok(());
+    }
+    let mut pinged = Vec::new();
+    for branch in &mut branches {
+        pinged.push(match branch.idle_conn() {
+            Ok(conn) => conn.send_ping().await.is_ok(),
+            Err(_) => false,
+        });
+    }
+    let mut lost = false;
+    for (branch, pinged) in branches.iter_mut().zip(pinged) {
+        lost |= match branch.conn() {
+            Ok(conn) if pinged => conn.pong().await.is_err(),
+            _ => true,
+        };
+    }
+    if lost {
+        s.branches.transaction = Transaction::Aborted;
+    }
+    s.branches.check_aborted().await
+}
+
+/// Sends COMMIT to all branches before reading any response into `results`, so that they run in parallel.
+async fn commit_round(branches: &mut [Branch], results: &mut Vec<(ShardId, BranchResult)>) {
+    let mut early: Vec<Option<BranchResult>> = Vec::new();
+    for branch in branches.iter_mut() {
+        let sent = match branch.idle_conn() {
+            Ok(conn) => conn.send_commit().await,
+            Err(e) => Err(e),
+        };
+        early.push(sent.err().map(unknown));
+    }
+    for (branch, early) in branches.iter_mut().zip(early) {
+        let result = match early {
+            Some(result) => result,
+            None => commit_result(branch).await,
+        };
+        results.push((branch.shard, result));
+    }
+}
+
+fn unknown(e: ShardError) -> BranchResult {
+    BranchResult::Unknown(e.to_string())
+}
+
+/// Reads a branch's response to COMMIT.
+async fn commit_result(branch: &mut Branch) -> BranchResult {
+    match branch.lease.conn() {
+        Err(e) => unknown(e),
+        Ok(conn) => match conn.committed().await {
+            Err(e) => unknown(e),
+            Ok(Err(err)) => BranchResult::Refused(err.message),
+            Ok(Ok(())) => BranchResult::Committed,
+        },
+    }
+}
+
+/// Reads a branch's response without waiting, after the client has disconnected or been killed. The outcome
+/// of a branch that has not responded yet is unknown.
+async fn poll_commit_result(branch: &mut Branch) -> BranchResult {
+    let mut response = pin!(commit_result(branch));
+    let now = poll_fn(|cx| {
+        Poll::Ready(match response.as_mut().poll(cx) {
+            Poll::Ready(result) => Some(result),
+            Poll::Pending => None,
+        })
+    });
+    let late = || BranchResult::Unknown("the session was terminated before the shard responded".to_string());
+    now.await.unwrap_or_else(late)
+}

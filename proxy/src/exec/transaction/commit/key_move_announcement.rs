@@ -1,0 +1,79 @@
+//! Announces a commit that moves rows between shards to every proxy before it starts (decision 51).
+
+use crate::session::{Session, ExecError};
+use crate::worker::Worker;
+use catalog::ShardId;
+use errors::TransactionError;
+use peers::call::{KeyMove, KeyMoveEnded, TableBits};
+use shard::ShardError;
+use txn::key_moves::{MARKER_GID, LocalMove};
+
+/// An announced commit. If it is dropped without [`Announcement::end`], proxies query the shards for its
+/// outcome.
+pub(super) struct Announcement {
+    gid: String,
+    _own: LocalMove,
+}
+
+impl Announcement {
+    /// Withdraws the announcement. No branch of the transaction may remain on any shard.
+    pub(super) fn end(self, s: &Session) {
+        s.worker.shared.key_moves.end(&self.gid);
+        let (peers, gid) = (s.worker.shared.peers.clone(), self.gid);
+        tokio::task::spawn_local(async move {
+            peers.call_all(KeyMoveEnded { gid }).await;
+        });
+    }
+}
+
+/// Writes the key-move marker to the shards. Must run before the proxy list is read, so that a proxy not yet
+/// listed finds the markers.
+async fn write_markers(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardError> {
+    let (moves, catalog) = (&worker.shared.key_moves, worker.catalog());
+    for &shard in shards.iter().filter(|s| !moves.is_marked(**s)) {
+        let mut conn = worker.own_conn(&catalog, shard).await?;
+        conn.abort_unless_committed(MARKER_GID).await?;
+        moves.note_marked(shard);
+    }
+    Ok(())
+}
+
+/// Announces that rows of these tables are moving. Rolls back the transaction if a proxy may have missed the
+/// announcement.
+pub(super) async fn announce(s: &mut Session, tables: TableBits) -> Result<Announcement, ExecError> {
+    let open = s.branches.iter().filter(|b| b.open);
+    let shards: Vec<_> = open.map(|b| b.shard).collect();
+    // In `best_effort` mode the transaction has no global id yet.
+    let new_id = || txn::recovery_service::new_gid(&s.worker.catalog(), *shards.first()?);
+    let Some(gid) = s.branches.transaction.gid().or_else(new_id) else {
+        s.branches.rollback_all().await;
+        return Err(TransactionError::NoTransactionId.into());
+    };
+    if let Err(error) = write_markers(&s.worker, &shards).await {
+        s.branches.rollback_all().await;
+        let cause = error.to_string();
+        return Err(TransactionError::RolledBack { cause }.into());
+    }
+    let key_move = KeyMove {
+        gid: gid.to_string(),
+        tables,
+        shards,
+    };
+    let announced = Announcement {
+        gid: key_move.gid.clone(),
+        _own: s.worker.shared.key_moves.commit(key_move.clone()),
+    };
+    // The peer RPC timeout bounds this wait.
+    let replies = s.worker.shared.peers.call_all(key_move).await;
+    let unconfirmed = replies.per_proxy.iter().find_map(|reply| {
+        let silent = reply.result.as_ref().err();
+        let silent = silent.filter(|silent| !silent.has_no_key_moves())?;
+        Some(format!("proxy {} {silent}", reply.proxy.name))
+    });
+    let Some(why) = replies.stale.or(unconfirmed) else {
+        return Ok(announced);
+    };
+    s.branches.rollback_all().await;
+    announced.end(s);
+    Err(TransactionError::KeyMoveUnacknowledged { why }.into())
+}

@@ -1,0 +1,343 @@
+//! Two-phase commit for the `xa` and `compensating` modes: drives [`txn::commit`] over the branches'
+//! connections.
+
+use super::compensation;
+use crate::metrics::count;
+use crate::session::branch::Branch;
+use crate::session::cancellation::{cancellable, cancellable_with_grace};
+use crate::session::{Session, ExecError};
+use catalog::ShardId;
+use errors::TransactionError;
+use shard::{CallStep, ServerConn, ShardError};
+use std::time::{Duration, Instant};
+use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict};
+use txn::recovery::Decision;
+use txn::{Gid, Xid};
+
+/// Delay between attempts to reach a lost coordinator shard.
+const COORDINATOR_RETRY: Duration = Duration::from_millis(100);
+/// Delay between attempts to commit a branch whose server has not yet noticed that its connection is lost.
+const COMMIT_RETRY: Duration = Duration::from_millis(10);
+
+/// The request that one round of the protocol sends to each of its branches.
+#[derive(Clone, Copy)]
+enum CommitRequest {
+    Prepare,
+    Decide(Gid),
+    Commit,
+    RollBack,
+}
+
+impl CommitRequest {
+    fn step(self) -> CallStep {
+        match self {
+            CommitRequest::Prepare => CallStep::Prepare,
+            CommitRequest::Decide(_) => CallStep::Decide,
+            CommitRequest::Commit => CallStep::Commit,
+            CommitRequest::RollBack => CallStep::RollBack,
+        }
+    }
+}
+
+/// Commits the branches atomically. Returns false if some may be left to recovery.
+pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> Result<bool, ExecError> {
+    let coordinator = gid.coordinator();
+    let state = |b: &Branch| txn::commit::Branch {
+        shard: b.shard,
+        wrote: b.wrote,
+    };
+    let participants = branches.iter().filter(|b| b.shard != coordinator).map(state);
+    let coordinator_branch = branches.iter().find(|b| b.shard == coordinator).map(state);
+    // The coordinator's branch was lost, and the transaction with it.
+    let coordinator_branch = coordinator_branch.ok_or(TransactionError::LostBranch)?;
+    let (mut commit, mut step) = Commit::begin(coordinator_branch, participants.collect());
+    // Consistent snapshots are taken only while no commit holds a `gate_permit`.
+    let (mut ended, mut gate_permit) = (None, None);
+    // Participants that committed before the coordinator, and are compensated if it does not commit.
+    let (mut provisional, mut undone) = (Vec::new(), Ok(()));
+    let began = Instant::now();
+    let verdict = loop {
+        let (mut list, request) = match step {
+            CommitStep::Done(verdict) => break verdict,
+            CommitStep::Prepare(list) => {
+                provisional = compensation::compensable(branches, &list);
+                if !provisional.is_empty() {
+                    gate_permit = Some(s.worker.shared.commits.pass().await);
+                }
+                (list, CommitRequest::Prepare)
+            }
+            CommitStep::Decide => {
+                if gate_permit.is_none() {
+                    gate_permit = Some(s.worker.shared.commits.pass().await);
+                }
+                (vec![coordinator], CommitRequest::Decide(gid))
+            }
+            CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => (list, CommitRequest::Commit),
+            CommitStep::RollBack(list) => (list, CommitRequest::RollBack),
+            CommitStep::QueryDecision => {
+                if !provisional.is_empty() {
+                    // Recovery keeps their rows locked while the coordinator is unreachable.
+                    s.worker.shared.recovery.expedite(gid);
+                }
+                step = Box::pin(resolve_lost_commit(s, gid, &mut commit, began, ended.is_some())).await;
+                continue;
+            }
+        };
+        if matches!(request, CommitRequest::Commit | CommitRequest::RollBack) {
+            list.retain(|shard| !provisional.contains(shard));
+        }
+        let (responses, ended_now) = run_round(s, branches, &list, request).await;
+        ended = ended.or(ended_now);
+        match request {
+            CommitRequest::Prepare => {
+                provisional = compensation::retain_committed(branches, provisional, &responses);
+            }
+            CommitRequest::RollBack => undone = Box::pin(compensation::undo(s, gid, &provisional)).await,
+            CommitRequest::Decide(_) | CommitRequest::Commit => {}
+        }
+        step = commit.next(&responses);
+    };
+    if let CommitVerdict::Committed { late } = &verdict
+        && !late.is_empty()
+    {
+        Box::pin(commit_late(s, gid, late, branches)).await;
+    }
+    drop(gate_permit);
+    s.branches.calls.begin_step(CallStep::Statement);
+    if matches!(verdict, CommitVerdict::Committed { .. }) {
+        compensation::release_undo_log(s, gid, branches);
+    }
+    let is_complete = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
+    conclude(s, gid, verdict, (ended, undone)).map(|()| is_complete)
+}
+
+/// Determines the next step after the coordinator's response to a COMMIT started at `began` was lost.
+async fn resolve_lost_commit(
+    s: &mut Session,
+    gid: Gid,
+    commit: &mut Commit,
+    began: Instant,
+    is_ended: bool,
+) -> CommitStep {
+    let response = match is_ended {
+        false => query_decision(s, gid).await,
+        true => BranchResponse::Lost(SESSION_ENDED.to_string()),
+    };
+    // While this proxy was stalled, others may have completed the transaction and purged its decision. The
+    // coordinator then also reports "aborted", now or on any later query. Branches that are still in doubt
+    // are left to recovery, because their decision is retained.
+    let may_be_purged = began.elapsed() > s.worker.shared.transactions.decision_trust_period();
+    if matches!(response, BranchResponse::Aborted | BranchResponse::Lost(_)) && may_be_purged {
+        let why = "its response was lost, and the decision may have been purged by now \
+                   (transactions.decision_retention_s); the other shards will have the same outcome";
+        let (shard, why) = (gid.coordinator(), why.to_string());
+        return CommitStep::Done(CommitVerdict::Unknown { shard, why });
+    }
+    commit.next(&[(gid.coordinator(), response)])
+}
+
+/// Time allowed for a server to close a lost connection. An XA COMMIT that reaches MariaDB while it is
+/// closing the connection returns OK but commits nothing (docs/reference/mysql-compatibility.md). The delay
+/// makes this rare, not impossible.
+const CLOSE_DELAY: Duration = Duration::from_millis(100);
+
+/// Commits prepared branches that lost their connections over new ones, so that a client that gets OK can
+/// read its writes. A shard that is down or unreachable is left to recovery.
+async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch]) {
+    let prepared = branches
+        .iter()
+        .filter(|b| b.wrote && late.contains(&b.shard));
+    let worker = &s.worker;
+    let commit = async |shard| -> Result<(), ShardError> {
+        let (catalog, known) = (worker.catalog(), worker.shared.shards());
+        if known
+            .get(catalog.shard_name(shard))
+            .is_some_and(|h| h.health.is_down())
+        {
+            return Ok(());
+        }
+        tokio::time::sleep(CLOSE_DELAY).await;
+        let mut conn = worker.own_conn(&catalog, shard).await?;
+        while !txn::recovery_service::commit_prepared(&mut conn, Xid { gid, shard }).await? {
+            tokio::time::sleep(COMMIT_RETRY).await;
+        }
+        Ok(())
+    };
+    let all = async {
+        for branch in prepared {
+            if let Err(error) = commit(branch.shard).await {
+                tracing::debug!(%gid, %error, "failed to commit a prepared branch on a new connection");
+            }
+        }
+    };
+    let bounded = tokio::time::timeout(worker.shared.transactions.decision_wait(), all);
+    // However the wait ends, the transaction is committed and recovery completes it.
+    let _ = cancellable_with_grace(worker, &s.io, &s.client.info, bounded).await;
+}
+
+const SESSION_ENDED: &str = "the session was terminated before the shard responded";
+
+/// Sends the request to each listed branch. Branches that have not responded when the session ends count as
+/// lost.
+async fn run_round(
+    s: &Session,
+    branches: &mut [Branch],
+    list: &[ShardId],
+    request: CommitRequest,
+) -> (Vec<(ShardId, BranchResponse)>, Option<ExecError>) {
+    s.branches.calls.begin_step(request.step());
+    let mut responses = Vec::new();
+    let pending = send_and_collect(branches, list, request, &mut responses);
+    let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
+    let waited = match request {
+        CommitRequest::Prepare => cancellable(worker, io, info, pending).await,
+        // A decision cannot be revoked, so KILL QUERY does not interrupt the wait.
+        _ => cancellable_with_grace(worker, io, info, pending).await,
+    };
+    let missing = list.iter().skip(responses.len());
+    let missing: Vec<_> = missing
+        .map(|shard| (*shard, BranchResponse::Lost(SESSION_ENDED.to_string())))
+        .collect();
+    responses.extend(missing);
+    (responses, waited.err())
+}
+
+/// Sends the request to all listed branches before reading any response, so that they run in parallel.
+async fn send_and_collect(
+    branches: &mut [Branch],
+    list: &[ShardId],
+    request: CommitRequest,
+    responses: &mut Vec<(ShardId, BranchResponse)>,
+) {
+    let mut sent = Vec::new();
+    for shard in list {
+        let branch = branches.iter_mut().find(|b| b.shard == *shard);
+        sent.push(match branch.map(Branch::idle_conn) {
+            // The server has closed the connection, so the request certainly has no effect.
+            Some(Ok(conn)) if conn.is_stale() => {
+                Err(BranchResponse::Refused(conn.lost().to_string()))
+            }
+            Some(Ok(conn)) => {
+                let sent = send(conn, request).await;
+                sent.map_err(|e| BranchResponse::Lost(e.to_string()))
+            }
+            Some(Err(e)) => Err(BranchResponse::Refused(e.to_string())),
+            None => Err(BranchResponse::Refused(SESSION_ENDED.to_string())),
+        });
+    }
+    for (shard, sent) in list.iter().zip(sent) {
+        let branch = branches.iter_mut().find(|b| b.shard == *shard);
+        let response = match (sent, branch.map(|b| b.lease.conn())) {
+            (Ok(()), Some(Ok(conn))) => read_response(conn, request).await,
+            (Ok(()), _) => BranchResponse::Lost(SESSION_ENDED.to_string()),
+            (Err(response), _) => response,
+        };
+        responses.push((*shard, response));
+    }
+}
+
+async fn send(conn: &mut ServerConn, request: CommitRequest) -> Result<(), ShardError> {
+    match request {
+        CommitRequest::Prepare => conn.send_prepare().await,
+        CommitRequest::Decide(gid) => conn.send_decision(&gid.to_string()).await,
+        CommitRequest::Commit => conn.send_commit().await,
+        CommitRequest::RollBack => conn.send_rollback().await,
+    }
+}
+
+async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchResponse {
+    let done = match request {
+        CommitRequest::Prepare => conn.prepared().await,
+        CommitRequest::RollBack => conn.rolled_back().await,
+        CommitRequest::Decide(_) | CommitRequest::Commit => match (conn.committed().await, request) {
+            (Ok(Ok(())), _) => Ok(()),
+            // The decision was sent with the COMMIT and may have been recorded.
+            (Ok(Err(err)), CommitRequest::Decide(_)) => return BranchResponse::Lost(err.message),
+            (Ok(Err(err)), _) => return BranchResponse::Refused(err.message),
+            (Err(e), _) => Err(e),
+        },
+    };
+    match done {
+        Ok(()) => BranchResponse::Done,
+        // A statement sent ahead of the request failed, so the request did not run.
+        Err(ShardError::Server { err, .. }) => BranchResponse::Refused(err.message),
+        Err(e) => BranchResponse::Lost(e.to_string()),
+    }
+}
+
+/// Queries the coordinator for its decision on a new connection, retrying until the configured timeout.
+async fn query_decision(s: &mut Session, gid: Gid) -> BranchResponse {
+    let worker = s.worker.clone();
+    let (limit, began) = (worker.shared.transactions.decision_wait(), Instant::now());
+    let polling = async {
+        loop {
+            let coordinator = worker.own_conn(&worker.catalog(), gid.coordinator()).await;
+            let decision = match coordinator {
+                Ok(mut coordinator) => txn::recovery_service::force_decision(&mut coordinator, gid).await,
+                Err(e) => Err(e),
+            };
+            match decision {
+                Ok(Decision::Committed) => return BranchResponse::Committed,
+                Ok(Decision::Aborted) => return BranchResponse::Aborted,
+                Err(why) if began.elapsed() >= limit => return BranchResponse::Lost(why.to_string()),
+                Err(_) => tokio::time::sleep(COORDINATOR_RETRY).await,
+            }
+        }
+    };
+    let decision = cancellable_with_grace(&s.worker, &s.io, &s.client.info, polling).await;
+    decision.unwrap_or_else(|_| BranchResponse::Lost(SESSION_ENDED.to_string()))
+}
+
+/// Turns the verdict into the client's result, and alerts recovery to any work that remains.
+fn conclude(
+    s: &Session,
+    gid: Gid,
+    verdict: CommitVerdict,
+    (ended, undone): (Option<ExecError>, Result<(), String>),
+) -> Result<(), ExecError> {
+    let shared = &s.worker.shared;
+    let error = match verdict {
+        CommitVerdict::Committed { late } => {
+            count(&shared.metrics.commits);
+            if !late.is_empty() {
+                tracing::warn!(%gid, "a branch of a committed transaction was left to recovery");
+                shared.recovery.expedite(gid);
+            }
+            // The commit succeeded, even if the statement was killed.
+            return match ended {
+                Some(ExecError::Gone) => Err(ExecError::Gone),
+                _ => Ok(()),
+            };
+        }
+        CommitVerdict::RolledBack(cause) => {
+            count(&shared.metrics.commits_refused);
+            shared.recovery.expedite(gid);
+            match undone {
+                Ok(()) => TransactionError::RolledBack { cause },
+                Err(why) => {
+                    let gid = gid.to_string();
+                    TransactionError::CompensationPending { gid, cause, why }
+                }
+            }
+        }
+        CommitVerdict::InDoubt(cause) => {
+            count(&shared.metrics.commits_in_doubt);
+            shared.recovery.expedite(gid);
+            let gid = gid.to_string();
+            tracing::warn!(
+                gid,
+                cause,
+                "transaction is in doubt until its coordinator shard responds"
+            );
+            TransactionError::InDoubt { gid, cause }
+        }
+        CommitVerdict::Unknown { shard, why: cause } => {
+            let shard = s.worker.catalog().shard_name(shard).to_string();
+            TransactionError::OutcomeUnknown { shard, cause }
+        }
+    };
+    match ended {
+        Some(ExecError::Gone) => Err(ExecError::Gone),
+        _ => Err(error.into()),
+    }
+}

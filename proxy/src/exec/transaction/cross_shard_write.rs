@@ -1,0 +1,496 @@
+//! Atomic cross-shard writes: either all parts succeed or all are rolled back.
+
+use crate::exec::backend::leased::ResponseInfo;
+use crate::exec::backend::request::Request;
+use super::{key_moves, control};
+use crate::exec::lock::row_locks;
+use crate::exec::backend::row_numbers;
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::outcome::Path;
+use crate::session::transaction::Transaction;
+use crate::session::cancellation::{StatementCanceller, cancellable};
+use crate::session::{Outcome, Session, ExecError, err_packet};
+use crate::worker::lock_waits;
+use catalog::ShardId;
+use errors::{TransactionError, WriteError};
+use router::StatementFlags;
+use router::plan::dml::insert::ExistingRows;
+use shard::ShardError;
+use shard::conn::ServerResponse;
+use smallvec::SmallVec;
+use std::ops::Range;
+use wire::framer::Expect;
+use wire::reply::{ErrPacket, OkPacket};
+
+/// The savepoint set before a cross-shard write. It is never released: the next statement's replaces it, and
+/// a statement rolls back only to its own.
+const STATEMENT_SAVEPOINT: &str = "__shardwright_statement";
+
+/// ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION.
+const READ_ONLY: u16 = 1792;
+
+/// Errors that interrupt a statement but are not caused by it: lock wait timeout, deadlock, KILL and
+/// `max_statement_time`.
+pub(crate) const INTERRUPTIONS: [u16; 4] = [1205, 1213, 1317, 1969];
+
+/// Which inserted rows a server counts as duplicates (`mysql_insert` in MariaDB's `sql_insert.cc`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Duplicates {
+    /// Rows that replaced or updated an existing row.
+    Changed,
+    /// Rows skipped by IGNORE.
+    Ignored,
+}
+
+impl Duplicates {
+    /// Returns the rule for a statement with or without IGNORE.
+    pub(crate) fn of(ignores: bool) -> Self {
+        match ignores {
+            true => Self::Ignored,
+            false => Self::Changed,
+        }
+    }
+}
+
+/// A write to several shards.
+pub(crate) struct Write {
+    /// The request for each shard, in ascending shard order.
+    pub parts: Vec<(ShardId, Request)>,
+    /// Every shard performs the same write, so its effects are counted once.
+    pub replicated: bool,
+    /// The insert id to report if any row is inserted. Without one, a replicated write reports the shards'
+    /// id.
+    pub insert_id: Option<u64>,
+    /// The statement's requirements for its connections.
+    pub flags: StatementFlags,
+    /// Set for a multi-row INSERT, whose response reports the total row counts.
+    pub inserts: Option<Duplicates>,
+    /// For each part, the zero-based positions of its rows in the statement. Empty if the parts carry no
+    /// rows.
+    pub rows: Vec<Vec<usize>>,
+    /// Unix time in seconds for NOW() and column defaults, so that all shards agree.
+    pub timestamp: Option<String>,
+    /// Rows that must exist; they are locked first.
+    pub existing: Vec<ExistingRows>,
+}
+
+impl Write {
+    /// Creates a write that sends the same request to each shard.
+    pub(crate) fn same(
+        shards: &[ShardId],
+        request: Request,
+        replicated: bool,
+        flags: StatementFlags,
+    ) -> Self {
+        Self {
+            parts: shards.iter().map(|s| (*s, request.clone())).collect(),
+            replicated,
+            insert_id: None,
+            inserts: None,
+            rows: Vec::new(),
+            flags,
+            timestamp: now_text(),
+            existing: Vec::new(),
+        }
+    }
+
+    /// Rewrites the row number in a message of part `n` to the statement's numbering, and returns it.
+    fn renumber(&self, n: usize, text: &mut String) -> Option<usize> {
+        row_numbers::renumber(text, self.rows.get(n)?)
+    }
+
+    /// Returns true if each shard scans and numbers its own rows.
+    fn counts_by_shard(&self) -> bool {
+        self.rows.is_empty() && !self.replicated && self.parts.len() > 1
+    }
+
+    pub(crate) fn shards(&self) -> impl Iterator<Item = ShardId> {
+        self.parts.iter().map(|(shard, _)| *shard)
+    }
+}
+
+/// Returns the current time in the format of `SET timestamp`.
+pub(crate) fn now_text() -> Option<String> {
+    let now = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .ok()?;
+    Some(format!("{}.{:06}", now.as_secs(), now.subsec_micros()))
+}
+
+/// Returns one timestamp for all shards and steps of a statement, or `None` if the session has set
+/// `timestamp`, which all shards then have.
+pub(crate) fn common_time(s: &Session) -> Option<String> {
+    let clock = s.client.settings.all.get("timestamp");
+    let clock = clock.and_then(|t| t.parse::<f64>().ok());
+    let time = s.client.statement_time.get_or_init(now_text).clone();
+    time.filter(|_| clock.is_none_or(|t| t <= 0.0))
+}
+
+/// The combined result of all parts of a write.
+pub(crate) struct WriteResult {
+    pub ok: OkPacket,
+    /// The response of each part.
+    pub responses: Vec<ServerResponse>,
+    pub warnings: Diagnostics,
+}
+
+/// Runs the parts and sends the client one OK packet.
+pub(crate) async fn run(
+    s: &mut Session,
+    write: Write,
+    more: u16,
+) -> Result<(Outcome, ResponseInfo), ExecError> {
+    let shards = write.shards().collect();
+    let result = execute(s, write).await?;
+    Ok(respond(s, shards, result, more))
+}
+
+/// Sends the client one OK packet for the write on these shards.
+pub(crate) fn respond(
+    s: &mut Session,
+    shards: SmallVec<[ShardId; 2]>,
+    WriteResult { ok, warnings, .. }: WriteResult,
+    more: u16,
+) -> (Outcome, ResponseInfo) {
+    let outcome = Outcome {
+        path: Path::MultiShard,
+        row_count: Some(ok.affected_rows as i64),
+        insert_id: Some(ok.last_insert_id).filter(|id| *id != 0),
+        conditions: warnings.into(),
+        shards,
+        ..Default::default()
+    };
+    let response = ResponseInfo {
+        micros: 0,
+        bytes: 0,
+        warnings: ok.warnings,
+        status: s.status(),
+        affected: Some(ok.affected_rows),
+        insert_id: ok.last_insert_id,
+    };
+    s.put_ok(ok, more);
+    (outcome, response)
+}
+
+/// Rolls back the implicit transaction of a failed statement.
+pub(crate) async fn rollback_implicit(s: &mut Session, stop: &ExecError) {
+    let next = s.branches.next.take();
+    s.branches.rollback_all().await;
+    // No transaction began, so SET TRANSACTION still applies to the next one.
+    let is_refused = matches!(stop, ExecError::Server(err) if err.code == READ_ONLY);
+    s.branches.next = next.filter(|_| is_refused);
+}
+
+/// Runs the parts without responding to the client.
+pub(crate) async fn execute(s: &mut Session, mut write: Write) -> Result<WriteResult, ExecError> {
+    let implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
+    if common_time(s).is_none() {
+        write.timestamp = None;
+    }
+    s.branches.check_aborted().await?;
+    s.branches.transaction.open_explicitly();
+    let result = match run_parts(s, &write, implicit).await {
+        Ok(result) => result,
+        Err(stop) => {
+            if implicit {
+                rollback_implicit(s, &stop).await;
+            }
+            return Err(stop);
+        }
+    };
+    if implicit {
+        control::commit_all(s).await?;
+    }
+    Ok(result)
+}
+
+/// Sends the given parts, stopping at one that its shard fails to prepare. Returns the end index of the parts
+/// sent, and that error.
+async fn send(
+    s: &mut Session,
+    (write, implicit): (&Write, bool),
+    parts: Range<usize>,
+) -> Result<(usize, Option<ErrPacket>), ExecError> {
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let sending = async {
+        // Acquire all connections first: a write that one shard refuses must not have started on another.
+        for (shard, _) in write.parts.iter().filter(|_| parts.start == 0) {
+            let variables = write.flags.reads_user_variables;
+            let acquired = branches.acquire(worker, client, *shard, variables);
+            acquired.await?;
+        }
+        for (n, (shard, request)) in parts.clone().zip(&write.parts[parts.clone()]) {
+            let conn = branches.held(*shard)?.conn()?;
+            if write.flags.last_insert_id {
+                conn.plan_last_insert_id(client.last.insert_id);
+            }
+            if !implicit {
+                conn.plan_savepoint(STATEMENT_SAVEPOINT);
+            }
+            if let Some(now) = &write.timestamp {
+                conn.plan_clock(now);
+            }
+            if let Err(err) = request.queue(conn).await? {
+                return Ok((n, Some(err)));
+            }
+            conn.expect_code(write.flags.stored_code);
+            conn.flush().await?;
+        }
+        Ok((parts.end, None))
+    };
+    cancellable(worker, &s.io, &client.info, sending).await?
+}
+
+/// Runs the next parts, up to `end`, in parallel and appends their responses. Returns the error to report.
+async fn run_parallel(
+    s: &mut Session,
+    (write, implicit): (&Write, bool),
+    end: usize,
+    responses: &mut Vec<ServerResponse>,
+) -> Result<Option<ErrPacket>, ExecError> {
+    let (sent, mut failed) = send(s, (write, implicit), responses.len()..end).await?;
+    let sent = &write.parts[responses.len()..sent];
+    let (watch, mut first_row) = (s.watch_lock_waits(), None);
+    for (shard, _) in sent {
+        let branch = s.branches.held(*shard)?;
+        let login = branch.lease.login();
+        let conn = branch.conn()?;
+        let ending = StatementCanceller::with_kill(login, conn.thread_id);
+        let response = conn.read_response(Expect::Result);
+        match ending
+            .wait_with_grace(&s.worker, &s.io, &s.client.info, response)
+            .await
+        {
+            Ok(Ok(mut response)) => {
+                if let Some(err) = &mut response.err {
+                    let row = write.renumber(responses.len(), &mut err.message);
+                    if write.counts_by_shard() {
+                        row_numbers::add_shard_to_error(err, s.worker.catalog().shard_name(*shard));
+                    }
+                    // A single server would have stopped at the first failing row.
+                    let is_first = row.is_some_and(|row| first_row.is_some_and(|f| row < f));
+                    if failed.is_none() || is_first {
+                        (failed, first_row) = (Some(err.clone()), row);
+                    }
+                }
+                responses.push(response);
+            }
+            // The branch is lost, and the transaction with it.
+            Ok(Err(e)) => {
+                lock_waits::was_victim(watch).await;
+                return Err(s.branches.abort(e).await);
+            }
+            Err(ended) => return Err(ended),
+        }
+    }
+    let was_victim = lock_waits::was_victim(watch).await;
+    if was_victim && failed.is_some() {
+        s.branches.rollback_all().await;
+        return Err(TransactionError::Deadlock.into());
+    }
+    Ok(failed)
+}
+
+async fn run_parts(s: &mut Session, write: &Write, implicit: bool) -> Result<WriteResult, ExecError> {
+    if !write.existing.is_empty() {
+        Box::pin(row_locks::lock_existing(s, &write.existing)).await?;
+    }
+    let (all, mut responses) = (write.parts.len(), Vec::new());
+    // Sessions queue for a reference row on the first shard, holding no locks elsewhere meanwhile.
+    let ahead = if write.replicated { all.min(1) } else { all };
+    let mut failed = run_parallel(s, (write, implicit), ahead, &mut responses).await?;
+    // A non-transactional table keeps the changes made before an error, so every shard must get equally far.
+    let is_interrupted = failed.as_ref().is_some_and(|e| INTERRUPTIONS.contains(&e.code));
+    if !is_interrupted && responses.len() == ahead && ahead < all {
+        let rest = run_parallel(s, (write, implicit), all, &mut responses).await;
+        if rest.is_err() && !implicit && s.branches.in_transaction() {
+            // The first shard has the change, and no pending response that would close its connection.
+            s.branches.transaction = Transaction::Aborted;
+        }
+        failed = failed.or(rest?);
+    }
+    let warnings = collect_warnings(s, write, &responses).await?;
+    let counts = responses.iter().filter_map(|a| a.ok.as_ref());
+    let mut counts = counts.map(|ok| ok.affected_rows);
+    let first = counts.next();
+    if write.replicated && failed.is_none() && counts.any(|n| Some(n) != first) {
+        failed = Some(err_packet(&WriteError::ReferenceMismatch.into()));
+    }
+    if let Some(err) = failed {
+        let sent: Vec<_> = write.shards().take(responses.len()).collect();
+        return Err(rollback_statement(s, implicit, &sent, err).await);
+    }
+    key_moves::check(s)?;
+    Ok(WriteResult {
+        ok: combine_ok(write, &responses),
+        responses,
+        warnings,
+    })
+}
+
+/// Collects the shards' warnings; for a replicated write, those of one shard.
+async fn collect_warnings(
+    s: &mut Session,
+    write: &Write,
+    responses: &[ServerResponse],
+) -> Result<Diagnostics, ShardError> {
+    let mut out = Diagnostics::default();
+    for (n, (shard, response)) in write.shards().zip(responses).enumerate() {
+        let warned = response.warnings > 0;
+        if let (true, Some(branch)) = (warned, s.branches.get(shard)) {
+            let mut shard_warnings = diagnostics::fetch(branch.conn()?).await?;
+            for (_, _, text) in &mut shard_warnings.conditions {
+                write.renumber(n, text);
+            }
+            if write.counts_by_shard() {
+                row_numbers::add_shard_to_warnings(&mut shard_warnings, s.worker.catalog().shard_name(shard));
+            }
+            out.add(shard_warnings);
+            if write.replicated {
+                break;
+            }
+        }
+    }
+    if !write.rows.is_empty() {
+        row_numbers::sort(&mut out.conditions);
+    }
+    Ok(out)
+}
+
+/// Rolls back the sent parts to the statement savepoint, keeping the transaction open. Other branches may
+/// still have an earlier statement's savepoint.
+async fn rollback_statement(s: &mut Session, implicit: bool, sent: &[ShardId], err: ErrPacket) -> ExecError {
+    if implicit {
+        return ExecError::Server(err);
+    }
+    let open: Vec<ShardId> = s
+        .branches
+        .iter()
+        .filter(|b| b.open)
+        .map(|b| b.shard)
+        .collect();
+    for shard in open {
+        if !sent.contains(&shard) {
+            // The statement did not reach this shard, where a savepoint may still be unsent.
+            continue;
+        }
+        let is_final = s.branches.is_final_timeout(shard, &err);
+        let autocommit = s.client.settings.autocommit;
+        s.branches.check_after_error(shard, autocommit).await;
+        let Some(branch) = s.branches.get(shard).filter(|b| b.open) else {
+            // The whole transaction was rolled back, and the error must tell the client so.
+            s.branches.rollback_all().await;
+            if err.code == 1213 || is_final {
+                return ExecError::Server(err);
+            }
+            let cause = err.message;
+            return TransactionError::RolledBack { cause }.into();
+        };
+        let back = match branch.conn() {
+            Ok(conn) => conn.rollback_to(STATEMENT_SAVEPOINT).await,
+            Err(e) => Err(e),
+        };
+        if let Err(e) = back {
+            return s.branches.abort(e).await;
+        }
+    }
+    ExecError::Server(err)
+}
+
+/// Combines the OK packets of all parts.
+fn combine_ok(write: &Write, responses: &[ServerResponse]) -> OkPacket {
+    let mut out = OkPacket::default();
+    let counted = if write.replicated { 1 } else { responses.len() };
+    let each = responses.iter().filter_map(|a| a.ok.as_ref());
+    for ok in each.take(counted) {
+        out.warnings = out.warnings.saturating_add(ok.warnings);
+        out.info = match write.inserts.filter(|_| ok.info.is_empty()) {
+            Some(duplicates) => add_info(&out.info, &single_row_info(ok, duplicates)),
+            None => add_info(&out.info, &ok.info),
+        };
+        out.affected_rows = out.affected_rows.saturating_add(ok.affected_rows);
+    }
+    let shard_id = responses
+        .first()
+        .and_then(|a| a.ok.as_ref())
+        .map(|ok| ok.last_insert_id);
+    out.last_insert_id = match write.insert_id.filter(|_| out.affected_rows > 0) {
+        Some(id) => id,
+        None => shard_id.filter(|_| write.replicated).unwrap_or(0),
+    };
+    out
+}
+
+/// Builds the info string that a server would report for a single row in a multi-row INSERT.
+pub(crate) fn single_row_info(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> {
+    let duplicates = match duplicates {
+        Duplicates::Changed => u8::from(ok.affected_rows == 2),
+        Duplicates::Ignored => u8::from(ok.affected_rows == 0),
+    };
+    format!(
+        "Records: 1  Duplicates: {duplicates}  Warnings: {}",
+        ok.warnings
+    )
+    .into_bytes()
+}
+
+/// Sums the numbers in two info strings such as "Rows matched: 1  Changed: 1  Warnings: 0".
+pub(crate) fn add_info(a: &[u8], b: &[u8]) -> Vec<u8> {
+    if a.is_empty() {
+        return b.to_vec();
+    }
+    let (a, b) = (String::from_utf8_lossy(a), String::from_utf8_lossy(b));
+    let mut numbers = b
+        .split(|c: char| !c.is_ascii_digit())
+        .filter(|s| !s.is_empty());
+    let mut out = String::new();
+    let mut digits = String::new();
+    for c in a.chars().chain(['\0']) {
+        if c.is_ascii_digit() {
+            digits.push(c);
+            continue;
+        }
+        if !digits.is_empty() {
+            let x: u64 = digits.parse().unwrap_or(0);
+            let y: u64 = numbers.next().and_then(|n| n.parse().ok()).unwrap_or(0);
+            out.push_str(&x.saturating_add(y).to_string());
+            digits.clear();
+        }
+        if c != '\0' {
+            out.push(c);
+        }
+    }
+    out.into_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_duplicates_like_a_server() {
+        let info = |affected_rows, duplicates| {
+            let ok = OkPacket {
+                affected_rows,
+                ..Default::default()
+            };
+            String::from_utf8(single_row_info(&ok, duplicates)).unwrap()
+        };
+        let expected = [(0, "0", "1"), (1, "0", "0"), (2, "1", "0")];
+        for (affected, changed, ignored) in expected {
+            let text = |n| format!("Records: 1  Duplicates: {n}  Warnings: 0");
+            assert_eq!(info(affected, Duplicates::Changed), text(changed));
+            assert_eq!(info(affected, Duplicates::Ignored), text(ignored));
+        }
+    }
+
+    #[test]
+    fn sums_info_strings() {
+        let sum = add_info(
+            b"Rows matched: 2  Changed: 1  Warnings: 0",
+            b"Rows matched: 10  Changed: 9  Warnings: 1",
+        );
+        assert_eq!(sum, b"Rows matched: 12  Changed: 10  Warnings: 1");
+        assert_eq!(add_info(b"", b"Records: 3"), b"Records: 3");
+    }
+}

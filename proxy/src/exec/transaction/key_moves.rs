@@ -1,0 +1,143 @@
+//! Protects cross-shard writes and locking reads from concurrent sharding key updates (decision 51). Without
+//! gap locks, a row can move from a shard that has not been read yet to one that has.
+
+mod barrier;
+
+use crate::exec::Run;
+use crate::exec::session_state::isolation::locks_gaps;
+use crate::session::key_move_watch::MoveWatch;
+use crate::session::{ExecResult, Session, ExecError};
+use catalog::{ShardId, TableName};
+use errors::{Cause, TransactionError};
+use peers::call::TableBits;
+use router::plan::select::gather::GatherRoute;
+use router::{Access, QueryPlan, Operator};
+use smallvec::SmallVec;
+use txn::key_moves::MoveStatus;
+
+type ReadShards = SmallVec<[ShardId; 8]>;
+
+/// Starts watching for key moves before a cross-shard statement. [`end`] must follow, even on failure.
+pub(crate) async fn begin(
+    s: &mut Session,
+    (f, operator): (&QueryPlan, &Operator),
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    let locks = matches!(f.access, Access::Write | Access::LockingRead) || f.flags.locking;
+    if !locks {
+        return Ok(());
+    }
+    let locks_gaps = locks_gaps(s);
+    // A write runs in a transaction. In an autocommit read, each shard releases its locks independently.
+    let keeps_locks =
+        f.access == Access::Write || s.branches.in_transaction() || !s.client.settings.autocommit;
+    if locks_gaps && keeps_locks {
+        return Ok(());
+    }
+    let (tables, names) = sharded_tables(run);
+    let shards = read_shards(operator);
+    // A moving row was locked meanwhile, so it may be skipped; its lock prevents it from being taken twice.
+    let may_skip = f.flags.skips_locked && f.access == Access::LockingRead && keeps_locks;
+    if tables.is_empty() || shards.len() < 2 || may_skip && run.plan.tables.len() == 1 {
+        return Ok(());
+    }
+    let moves = &s.worker.shared.key_moves;
+    let since = match moves.status(incarnation(s), tables, &shards) {
+        MoveStatus::Quiet(now) => now,
+        status => {
+            let worker = s.worker.clone();
+            if let MoveStatus::Unknown(now) = status {
+                let markers = Box::pin(barrier::read_markers(&worker, now, &shards));
+                s.cancellable(markers).await??;
+            }
+            let quiet = Box::pin(barrier::wait(&worker, tables, &shards));
+            let quiet = s.cancellable(quiet).await?;
+            quiet.map_err(|why| rows_moved_error(&names, why))?
+        }
+    };
+    s.branches.move_watch = Some(Box::new(MoveWatch {
+        tables,
+        names,
+        since,
+        locks_gaps,
+    }));
+    Ok(())
+}
+
+/// Fails if a key move may have overlapped the statement. Call after the shards have been read, before the
+/// statement commits or its response ends.
+pub(crate) fn check(s: &Session) -> Result<(), ExecError> {
+    let Some(watch) = &s.branches.move_watch else {
+        return Ok(());
+    };
+    let moves = &s.worker.shared.key_moves;
+    if watch.locks_gaps && s.branches.in_transaction()
+        || moves.is_quiet_since(incarnation(s), watch.tables, watch.since)
+    {
+        return Ok(());
+    }
+    let why = "a transaction that changes sharding keys began to commit while the statement was running";
+    Err(rows_moved_error(&watch.names, why.to_string()))
+}
+
+/// Stops watching. Rolls back after a key-move error, because clients take its code to mean that the whole
+/// transaction was rolled back.
+pub(crate) async fn end(s: &mut Session, done: &ExecResult) {
+    s.branches.move_watch = None;
+    if let Err(ExecError::Error(error)) = done
+        && let Cause::Transaction(TransactionError::RowsMoved { .. }) = error.cause()
+    {
+        s.branches.rollback_all().await;
+    }
+}
+
+fn incarnation(s: &Session) -> u64 {
+    s.worker.shared.peers.me().registered().incarnation
+}
+
+fn rows_moved_error(names: &[TableName], why: String) -> ExecError {
+    let names: Vec<_> = names.iter().map(TableName::to_string).collect();
+    let tables = names.join(", ");
+    TransactionError::RowsMoved { tables, why }.into()
+}
+
+/// Returns the statement's tables whose rows can move. A cross-shard view counts as all tables.
+fn sharded_tables(run: Run<'_>) -> (TableBits, SmallVec<[TableName; 2]>) {
+    let (mut bits, mut names) = (TableBits::default(), SmallVec::new());
+    let named = run.plan.tables.iter();
+    for table in named.filter_map(|name| run.catalog.tables.get(name)) {
+        if table.is_view() {
+            bits = TableBits::ALL;
+        } else if table.sharding().is_some() {
+            bits.add(table.id);
+        } else {
+            continue;
+        }
+        names.push(table.name.clone());
+    }
+    (bits, names)
+}
+
+/// Returns the shards on which the operator searches for rows of sharded tables.
+fn read_shards(operator: &Operator) -> ReadShards {
+    let gather_sources = |route: &GatherRoute| {
+        let sources = route.tables.iter().flat_map(|t| t.shards.iter().copied());
+        let mut all: ReadShards = sources.collect();
+        all.sort_unstable();
+        all.dedup();
+        all
+    };
+    match operator {
+        Operator::Scatter(shards) | Operator::Write(shards) => shards.clone(),
+        Operator::LockByKeys(route) => route.shards.iter().copied().collect(),
+        Operator::Merge(route) => route.shards.iter().copied().collect(),
+        Operator::Partial(route) => route.shards.clone(),
+        Operator::Resolve(both) => read_shards(&both.1),
+        Operator::Lookup(both) => read_shards(&both.1),
+        Operator::Gather(route) => gather_sources(route),
+        Operator::Stage(route) => gather_sources(&route.gather),
+        Operator::One(_) | Operator::Any | Operator::Replicate(_) | Operator::LockAllShards(_) => {
+            ReadShards::new()
+        }
+    }
+}

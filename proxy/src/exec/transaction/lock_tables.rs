@@ -1,0 +1,133 @@
+//! LOCK TABLES and UNLOCK TABLES. Each shard locks the tables that it has, in ascending shard order, so that
+//! two sessions cannot deadlock.
+
+use super::commit::commit_all;
+use crate::exec::{Run, default_shard};
+use crate::exec::backend::leased;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{Placement, ShardId, TableName};
+use errors::NameError;
+use router::Refusal;
+use router::statement_flags::is_word;
+use shard::account::AccountId;
+use sql::lock_tables::{LockTables, LockedTable};
+use std::collections::{BTreeMap, BTreeSet};
+use wire::reply::OkPacket;
+
+/// Locks the tables. Like a server, first commits an open transaction and releases earlier table locks.
+pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> ExecResult {
+    check_names(s, lock)?;
+    commit_all(s).await?;
+    unlock_all(s).await?;
+    if run.plan.resharding.is_none() {
+        s.branches.end_claims();
+    }
+    let mut parts: BTreeMap<ShardId, Vec<&LockedTable>> = BTreeMap::new();
+    for table in &lock.tables {
+        for shard in shards_of(s, table, run)? {
+            parts.entry(shard).or_default().push(table);
+        }
+    }
+    let account = account_for(s, run);
+    s.branches.release_idle();
+    for (shard, tables) in parts {
+        let text = |range: &std::ops::Range<usize>| {
+            String::from_utf8_lossy(run.text.get(range.clone()).unwrap_or_default()).into_owned()
+        };
+        let list: Vec<String> = tables.iter().map(|t| text(&t.range)).collect();
+        let tail = text(&lock.tail);
+        let usual = std::mem::replace(&mut s.client.class.account, account);
+        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false).await;
+        s.client.class.account = usual;
+        match acquired {
+            Ok(branch) => branch.pins.locked_tables = true,
+            Err(stop) => return unlock_all(s).await.and(Err(stop)),
+        }
+        let locked = leased::run_command(s, shard, async |c| {
+            c.lock_tables_as_written(&list, &tail).await
+        });
+        if let Err(e) = locked.await {
+            let stop = s.branches.abort_unless_server(e).await;
+            unlock_all(s).await?;
+            return Err(stop);
+        }
+    }
+    s.put_ok(OkPacket::default(), run.more);
+    Ok(Outcome::nothing())
+}
+
+/// Reports the errors that a server finds while parsing, before it commits or unlocks anything.
+fn check_names(s: &Session, lock: &LockTables) -> Result<(), ExecError> {
+    let mut seen = BTreeSet::new();
+    for locked in &lock.tables {
+        let database = locked
+            .table
+            .database
+            .as_deref()
+            .or(s.client.database.name());
+        if !seen.insert((database.ok_or_else(Refusal::no_database)?, &locked.alias)) {
+            let table = locked.alias.clone();
+            return Err(NameError::DuplicateTableName { table }.into());
+        }
+    }
+    Ok(())
+}
+
+/// Chooses the account for the locks. Only the locking connection can alter a locked table, so a user with
+/// DDL privileges takes WRITE locks with the DDL account.
+fn account_for(s: &Session, run: Run<'_>) -> AccountId {
+    let (privileges, usual) = (s.client.privileges(run.catalog), s.client.class.account);
+    let writes = run
+        .lexed
+        .tokens
+        .iter()
+        .any(|t| is_word(run.text, *t, b"WRITE"));
+    match writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
+        true => usual.ddl(),
+        false => usual,
+    }
+}
+
+/// Returns every shard that has a table of this name.
+fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<ShardId>, ExecError> {
+    let database = table.table.database.as_deref();
+    let database = database.or(s.client.database.name());
+    let name = database.map(|d| TableName::new(d, table.table.name.clone()));
+    let known = name.and_then(|n| run.catalog.tables.get(&n).cloned());
+    Ok(match known.map(|t| t.placement.clone()) {
+        Some(Placement::Single(shard) | Placement::View(shard)) => vec![shard],
+        Some(Placement::Reference | Placement::Sharded(_)) => run.catalog.shard_ids(),
+        // A temporary table, or a missing table that the server will report.
+        None => vec![default_shard(s, run.catalog)?],
+    })
+}
+
+/// Runs UNLOCK TABLES on every shard that holds table locks.
+pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> ExecResult {
+    if s.branches.locked().next().is_some() {
+        // As on a server, releasing table locks commits the transaction.
+        commit_all(s).await?;
+    }
+    unlock_all(s).await?;
+    s.put_ok(OkPacket::default(), run.more);
+    Ok(Outcome::nothing())
+}
+
+/// Releases the locks of LOCK TABLES on all shards.
+pub(crate) async fn unlock_all(s: &mut Session) -> Result<(), ExecError> {
+    let mut failed = None;
+    for branch in s.branches.iter_mut().filter(|b| b.pins.locked_tables) {
+        match async { branch.conn()?.unlock_tables().await }.await {
+            Ok(()) => branch.pins.locked_tables = false,
+            // Closing the connection releases the locks too.
+            Err(e) => {
+                branch.lease.discard();
+                failed = Some(e);
+            }
+        }
+    }
+    match failed {
+        None => Ok(()),
+        Some(e) => Err(s.branches.abort_unless_server(e).await),
+    }
+}

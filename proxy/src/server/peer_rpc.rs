@@ -1,0 +1,164 @@
+//! Handles peer RPCs, from other proxies and from this proxy's own broadcasts.
+
+mod deadlocks;
+mod epochs;
+mod statistics;
+
+use crate::process_state::Shared;
+use crate::registry::Kill as KillKind;
+use meta_client::BoxFuture;
+use peers::call::epochs::EpochLag;
+use peers::call::{
+    Counters, FAILING_TASK, KillRequest, KillOutcome, POOL_STATES, SessionView, SessionsRequest,
+};
+use peers::{CallHandler, PeerReply, PeerCall, SessionScope};
+use shard::PoolCounts;
+use stats::audit::AuditEvent;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+/// Serves peer RPCs from the shared state, or by querying the workers.
+pub(super) struct RpcHandler(Weak<Shared>);
+
+impl RpcHandler {
+    pub(super) fn of(shared: &Arc<Shared>) -> Self {
+        Self(Arc::downgrade(shared))
+    }
+}
+
+impl CallHandler for RpcHandler {
+    fn handle(&self, call: PeerCall) -> BoxFuture<PeerReply> {
+        let shared = self.0.upgrade();
+        Box::pin(async move {
+            match (call, shared) {
+                (PeerCall::Sessions(request), Some(s)) => PeerReply::Sessions(s.sessions(&request)),
+                (PeerCall::Kill(kill), Some(s)) => PeerReply::Kill(s.kill(&kill)),
+                (PeerCall::Counters(_), Some(s)) => PeerReply::Counters(s.counters()),
+                (PeerCall::Epoch(request), Some(s)) => PeerReply::Epoch(s.epoch_lag(request).await),
+                (PeerCall::Contenders(_), Some(s)) => PeerReply::Contenders(s.contenders().await),
+                (PeerCall::AbortVictim(one), Some(s)) => PeerReply::AbortVictim(s.kill_victim(one).await),
+                (PeerCall::Commits(request), Some(s)) => {
+                    PeerReply::Commits(s.recovery.local.reply(request))
+                }
+                (PeerCall::HoldCommits(h), Some(s)) => {
+                    let time = h.time.min(s.transactions.snapshot_hold());
+                    PeerReply::HoldCommits(s.commits.hold(h.holder, time).await)
+                }
+                (PeerCall::ReleaseCommits(r), Some(s)) => {
+                    s.commits.release(r.holder);
+                    PeerReply::ReleaseCommits(())
+                }
+                (PeerCall::KeyMove(one), Some(s)) => {
+                    s.key_moves.begin(one);
+                    PeerReply::KeyMove(())
+                }
+                (PeerCall::KeyMoveEnded(one), Some(s)) => {
+                    s.key_moves.end(&one.gid);
+                    PeerReply::KeyMoveEnded(())
+                }
+                (PeerCall::KeyMoves(_), Some(s)) => PeerReply::KeyMoves(s.key_moves.local()),
+                (PeerCall::Digests(request), Some(s)) => PeerReply::Digests(s.digests(request).await),
+                (PeerCall::Slow(request), Some(s)) => PeerReply::Slow(s.slow_statements(&request)),
+                (PeerCall::Load(request), Some(s)) => {
+                    PeerReply::Load(s.statistics.seconds_after(request.after_s))
+                }
+                (PeerCall::Partitions(_), Some(s)) => PeerReply::Partitions(s.partitions().await),
+                (PeerCall::Log(request), Some(s)) => PeerReply::Log(s.log.change(request.filter)),
+                // The proxy has shut down, so it has no sessions.
+                (PeerCall::Sessions(_), None) => PeerReply::Sessions(Vec::new()),
+                (PeerCall::Kill(_), None) => PeerReply::Kill(KillOutcome::Unknown),
+                (PeerCall::Counters(_), None) => PeerReply::Counters(Counters::default()),
+                (PeerCall::Epoch(_), None) => PeerReply::Epoch(EpochLag::default()),
+                (PeerCall::Contenders(_), None) => PeerReply::Contenders(Vec::new()),
+                (PeerCall::AbortVictim(_), None) => PeerReply::AbortVictim(false),
+                (PeerCall::Commits(_), None) => PeerReply::Commits(Vec::new()),
+                (PeerCall::HoldCommits(_), None) => PeerReply::HoldCommits(true),
+                (PeerCall::ReleaseCommits(_), None) => PeerReply::ReleaseCommits(()),
+                (PeerCall::KeyMove(_), None) => PeerReply::KeyMove(()),
+                (PeerCall::KeyMoveEnded(_), None) => PeerReply::KeyMoveEnded(()),
+                (PeerCall::KeyMoves(_), None) => PeerReply::KeyMoves(Vec::new()),
+                (PeerCall::Digests(_), None) => PeerReply::Digests(Default::default()),
+                (PeerCall::Slow(_), None) => PeerReply::Slow(Vec::new()),
+                (PeerCall::Load(_), None) => PeerReply::Load(Vec::new()),
+                (PeerCall::Partitions(_), None) => PeerReply::Partitions(Vec::new()),
+                (PeerCall::Log(_), None) => PeerReply::Log(Ok(String::new())),
+            }
+        })
+    }
+}
+
+/// Sums the counts by name, since each worker has its own pools.
+fn summed(counts: impl Iterator<Item = (String, u64)>) -> BTreeMap<String, u64> {
+    let mut out = BTreeMap::new();
+    counts.for_each(|(name, n)| *out.entry(name).or_default() += n);
+    out
+}
+
+impl Shared {
+    /// Returns true if `whose` covers the sessions of `user`. A user from this proxy's configuration file is
+    /// distinct from a catalog user with the same name.
+    fn is_in_scope(&self, whose: &SessionScope, user: &str) -> bool {
+        match whose {
+            SessionScope::All => true,
+            SessionScope::User(name) => name == user && !self.users.is_config_user(name),
+        }
+    }
+
+    /// Lists this proxy's sessions that are visible to the caller.
+    fn sessions(&self, request: &SessionsRequest) -> Vec<SessionView> {
+        let mut views = self.registry.views();
+        views.retain(|v| self.is_in_scope(&request.visible_to, &v.user));
+        views
+    }
+
+    /// Kills a local session or its statement.
+    pub(crate) fn kill(&self, kill: &KillRequest) -> KillOutcome {
+        let Some(target) = self.registry.get(kill.id) else {
+            return KillOutcome::Unknown;
+        };
+        if !self.is_in_scope(&kill.by, &target.user()) {
+            return KillOutcome::NotOwner;
+        }
+        let (kind, what) = match kill.query {
+            true => (KillKind::Query, "statement killed"),
+            false => (KillKind::Connection, "session killed"),
+        };
+        target.kill(kind);
+        let whose = (&*target.user(), &*target);
+        let what = || (what.to_string(), None);
+        self.statistics.audit(AuditEvent::Kill, whose, what);
+        KillOutcome::Done
+    }
+
+    fn counters(&self) -> Counters {
+        let counts = self.metrics.all();
+        let rules = self.traffic.hits().into_iter();
+        let rules = rules.map(|(number, n)| (format!("traffic_rule_{number}"), n));
+        let shards = self.shards();
+        let unused = shards.keys().map(|s| (s.clone(), PoolCounts::default()));
+        let pools = unused.chain(self.pools.all()).flat_map(|(shard, n)| {
+            let counts = [n.leased, n.pipelines, n.idle, n.waiting];
+            let named = POOL_STATES.into_iter().zip(counts);
+            named.map(move |(state, n)| (format!("pool_{state}_{shard}"), n as u64))
+        });
+        let failing = supervisor::tasks()
+            .into_iter()
+            .filter(|(_, task)| task.is_failing());
+        let failing = failing.map(|(name, task)| (format!("{FAILING_TASK}{name}"), task.restarts));
+        let (prepared, prepared_oldest_ms) = self.recovery.in_doubt();
+        Counters {
+            uptime_s: self.registry.now_ms() / 1_000,
+            sessions: self.registry.count() as u64,
+            epoch: self.min_worker_epoch(),
+            prepared,
+            prepared_oldest_ms,
+            blocked: self.recovery.blocked(),
+            counts: counts
+                .map(|(name, _, n)| (name.to_string(), n))
+                .chain(rules)
+                .chain(failing)
+                .chain(summed(pools))
+                .collect(),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Measures each statement of a session and records its statistics.
+
+use super::Session;
+use super::exec_error::{ExecResult, ExecError};
+use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
+use errors::ErrorClass;
+use shard::ShardCall;
+use smallvec::SmallVec;
+use stats::Measurement;
+use stats::audit::AuditEvent;
+use std::time::Instant;
+
+/// ER_QUERY_INTERRUPTED, recorded for a statement whose client disconnected before the response.
+const INTERRUPTED: u16 = 1317;
+
+/// Returns the ids of a statement's shards with the microseconds spent waiting for each. An error names no
+/// shards, so they are then taken from the requests.
+fn shards_of(done: &ExecResult, calls: &[ShardCall]) -> SmallVec<[(u32, u64); 4]> {
+    let waited_us = |shard| {
+        let of_shard = calls.iter().filter(|c| c.shard == shard);
+        of_shard.map(|c| micros(c.waited)).sum()
+    };
+    let mut shards = SmallVec::<[u32; 4]>::new();
+    if let Ok(outcome) = done {
+        shards.extend(outcome.shards.iter().map(|s| s.0));
+    }
+    if shards.is_empty() {
+        shards.extend(calls.iter().map(|c| c.shard));
+        shards.sort_unstable();
+        shards.dedup();
+    }
+    shards.into_iter().map(|s| (s, waited_us(s))).collect()
+}
+
+impl Session {
+    /// Starts measuring a statement and publishes it to the registry.
+    pub(crate) fn begin_statement(&mut self, command: &'static str, text: &[u8]) {
+        let began = Instant::now();
+        self.client.counters.questions += 1;
+        let now_ms = self.worker.shared.registry.ms_at(began);
+        self.client.info.begin(command, text, now_ms);
+        let traces = self.worker.shared.statistics.traces.as_ref();
+        self.client.running = Some(RunningStatement {
+            began,
+            ended: None,
+            digest: None,
+            counted: (None, None),
+            event: None,
+            trace: traces.and_then(|t| t.context(text, self.client.trace)),
+            planned: None,
+            partitions: Default::default(),
+            is_logged: None,
+            plan: Vec::new(),
+            admitted: None,
+        });
+    }
+
+    /// Records the statistics of the finished statement, including the session's wait times.
+    pub(crate) fn record(&mut self, done: &ExecResult) {
+        let waited = std::mem::take(&mut self.branches.waited);
+        let merged = std::mem::take(&mut self.branches.merged);
+        let blocked = std::mem::take(&mut self.io.blocked);
+        let calls = self.branches.calls.clone();
+        let Some(mut running) = self.client.running.take() else {
+            calls.clear();
+            return;
+        };
+        let (itself, runs) = std::mem::take(&mut running.counted);
+        for kind in itself.iter().chain(&runs) {
+            self.client.counters.count(kind);
+        }
+        let ended = running.ended.unwrap_or_else(Instant::now);
+        let (recorder, registry) = (&self.worker.recorder, &self.worker.shared.registry);
+        let mut m = Measurement {
+            at_ms: recorder.ms_at(registry, ended),
+            total_us: micros(ended - running.began),
+            wait_us: micros(waited),
+            client_us: micros(blocked),
+            merge_us: micros(merged),
+            user: &self.client.user.name,
+            ..Default::default()
+        };
+        m.error = match done {
+            Ok(outcome) => {
+                match outcome.row_count {
+                    Some(-1) => {
+                        let rows = outcome.rows_sent.or(outcome.found_rows);
+                        m.rows_sent = rows.unwrap_or_default();
+                    }
+                    Some(rows @ 1..) => m.rows_changed = rows.unsigned_abs(),
+                    _ => {}
+                }
+                m.bytes = outcome.bytes as u64;
+                if let Some(service_us) = outcome.service_us {
+                    m.wait_us = m.total_us.saturating_sub(service_us);
+                }
+                outcome.error.as_ref().map(|e| e.code)
+            }
+            Err(ExecError::Error(e)) => {
+                if e.class() == ErrorClass::Denied {
+                    running.event = Some(AuditEvent::Denied);
+                }
+                Some(e.code().number)
+            }
+            Err(ExecError::Server(e)) => Some(e.code),
+            Err(ExecError::Gone) => Some(INTERRUPTED),
+        };
+        let mut shards = shards_of(done, &calls.all());
+        if let [(_, waited_us)] = &mut shards[..] {
+            // All waiting was for this one shard, and a pipelined connection records no requests.
+            *waited_us = m.shards_us();
+        }
+        m.shards = &shards;
+        self.note_measured(&m, running, &calls.all());
+        calls.clear();
+    }
+
+    /// Writes a statement's measurements to the trace, audit log, statistics and slow log.
+    fn note_measured(&self, m: &Measurement<'_>, running: RunningStatement, calls: &[ShardCall]) {
+        let (recorder, statistics) = (&self.worker.recorder, &self.worker.shared.statistics);
+        if let (Some(context), Some(traces)) = (running.trace, &statistics.traces) {
+            traces.put(self.traced(context, m, &running, calls));
+        }
+        if let Some(event) = running.event {
+            let what = || (digest_text_of(running.digest.as_deref()), m.error);
+            let who = (m.user, &*self.client.info);
+            statistics.audit(event, who, what);
+        }
+        if recorder.add(&running, m) {
+            let is_kept = running.is_logged;
+            match is_kept.unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000)) {
+                true => statistics.log_slow(self.slow_statement(m, running, calls)),
+                false => statistics.count_dropped(),
+            }
+        }
+    }
+}

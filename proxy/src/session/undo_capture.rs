@@ -1,0 +1,105 @@
+//! Undo logging in mode `compensating`: changes on participant shards are logged so that they can be undone.
+
+use super::branches::Branches;
+use super::client_state::ClientState;
+use super::exec_error::ExecError;
+use crate::worker::Worker;
+use catalog::{ShardId, TableName};
+use errors::TransactionError;
+use shard::BranchName;
+use std::rc::Rc;
+use txn::undo::setup::UndoSetup;
+use txn::in_doubt::age;
+
+impl Branches {
+    /// Enables undo logging before the running statement changes rows on a participant. Returns the logged
+    /// tables, which is none on a shard that needs no undo log.
+    pub(super) async fn ensure_undo_log(
+        &mut self,
+        worker: &Worker,
+        client: &ClientState,
+        shard: ShardId,
+    ) -> Result<Rc<[TableName]>, ExecError> {
+        let open = self.get(shard).filter(|b| b.open).map(|b| b.is_undo_logged);
+        let is_logged = match open {
+            Some(is_logged) => is_logged,
+            None => {
+                let name = self.name_branch(worker, client, shard)?;
+                matches!(name, Some(BranchName::UndoLogged(_)))
+            }
+        };
+        match is_logged {
+            // Boxed so that the futures of other writes do not include the state of a shard login.
+            true => Box::pin(self.set_up_undo_log(worker, shard)).await,
+            false => Ok(Rc::default()),
+        }
+    }
+
+    async fn set_up_undo_log(
+        &mut self,
+        worker: &Worker,
+        shard: ShardId,
+    ) -> Result<Rc<[TableName]>, ExecError> {
+        let name = || worker.catalog().shard_name(shard).to_string();
+        if self.write_set.has_unknown_tables {
+            return Err(TransactionError::StoredProgramNotUndoable { shard: name() }.into());
+        }
+        let tables = self.write_set.tables.clone();
+        if let Some(limit) = self.undo_limit(worker) {
+            return Err(TransactionError::UndoLimit { limit }.into());
+        }
+        for table in tables.iter() {
+            let mut setup = worker.ensure_undo_log(shard, table, true).await;
+            if matches!(setup, Ok(UndoSetup::Busy(_))) {
+                // This transaction may be what is using the table; a retry will find the undo log ready.
+                self.rollback_all().await;
+                setup = worker.ensure_undo_log(shard, table, false).await;
+                let why = match setup {
+                    Ok(UndoSetup::Busy(why)) => why,
+                    Err(e) => e.to_string(),
+                    Ok(_) => "it was in use".into(),
+                };
+                let (table, shard) = (table.to_string(), name());
+                return Err(TransactionError::UndoSetupFailed { table, shard, why }.into());
+            }
+            let why = match setup {
+                Ok(UndoSetup::Ready | UndoSetup::Missing | UndoSetup::Busy(_)) => continue,
+                Ok(UndoSetup::Unsupported(why)) => why.to_string(),
+                Ok(UndoSetup::Refused(why)) => why,
+                Err(e) => return Err(self.abort(e).await),
+            };
+            let (table, shard) = (table.to_string(), name());
+            return Err(TransactionError::NotUndoable { table, shard, why }.into());
+        }
+        let bytes = tables.iter().map(|t| worker.image_bytes(shard, t));
+        self.image_bytes = bytes.max().unwrap_or(0);
+        Ok(tables)
+    }
+
+    /// Returns the name of the undo limit that the transaction has reached, if any. The limits bound the time
+    /// needed to undo it if the coordinator does not commit.
+    fn undo_limit(&self, worker: &Worker) -> Option<&'static str> {
+        let config = &worker.shared.transactions;
+        let open_s = self.transaction.gid().map_or(0, |gid| age(gid).as_secs());
+        let limits = [
+            (self.changed, config.undo_rows_max, "undo_rows_max"),
+            (self.undo_bytes, config.undo_bytes_max, "undo_bytes_max"),
+            (open_s, config.undo_open_s_max, "undo_open_s_max"),
+        ];
+        let reached = limits.into_iter().find(|(now, max, _)| now >= max);
+        reached.map(|(.., name)| name)
+    }
+
+    /// Adds the rows changed by a statement to the transaction's totals.
+    pub(crate) fn count_changed(&mut self, rows: u64) {
+        if !self.in_transaction() {
+            // The statement was its own transaction, which has ended.
+            (self.changed, self.undo_bytes, self.image_bytes) = (0, 0, 0);
+            return;
+        }
+        self.changed += rows;
+        // One before image and one after image per row.
+        let bytes = rows.saturating_mul(2 * std::mem::take(&mut self.image_bytes));
+        self.undo_bytes = self.undo_bytes.saturating_add(bytes);
+    }
+}

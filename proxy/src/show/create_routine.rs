@@ -1,0 +1,70 @@
+//! SHOW CREATE PROCEDURE and similar statements. A server shows the body only to the definer, which nobody
+//! logs in as, and to accounts that may read all routines. So the proxy uses its own account for users who
+//! may alter the routine; other users get the server's usual response.
+
+use crate::exec::backend::relay::{RelayError, RelayOptions, relay};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::session::diagnostics::fetch;
+use crate::session::outcome::{Conditions, Path};
+use crate::session::cancellation::spawn_kill;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{Privilege, ShardId};
+use shard::ConnClass;
+use shard::account::AccountId;
+
+/// Returns true if the user has the `ddl` privilege on the routine's database.
+fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<bool, ExecError> {
+    let user = s.client.catalog_user(run.catalog)?;
+    // Users from the configuration file are superusers.
+    Ok(user.is_none_or(|u| database.is_some_and(|d| u.has_privilege(Privilege::Ddl, d))))
+}
+
+/// Runs the statement on the shard and relays the response.
+pub(crate) async fn run(
+    s: &mut Session,
+    shard: ShardId,
+    database: Option<&str>,
+    run: Run<'_>,
+) -> ExecResult {
+    let pool = s.worker.pool(shard)?;
+    let class = match may_see_body(s, database, run)? {
+        true => ConnClass {
+            account: AccountId::OWN,
+            ..s.client.class
+        },
+        false => s.client.class,
+    };
+    let (settings, database) = (&s.client.settings.plain, s.client.database.on_servers());
+    let mut lease = pool.lease(class, settings, database).await?;
+    let conn = lease.conn()?;
+    conn.plan_session(settings, database);
+    if let Err(err) = run.request().queue(conn).await? {
+        return Err(ExecError::Server(err));
+    }
+    let options = RelayOptions {
+        status_set: run.more | s.status(),
+        ..Default::default()
+    };
+    let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
+    if let Err(RelayError::Gone) = relayed {
+        spawn_kill(pool.login.with_account(class.account), conn.thread_id);
+    }
+    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
+    let mut outcome = Outcome {
+        path: Path::Exclusive,
+        bytes: end.bytes,
+        error: end.err.map(Box::new),
+        ..Default::default()
+    };
+    outcome.shards.push(shard);
+    if outcome.error.is_none() {
+        outcome.row_count = Some(-1);
+        outcome.found_rows = Some(end.rows);
+        outcome.conditions = match end.warnings {
+            0 => Conditions::Cleared,
+            _ => fetch(conn).await?.into(),
+        };
+    }
+    Ok(outcome)
+}

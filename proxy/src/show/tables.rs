@@ -1,0 +1,109 @@
+//! SHOW TABLES and similar listings for a database whose objects are on several shards: merges their lists.
+
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::system::table_sizes;
+use crate::session::outcome::Conditions;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::{ShardId, TableName};
+use errors::ReadError;
+use router::ListPlan;
+use router::table_sizes::SIZE_COLUMNS;
+use std::collections::BTreeMap;
+use txn::undo::is_undo_trigger;
+use wire::resultset::ResultSet;
+
+/// Merges the lists in name order. Objects that the default shard lacks are taken from the other shards.
+pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecResult {
+    let has_params = run.bound.is_some_and(|b| !b.refs.is_empty());
+    if list.sizes_of.is_some()
+        && list.others.is_empty()
+        && (has_params || !s.client.settings.is_utf8())
+    {
+        // Merging needs UTF-8 text. For a dump, one shard's estimates are better than a refusal.
+        return leased::run(s, list.default_shard, None, run).await;
+    }
+    let text = String::from_utf8_lossy(run.text).into_owned();
+    let mut set = query_listing(s, list.default_shard, &text).await?;
+    let name_at = usize::from(set.columns.first().is_some_and(|c| c.name == "Database"));
+    if list.others.is_empty() {
+        return filter_and_send(s, list, set, run).await;
+    }
+    let key = |row: &[Option<String>]| row.get(name_at).cloned().flatten().unwrap_or_default();
+    let mut rows: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for row in set.rows.drain(..) {
+        rows.entry(key(&row)).or_default().push(row);
+    }
+    for &shard in &list.others {
+        let mut more: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        for row in query_listing(s, shard, &text).await?.rows {
+            more.entry(key(&row)).or_default().push(row);
+        }
+        for (name, listed) in more {
+            rows.entry(name).or_insert(listed);
+        }
+    }
+    set.rows.extend(rows.into_values().flatten());
+    filter_and_send(s, list, set, run).await
+}
+
+async fn filter_and_send(s: &mut Session, list: &ListPlan, mut set: ResultSet, run: Run<'_>) -> ExecResult {
+    let is_hidden = |name: &String| match list.of_triggers {
+        // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
+        true => is_undo_trigger(&name.replace('\0', "")),
+        false => list.unfilled.contains(name),
+    };
+    set.rows
+        .retain(|row| !row.iter().take(1).flatten().any(is_hidden));
+    if let Some(database) = &list.sizes_of {
+        let name =
+            |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));
+        let listed: Vec<TableName> = set.rows.iter().filter_map(name).collect();
+        let totals = table_sizes::totals(s, run.catalog, &listed).await?;
+        for row in &mut set.rows {
+            let Some(total) = name(row).and_then(|name| totals.get(&name)) else {
+                continue;
+            };
+            for (column, value) in set.columns.iter().zip(row) {
+                if let Some(n) = SIZE_COLUMNS.iter().position(|c| c.1 == column.name) {
+                    *value = Some(total[n].to_string());
+                }
+            }
+        }
+    }
+    Ok(Outcome {
+        conditions: Conditions::Cleared,
+        shards: list.shards().into(),
+        ..super::send_result(s, &set, run)
+    })
+}
+
+/// Runs a listing on one shard; fails if the result is not UTF-8.
+pub(super) async fn query_listing(
+    s: &mut Session,
+    shard: ShardId,
+    text: &str,
+) -> Result<ResultSet, ExecError> {
+    let acquired = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, shard, false);
+    acquired.await?;
+    let response = leased::run_internal(s, shard, text).await;
+    let conn = s.branches.held(shard)?.conn()?;
+    let listed = response.and_then(|a| a.rows().map_err(|e| conn.broken(e)));
+    let (columns, rows) = match listed {
+        Ok(listed) => listed,
+        Err(e) => return Err(s.branches.abort_unless_server(e).await),
+    };
+    let text = |v: Option<Vec<u8>>| v.map(String::from_utf8).transpose();
+    let rows = rows.into_iter();
+    let rows = rows.map(|r| r.into_iter().map(text).collect::<Result<Vec<_>, _>>());
+    let rows = rows
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|_| ReadError::ListingNotUtf8)?;
+    Ok(ResultSet {
+        columns,
+        rows,
+        warnings: 0,
+    })
+}

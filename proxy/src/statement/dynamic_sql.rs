@@ -1,0 +1,243 @@
+//! Dynamic SQL: the PREPARE, EXECUTE, DEALLOCATE PREPARE and EXECUTE IMMEDIATE statements.
+
+use super::emulated_prepare;
+use crate::exec::dispatch::admission::{Executor, check_safe_update};
+use crate::exec::Run;
+use crate::exec::transaction::procedure_check;
+use crate::exec::backend::leased;
+use crate::cached_plan::CachedPlan;
+use crate::session::branch::Branch;
+use crate::session::prepared_statements::{PreparedText, TextLocation};
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::worker::epoch_tracker::EpochGuard;
+use catalog::ShardId;
+use errors::PrepareError;
+use router::statement_flags::is_word;
+use router::{Plan, PlannedStatement, Refusal, Target};
+use shard::ServerConn;
+use sql::cursor::Cursor;
+use sql::ident::spelling_of;
+use sql::user_variable::canonical_name;
+use sql::{Lexed, TokenKind};
+use std::rc::Rc;
+use wire::reply::OkPacket;
+
+/// Returns the prepared statement name at token `at`, normalized because names are case-insensitive.
+fn prepared_name(run: Run<'_>, at: usize) -> Option<String> {
+    let token = run.lexed.tokens.get(at)?;
+    Some(canonical_name(&spelling_of(run.text, *token)?))
+}
+
+fn lex(s: &Session, text: &str) -> Result<Lexed, ExecError> {
+    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    Ok(Lexed::new(text.as_bytes(), mode, flavor).map_err(Refusal::syntax)?)
+}
+
+/// Returns the SQL of PREPARE ... FROM or EXECUTE IMMEDIATE: a literal, or the value of a user variable.
+async fn text_of(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Result<String, ExecError> {
+    match literal {
+        Some(text) => Ok(text.to_string()),
+        None => text_in_variable(s, run).await,
+    }
+}
+
+async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, ExecError> {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    let is_immediate = c.eat_all(&["EXECUTE", "IMMEDIATE"]);
+    let is_prepare = !is_immediate && c.eat("PREPARE") && c.name().is_some() && c.eat("FROM");
+    let variable = c.next().filter(|t| t.kind == TokenKind::UserVar);
+    let is_whole = is_prepare && c.at_end() || is_immediate && (c.at_end() || c.is_word("USING"));
+    let variable = variable.filter(|_| is_whole);
+    let variable = variable.ok_or(PrepareError::DynamicSqlExpression)?;
+    let name = String::from_utf8_lossy(c.bytes(variable)).into_owned();
+    let shard = emulated_prepare::shard_with_variables(s, run).await?;
+    let charset = s.client.settings.all.client_charset().to_string();
+    let read = async |conn: &mut ServerConn| conn.text_in_variable(&name, &charset).await;
+    let bytes = leased::run_command(s, shard, read).await?;
+    let text = bytes.and_then(|b| String::from_utf8(b).ok());
+    let text = text.filter(|t| !t.is_empty());
+    text.ok_or_else(|| Refusal::syntax(format!("{name} does not contain a statement")).into())
+}
+
+/// Executes `PREPARE name FROM text`. If it is prepared on a shard, that connection is pinned to the session.
+pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> ExecResult {
+    // The previous statement of this name is deallocated, even if the new one fails to prepare.
+    let name = forget_prepared(s, run, 1);
+    let inner = text_of(s, literal, run).await?;
+    let lexed = lex(s, &inner)?;
+    let ctx = s.client.plan_context(&s.worker, run.catalog);
+    let planned = PlannedStatement::of(ctx, inner.as_bytes(), &lexed);
+    s.client.authorize(run.catalog, &planned.privileges)?;
+    let fixed = fixed_shard(s, &planned, inner.as_bytes(), &lexed, run)?;
+    let name = name.ok_or_else(|| Refusal::syntax("expected a statement name after PREPARE"))?;
+    let max = s.worker.shared.config.prepared_per_session_max;
+    if s.client.statements.texts.len() >= max {
+        return Err(PrepareError::TooManyPrepared { max }.into());
+    }
+    let mut text = PreparedText {
+        text: inner.into(),
+        mode: s.client.settings.mode,
+        database: s.client.database.clone(),
+        settings: s.client.settings.plain.clone(),
+        location: TextLocation::Session,
+    };
+    // A server would evaluate USER() and the like for the proxy's connection, not the client's.
+    let Some(shard) = fixed.filter(|_| !planned.flags.uses_session_values()) else {
+        return emulated_prepare::store(s, name, text, run).await;
+    };
+    let branch = s
+        .branches
+        .acquire(&s.worker, &s.client, shard, true)
+        .await?;
+    branch.pins.sql_prepare = true;
+    branch.prepared_names.push(name.clone());
+    let epoch = run.catalog.epoch;
+    text.location = TextLocation::Server { epoch };
+    s.client.statements.texts.insert(name, text);
+    leased::run(s, shard, None, run).await
+}
+
+/// Returns the shard that runs the statement for all parameter values, if there is one.
+fn fixed_shard(
+    s: &Session,
+    planned: &PlannedStatement,
+    text: &[u8],
+    lexed: &Lexed,
+    run: Run<'_>,
+) -> Result<Option<ShardId>, ExecError> {
+    match &planned.plan {
+        Plan::Refuse(r) => Err(r.clone().into()),
+        Plan::Temporary(t) => Err(t.refusal.clone().into()),
+        Plan::Definition(shard, _) | Plan::Variables(shard) => Ok(Some(*shard)),
+        Plan::Insert(_) => Ok(None),
+        Plan::List(list) if list.of_triggers => Ok(None),
+        Plan::List(list) => Ok(list.others.is_empty().then_some(list.default_shard)),
+        Plan::Databases(shard) if !s.client.user.is_catalog_user() => Ok(Some(*shard)),
+        Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => Ok(None),
+        Plan::Query(f) => Ok(match &f.target {
+            Target::Fixed(shard) => Some(*shard),
+            // Parameter values are not known yet, and a later USE must not change the target, so neither may
+            // determine the shard.
+            Target::Schema(need) if !need.depends_on_database() => {
+                let args = s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]);
+                Some(need.shard(run.catalog, &args)?)
+            }
+            _ => None,
+        }),
+    }
+}
+
+/// Runs EXECUTE, DEALLOCATE PREPARE or DROP PREPARE, in the proxy or on the shard that has the statement.
+pub(super) async fn execute_prepared(
+    s: &mut Session,
+    run: Run<'_>,
+    statement: impl Executor,
+) -> ExecResult {
+    let tokens = &run.lexed.tokens;
+    let executes = tokens
+        .first()
+        .is_some_and(|t| is_word(run.text, *t, b"EXECUTE"));
+    let name = prepared_name(run, if executes { 1 } else { 2 });
+    let known = name.as_ref().and_then(|n| s.client.statements.texts.get(n));
+    if let Some(known) = known.filter(|t| t.location == TextLocation::Session).cloned() {
+        if executes {
+            return emulated_prepare::execute(s, &known, run, statement).await;
+        }
+        forget_prepared(s, run, 2);
+        s.put_ok(OkPacket::default(), run.more);
+        return Ok(Outcome::nothing());
+    }
+    let knows = |b: &&Branch| name.as_ref().is_some_and(|n| b.prepared_names.contains(n));
+    let Some(shard) = s.branches.iter().find(knows).map(|b| b.shard) else {
+        let handler = name.unwrap_or_default();
+        let command = match executes {
+            true => "EXECUTE",
+            false => "DEALLOCATE PREPARE",
+        };
+        return Err(PrepareError::UnknownHandler { handler, command }.into());
+    };
+    let used = match name {
+        Some(name) if executes => revalidate(s, &name, shard, run).await?,
+        _ => {
+            forget_prepared(s, run, 2);
+            None
+        }
+    };
+    let mut flags = run.plan.flags;
+    if let Some((_, plan)) = &used {
+        flags.calc_found_rows |= plan.flags.calc_found_rows;
+        flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;
+    }
+    let request = leased::request(s, run);
+    leased::run_request(s, shard, (request, None, flags), run).await
+}
+
+/// Revalidates a statement prepared on a shard against the current catalog and privileges: its table may have
+/// been dropped, replaced or be in resharding. Returns the plan, and a guard that registers the statement's
+/// use of the catalog until it is dropped.
+async fn revalidate(
+    s: &mut Session,
+    name: &str,
+    shard: ShardId,
+    run: Run<'_>,
+) -> Result<Option<(EpochGuard, Rc<CachedPlan>)>, ExecError> {
+    let Some(known) = s.client.statements.texts.get(name).cloned() else {
+        return Ok(None);
+    };
+    let text = known.text.as_bytes();
+    let lexed = Lexed::new(text, known.mode, s.worker.flavor.get()).map_err(Refusal::syntax)?;
+    let now = (s.client.database.clone(), s.client.settings.mode);
+    (s.client.database, s.client.settings.mode) = (known.database.clone(), known.mode);
+    let open = super::parameter_conversion::plan_after_cutover(s, text, lexed.clone()).await;
+    (s.client.database, s.client.settings.mode) = now;
+    let (catalog, plan) = open?;
+    s.client.authorize(&catalog, &plan.privileges)?;
+    check_safe_update(&s.worker, &plan.changes)?;
+    let run = Run {
+        catalog: &catalog,
+        plan: &plan,
+        ..run
+    };
+    let using = run.track_catalog_use(s);
+    let epoch = catalog.epoch;
+    if known.location != (TextLocation::Server { epoch }) {
+        if fixed_shard(s, &plan, text, &lexed, run)? != Some(shard) {
+            return Err(PrepareError::NeedsPrepare.into());
+        }
+        if let Some(known) = s.client.statements.texts.get_mut(name) {
+            known.location = TextLocation::Server { epoch };
+        }
+    }
+    if plan.flags.runs_statements {
+        procedure_check::check(s, shard, (text, &lexed.tokens)).await?;
+    }
+    Ok(Some((using, plan)))
+}
+
+/// Removes the prepared statement named at token `at` from the session, and returns its name.
+fn forget_prepared(s: &mut Session, run: Run<'_>, at: usize) -> Option<String> {
+    let name = prepared_name(run, at);
+    for branch in s.branches.iter_mut() {
+        branch.prepared_names.retain(|n| Some(n) != name.as_ref());
+    }
+    if let Some(name) = &name {
+        s.client.statements.texts.remove(name);
+    }
+    name
+}
+
+/// Runs EXECUTE IMMEDIATE as if the client had sent the text, so that it is routed like any statement.
+pub(super) async fn execute_immediate(
+    s: &mut Session,
+    literal: Option<&str>,
+    run: Run<'_>,
+    statement: impl Executor,
+) -> ExecResult {
+    const USING_TOKEN: usize = 3;
+    let text = text_of(s, literal, run).await?;
+    if !s.worker.flavor.get().mariadb {
+        return Err(PrepareError::NestedDynamic.into());
+    }
+    let values = emulated_prepare::using_values(s, (text.as_bytes(), USING_TOKEN), run).await?;
+    emulated_prepare::run_with(s, (text.as_bytes(), &values), run, statement).await
+}

@@ -1,0 +1,175 @@
+//! SQL PREPARE statements that no single server connection can hold: cross-shard statements, statements that
+//! the proxy handles itself, and those that use session values. The session stores the text, and EXECUTE runs
+//! it as if the client had sent it.
+
+use super::parameter_conversion;
+use crate::exec::dispatch::admission::Executor;
+use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::{Run, default_shard};
+use crate::exec::dispatch::prepare_metadata;
+use crate::exec::backend::leased;
+use crate::exec::session_state::prepare_context;
+use crate::session::prepared_statements::PreparedText;
+use crate::session::{ExecResult, Outcome, Session, ExecError};
+use catalog::ShardId;
+use errors::PrepareError;
+use router::{Local, Plan, Refusal};
+use shard::ServerConn;
+use sql::cursor::Cursor;
+use sql::parameters::{self, UsingArgument, ParameterValue};
+use sql::{Lexed, TokenKind};
+use wire::reply::OkPacket;
+
+/// Stores a statement under `name`, after a shard has validated its tables and columns.
+pub(super) async fn store(s: &mut Session, name: String, text: PreparedText, run: Run<'_>) -> ExecResult {
+    let planned = PlannedText::new(s, run.catalog, text.text.as_bytes())?;
+    let inner = planned.in_place_of(run);
+    check_single_statement(inner)?;
+    prepare_metadata::describe(s, inner).await?;
+    s.client.statements.texts.insert(name, text.clone());
+    let ok = OkPacket {
+        info: b"Statement prepared".to_vec(),
+        ..OkPacket::default()
+    };
+    s.put_ok(ok, run.more);
+    Ok(Outcome::nothing())
+}
+
+/// Runs `EXECUTE name [USING ...]` with the database and SQL modes that were current at PREPARE.
+pub(super) async fn execute(
+    s: &mut Session,
+    known: &PreparedText,
+    run: Run<'_>,
+    statement: impl Executor,
+) -> ExecResult {
+    const USING_TOKEN: usize = 2;
+    let text = known.text.as_bytes();
+    let mut values = using_values(s, (text, USING_TOKEN), run).await?;
+    prepare_context::with_prepare_settings(s, (text, &known.settings), async |s| {
+        let current = std::mem::replace(&mut s.client.database, known.database.clone());
+        let mut uses = false;
+        let execute_and_track = async |s: &mut Session, run: Run<'_>| {
+            uses = matches!(&run.plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_)));
+            statement(s, run).await
+        };
+        let refusal = |place| PrepareError::ParameterPosition { place };
+        let fitted = parameter_conversion::fit(s, (text, &mut values), run, refusal);
+        let done = match Box::pin(fitted).await {
+            Ok(()) => run_with(s, (text, &values), run, execute_and_track).await,
+            Err(stop) => Err(stop),
+        };
+        if !(uses && done.is_ok()) {
+            s.client.database = current;
+        }
+        done
+    })
+    .await
+}
+
+/// Runs a statement with these values substituted for its `?` placeholders.
+pub(super) async fn run_with(
+    s: &mut Session,
+    (text, values): (&[u8], &[ParameterValue]),
+    run: Run<'_>,
+    statement: impl Executor,
+) -> ExecResult {
+    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let tokens = Lexed::new(text, mode, flavor)
+        .map_err(Refusal::syntax)?
+        .tokens;
+    if tokens.iter().filter(|t| t.kind == TokenKind::Param).count() != values.len() {
+        return Err(PrepareError::WrongValues.into());
+    }
+    let text = parameters::substitute((text, &tokens), (mode, flavor), values);
+    let text = text.map_err(|place| PrepareError::ParameterPosition { place })?;
+    // Reading the values may have taken time, during which tables can have moved.
+    let catalog = s.worker.catalog();
+    let planned = PlannedText::new(s, &catalog, &text)?;
+    let inner = Run {
+        catalog: &catalog,
+        ..planned.in_place_of(run)
+    };
+    check_single_statement(inner)?;
+    Box::pin(statement(s, inner)).await
+}
+
+/// Refuses multiple statements in one text, and nested dynamic SQL.
+fn check_single_statement(run: Run<'_>) -> Result<(), ExecError> {
+    let is_single = sql::split::statements(run.text, &run.lexed.tokens).len() == 1;
+    let is_nested = matches!(&run.plan.plan, Plan::Local(l) if matches!(
+        **l,
+        Local::ExecuteImmediate(_) | Local::Prepare(_) | Local::ExecutePrepared
+    ));
+    match is_nested || !is_single || run.bound.is_some() {
+        true => Err(PrepareError::NestedDynamic.into()),
+        false => Ok(()),
+    }
+}
+
+/// Evaluates the optional USING clause at token `at` into parameter values for `text`.
+pub(super) async fn using_values(
+    s: &mut Session,
+    (text, at): (&[u8], usize),
+    run: Run<'_>,
+) -> Result<Vec<ParameterValue>, ExecError> {
+    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let is_call = Lexed::new(text, mode, flavor)
+        .is_ok_and(|l| Cursor::new(text, &l.tokens, mode).is_word("CALL"));
+    let cursor = Cursor::new(run.text, &run.lexed.tokens, mode).at(at);
+    let given = parameters::parse_using(cursor).ok_or(PrepareError::DynamicSqlExpression)?;
+    let mut values = Vec::with_capacity(given.len());
+    for given in given {
+        values.push(match given {
+            UsingArgument::Value(value) => value,
+            // The variable may be an OUT parameter.
+            UsingArgument::Variable(name) if is_call => ParameterValue::Literal(name.to_vec()),
+            UsingArgument::Variable(name) => value_of(s, &String::from_utf8_lossy(name), run).await?,
+        });
+    }
+    values
+        .iter()
+        .try_for_each(|value| check_charset_safe(s, value))?;
+    Ok(values)
+}
+
+/// Refuses a string that would not survive as a literal: a quote or backslash could be the second byte of a
+/// character, or the client's character set could lack characters that the connection's has.
+fn check_charset_safe(s: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
+    let (ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes)) = value else {
+        return Ok(());
+    };
+    let charset = s.client.settings.all.client_charset();
+    let is_text = matches!(value, ParameterValue::Text(_));
+    let may_have_lost = is_text && charset != "utf8mb4" && bytes.contains(&b'?');
+    match may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
+        true => Err(PrepareError::ParameterPosition {
+            place: "that contains non-ASCII characters or `?` in this character set",
+        }),
+        false => Ok(()),
+    }
+}
+
+/// Reads the value of a user variable; `name` includes the `@`.
+pub(super) async fn value_of(
+    s: &mut Session,
+    name: &str,
+    run: Run<'_>,
+) -> Result<ParameterValue, ExecError> {
+    let shard = shard_with_variables(s, run).await?;
+    let charset = s.client.settings.all.client_charset().to_string();
+    let read = async |conn: &mut ServerConn| conn.parameter_in_variable(name, &charset).await;
+    Ok(leased::run_command(s, shard, read).await?)
+}
+
+/// Acquires a connection that has the session's user variables, and returns its shard.
+pub(super) async fn shard_with_variables(s: &mut Session, run: Run<'_>) -> Result<ShardId, ExecError> {
+    let pinned = s.branches.iter().find(|b| !b.pins.is_empty());
+    let shard = match pinned {
+        // Variables assigned inside a statement exist only on that connection.
+        Some(branch) => branch.shard,
+        None => default_shard(s, run.catalog)?,
+    };
+    let acquired = s.branches.acquire(&s.worker, &s.client, shard, true);
+    acquired.await?;
+    Ok(shard)
+}

@@ -1,0 +1,106 @@
+//! Converts parameter values to the types that a MySQL server infers for them, before they become literals.
+
+use crate::exec::{Run, plan};
+use crate::exec::dispatch::{prepare_metadata, cutover_buffer};
+use crate::cached_plan::CachedPlan;
+use crate::session::{Session, ExecError};
+use catalog::Catalog;
+use errors::PrepareError;
+use router::Refusal;
+use router::parameter_types::{self, inner_query};
+use router::statement_flags::is_word;
+use sql::Lexed;
+use sql::cursor::Cursor;
+use sql::parameters::{ParameterValue, check_mixed_types};
+use std::rc::Rc;
+use std::sync::Arc;
+use wire::column::ResultColumn;
+
+/// Converts `values` to the current parameter types of `text`. `refusal` builds the error for a value that no
+/// literal can represent.
+pub(crate) async fn fit(
+    s: &mut Session,
+    (text, values): (&[u8], &mut [ParameterValue]),
+    run: Run<'_>,
+    refusal: fn(&'static str) -> PrepareError,
+) -> Result<(), ExecError> {
+    if s.worker.flavor.get().mariadb || values.is_empty() {
+        return Ok(());
+    }
+    let lexed = lex(s, text)?;
+    // Release idle connections before the session waits for others.
+    s.branches.release_idle();
+    let (_, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
+    let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
+        return match parameter_types::takes_values(&plan.plan) {
+            true => Ok(()),
+            false => fit_to_text(s, (text, values), run, refusal).await,
+        };
+    };
+    let inner = query.parameters.iter().filter_map(|n| values.get(*n));
+    let mut inner = Vec::from_iter(inner.cloned());
+    fit_to_text(s, (&query.text, &mut inner), run, refusal).await?;
+    for (n, fitted) in query.parameters.into_iter().zip(inner) {
+        if let Some(value) = values.get_mut(n) {
+            *value = fitted;
+        }
+    }
+    Ok(())
+}
+
+async fn fit_to_text(
+    s: &mut Session,
+    (text, values): (&[u8], &mut [ParameterValue]),
+    run: Run<'_>,
+    refusal: fn(&'static str) -> PrepareError,
+) -> Result<(), ExecError> {
+    let lexed = lex(s, text)?;
+    let (catalog, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
+    s.client.authorize(&catalog, &plan.privileges)?;
+    let inner = Run {
+        text,
+        lexed: &lexed,
+        bound: None,
+        plan: &plan,
+        catalog: &catalog,
+        ..run
+    };
+    let prepared = prepare_metadata::describe(s, inner).await?;
+    s.branches.release_idle();
+    let Some(prepared) = prepared else {
+        return match lexed.tokens.iter().any(|t| is_word(text, *t, b"SELECT")) {
+            true => Err(refusal("in DDL that contains a query (on MySQL servers)").into()),
+            false => Ok(()),
+        };
+    };
+    let type_of = |definition: &Vec<u8>| ResultColumn::decode(definition).map(|c| c.kind);
+    let types: Result<Vec<_>, _> = prepared.params.iter().map(type_of).collect();
+    let types = types.map_err(|_| refusal("whose type cannot be determined"))?;
+    let start = Cursor::new(text, &lexed.tokens, s.client.settings.mode);
+    let fitted = parameter_types::fit((text, &lexed.tokens), &types, values);
+    Ok(fitted
+        .and_then(|()| check_mixed_types(start, values))
+        .map_err(refusal)?)
+}
+
+fn lex(s: &Session, text: &[u8]) -> Result<Lexed, Refusal> {
+    Lexed::new(text, s.client.settings.mode, s.worker.flavor.get()).map_err(Refusal::syntax)
+}
+
+/// Plans `text`, first waiting for any resharding cutover of its tables.
+pub(super) async fn plan_after_cutover(
+    s: &mut Session,
+    text: &[u8],
+    mut lexed: Lexed,
+) -> Result<(Arc<Catalog>, Rc<CachedPlan>), ExecError> {
+    let catalog = s.worker.catalog();
+    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
+    match &plan.resharding {
+        Some(held) if !cutover_buffer::may_proceed(s, held, &plan.statement)? => {
+            let replanned = cutover_buffer::wait_for_cutover(s, held, (text, &lexed));
+            let replanned = Box::pin(replanned).await?;
+            Ok((replanned.catalog, replanned.plan))
+        }
+        _ => Ok((catalog, plan)),
+    }
+}

@@ -1,0 +1,53 @@
+//! RESOLVE TRANSACTION: lets an operator commit or roll back an in-doubt transaction that recovery cannot
+//! decide.
+
+use crate::exec::Run;
+use crate::session::diagnostics::Diagnostics;
+use crate::session::{ExecResult, Outcome, Session};
+use crate::show::transactions::gid;
+use catalog::Change;
+use sql::resolve_transaction::Resolve;
+use txn::recovery::Decision;
+use txn::manual_resolution::validate;
+use txn::in_doubt::ShardConnections;
+use wire::reply::OkPacket;
+
+/// ER_UNKNOWN_ERROR: servers have no such statement, and so no warning code for it.
+const NOTE_CODE: &str = "1105";
+
+pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> ExecResult {
+    let gid = gid(&resolve.transaction)?;
+    let decision = match resolve.keep {
+        true => Decision::Committed,
+        false => Decision::Aborted,
+    };
+    let shared = s.worker.shared.clone();
+    let mut servers = ShardConnections::new(&shared.directory, run.catalog);
+    let validation = validate(&mut servers, gid, decision);
+    let resolution = s.cancellable(validation).await??;
+    let change = Change::ResolveTransaction {
+        transaction: gid.to_string(),
+        keep: resolve.keep,
+    };
+    // Record the user and the decision before applying it.
+    shared
+        .meta
+        .submit(&s.client.user.name, change, None)
+        .await?;
+    let resolved = resolution.apply(&mut servers).await?;
+    let mut notes = Diagnostics::default();
+    for note in resolved.notes {
+        notes.warn(NOTE_CODE, note);
+    }
+    let ok = OkPacket {
+        affected_rows: resolved.ended,
+        warnings: notes.count() as u16,
+        ..Default::default()
+    };
+    s.put_ok(ok, run.more);
+    Ok(Outcome {
+        row_count: Some(resolved.ended as i64),
+        conditions: notes.into(),
+        ..Outcome::nothing()
+    })
+}

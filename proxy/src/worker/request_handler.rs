@@ -1,0 +1,52 @@
+//! Handles requests from other threads on a worker.
+
+use super::Worker;
+use super::lock_waits::VictimKill;
+use crate::metrics::count;
+use crate::worker_request::{WorkerLag, EpochCheck, WorkerRequest};
+use peers::call::epochs::LaggingWorker;
+use std::rc::Rc;
+use tokio::sync::mpsc;
+
+impl Worker {
+    /// Serves requests for the lifetime of the runtime.
+    pub(crate) fn serve_requests(self: Rc<Self>, mut requests: mpsc::Receiver<WorkerRequest>) {
+        supervisor::spawn_local("worker_requests", async move || {
+            while let Some(request) = requests.recv().await {
+                // The requester may no longer be waiting.
+                let _ = match request {
+                    WorkerRequest::CheckEpoch(epoch, reply) => reply.send(self.epoch_lag(&epoch)).is_ok(),
+                    WorkerRequest::Contenders(reply) => reply.send(self.lock_waits.contenders()).is_ok(),
+                    WorkerRequest::Digests(query, reply) => {
+                        let digests = self.recorder.digests(&query, &self.catalog());
+                        reply.send(digests).is_ok()
+                    }
+                    WorkerRequest::Partitions(reply) => reply.send(self.recorder.partitions()).is_ok(),
+                    WorkerRequest::KillVictim(number, reply) => reply.send(self.kill_victim(number)).is_ok(),
+                };
+                supervisor::succeeded();
+            }
+        });
+    }
+
+    fn kill_victim(&self, number: u64) -> bool {
+        match self.lock_waits.kill_victim(number) {
+            VictimKill::Killed => {
+                count(&self.shared.metrics.deadlocks);
+                true
+            }
+            VictimKill::AlreadyKilled => true,
+            VictimKill::Finished => false,
+        }
+    }
+
+    fn epoch_lag(&self, check: &EpochCheck) -> WorkerLag {
+        let (worker, epoch) = (self.index, self.epoch());
+        let now = self.shared.registry.now_ms();
+        let concerns = |m: &router::IdentifierSet| check.tables.iter().any(|t| m.may_reference(t));
+        WorkerLag {
+            worker: (epoch < check.epoch).then_some(LaggingWorker { worker, epoch }),
+            statements: self.in_use.before(check.epoch, now, check.except, concerns),
+        }
+    }
+}

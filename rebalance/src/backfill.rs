@@ -1,0 +1,10 @@
+//! Backfill: copies rows into the shadow tables, with checkpoints and throttling.
+
+pub(crate) mod batch_writer;
+pub(crate) mod checkpoint;
+pub(crate) mod commit_wait;
+pub(crate) mod copy_stream;
+pub(crate) mod rate_limit;
+pub(crate) mod row_diff;
+pub(crate) mod setup;
+pub(crate) mod throttle;

@@ -1,0 +1,148 @@
+//! Checkpoints of a job, stored on the source shards. Repeating work is harmless but skipping it is not, so a
+//! position is saved only after all rows before it are copied.
+
+use crate::ReshardError;
+use crate::model::primary_key::Literal;
+use crate::model::table_names::Layout;
+use catalog::{JobId, TableId};
+use shard::{BinlogPosition, ServerConn};
+use sql::ident::quote_string;
+
+/// The pseudo table id under which the binlog position is stored.
+const LOG: TableId = TableId(0);
+/// Separates the literals of a key.
+const SEPARATOR: &str = "\n";
+
+/// How far a table's backfill has progressed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum BackfillPosition {
+    /// Up to and including the row with this key.
+    UpTo(Vec<Literal>),
+    /// All rows are copied.
+    Complete,
+}
+
+/// Identifies the checkpoint of one job and direction, on any shard.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Checkpoint {
+    pub job: JobId,
+    pub serving: Layout,
+}
+
+impl Checkpoint {
+    fn direction(self) -> &'static str {
+        match self.serving {
+            Layout::Old => "there",
+            Layout::New => "back",
+        }
+    }
+
+    async fn read(
+        self,
+        conn: &mut ServerConn,
+        table: TableId,
+    ) -> Result<Option<(String, u64)>, ReshardError> {
+        let sql = format!(
+            "SELECT place, copied_rows FROM shardwright_sys.reshard \
+             WHERE job = {} AND direction = '{}' AND table_id = {}",
+            self.job.0,
+            self.direction(),
+            table.0
+        );
+        let result = conn.run(&sql).await?;
+        let row = result.text_rows()?.into_iter().next();
+        Ok(row.and_then(|mut r| {
+            let rows = r.pop()?.parse().ok()?;
+            Some((r.pop()?, rows))
+        }))
+    }
+
+    async fn write(
+        self,
+        conn: &mut ServerConn,
+        table: TableId,
+        (stored, rows): (&str, u64),
+    ) -> Result<(), ReshardError> {
+        let sql = format!(
+            "REPLACE INTO shardwright_sys.reshard (job, direction, table_id, place, copied_rows) \
+             VALUES ({}, '{}', {}, {}, {rows})",
+            self.job.0,
+            self.direction(),
+            table.0,
+            quote_string(stored, false)
+        );
+        conn.run(&sql).await?;
+        Ok(())
+    }
+
+    /// Returns a table's backfill position on this shard and the number of rows copied.
+    pub(crate) async fn backfill_position(
+        self,
+        conn: &mut ServerConn,
+        table: TableId,
+    ) -> Result<Option<(BackfillPosition, u64)>, ReshardError> {
+        let found = self.read(conn, table).await?;
+        Ok(found.map(|(stored, rows)| match stored.is_empty() {
+            true => (BackfillPosition::Complete, rows),
+            false => {
+                let literals = stored.split(SEPARATOR).map(str::to_string);
+                (BackfillPosition::UpTo(literals.collect()), rows)
+            }
+        }))
+    }
+
+    pub(crate) async fn set_backfill_position(
+        self,
+        conn: &mut ServerConn,
+        table: TableId,
+        (copied, rows): (&BackfillPosition, u64),
+    ) -> Result<(), ReshardError> {
+        let stored = match copied {
+            BackfillPosition::UpTo(literals) => literals.join(SEPARATOR),
+            BackfillPosition::Complete => String::new(),
+        };
+        self.write(conn, table, (&stored, rows)).await
+    }
+
+    /// Returns the binlog position before which every change is copied.
+    pub(crate) async fn binlog_position(
+        self,
+        conn: &mut ServerConn,
+    ) -> Result<Option<BinlogPosition>, ReshardError> {
+        let Some((stored, _)) = self.read(conn, LOG).await? else {
+            return Ok(None);
+        };
+        // After a failover, the stored position belongs to another server's binlog.
+        let own = conn.server_id().await?.to_string();
+        Ok(stored.split_once('/').and_then(|(server, stored)| {
+            let (file, offset) = stored.rsplit_once(':').filter(|_| server == own)?;
+            Some(BinlogPosition::new(file, offset.parse().ok()?))
+        }))
+    }
+
+    /// True if rows copied before the stored binlog position may differ from their shadow rows.
+    pub(crate) async fn had_mismatches(self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
+        let found = self.read(conn, LOG).await?;
+        Ok(found.is_some_and(|(_, mismatches)| mismatches > 0))
+    }
+
+    pub(crate) async fn set_binlog_position(
+        self,
+        conn: &mut ServerConn,
+        position: &BinlogPosition,
+        has_mismatches: bool,
+    ) -> Result<(), ReshardError> {
+        let stored = format!("{}/{position}", conn.server_id().await?);
+        self.write(conn, LOG, (&stored, has_mismatches.into())).await
+    }
+
+    /// Deletes the checkpoint, so that the shadow tables count as empty.
+    pub(crate) async fn clear(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
+        let (job, direction) = (self.job.0, self.direction());
+        let sql = format!(
+            "DELETE FROM shardwright_sys.reshard WHERE job = {job} AND direction = '{direction}'"
+        );
+        conn.run(&sql).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,465 @@
+//! Copy streams. A stream copies one source shard's rows into the shadow tables: it backfills chunk by chunk
+//! in primary key order, and copies changed rows between chunks.
+//!
+//! This is sufficient because a chunk is never older than the changes copied before it, and a row that
+//! changes while its chunk is in flight is copied again afterwards. A change reaches the binlog shortly
+//! before it commits, so changed rows are read with a lock, which waits for the commit. Waiting row by row,
+//! as [`crate::backfill::commit_wait`] does for a chunk, would not keep up with busy writers.
+//!
+//! Some values are altered by copying, so a row that is copied again is also verified again.
+
+use crate::ReshardError;
+use crate::server::connections::{Role, Servers, ShardConns};
+use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
+use crate::catch_up::binlog_reader::{ChangeBatch, ChangeQueue, ChangedKeys};
+use crate::model::primary_key::{ChangedRows, Literal};
+use crate::model::table_names::{Layout, quoted};
+use crate::model::row_placement::RowPlacer;
+use crate::backfill::rate_limit::{StreamLimiter, rest_time};
+use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
+use crate::model::moving_table::MovingTable;
+use crate::backfill::{commit_wait, batch_writer};
+use catalog::{ShardId, TableName};
+use shard::{BinlogPosition, RowStream, ServerConn};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use wire::command::execute::ParamList;
+
+/// Rows per chunk.
+pub(crate) const CHUNK_ROWS: u32 = 5_000;
+/// Changed rows per statement.
+const CHANGED_MAX: usize = 250;
+/// How often the binlog position is checkpointed.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
+/// Pause when there is nothing to do.
+const IDLE: Duration = Duration::from_millis(50);
+const TRIES: u32 = 20;
+
+/// State shared by the copy streams of a job.
+pub(crate) struct SharedState {
+    pub servers: Servers,
+    pub checkpoint: Checkpoint,
+    pub tables: Rc<Vec<MovingTable>>,
+    pub placer: RowPlacer,
+    /// True once cutover has renamed the serving tables away; rows are then read under the new names.
+    pub is_renamed_away: Cell<bool>,
+    /// True if unknown rows may have been altered or dropped in copying since the last verification began.
+    /// Cutover then requires another verification.
+    pub needs_verification: Cell<bool>,
+    /// True while no new chunk may start.
+    pub is_paused: Cell<bool>,
+    /// Rate limit per stream; 0 means unlimited.
+    pub rows_per_second: Cell<u64>,
+    /// Percentage of the time that each stream may spend on backfill.
+    pub work_percent: Cell<u8>,
+    pub stream_limiter: StreamLimiter,
+    /// Held for each step on a table whose rows can change shards while keeping their primary key, so that
+    /// two streams cannot write conflicting versions of a row.
+    pub relocation_lock: tokio::sync::Mutex<()>,
+}
+
+impl SharedState {
+    /// Returns the current quoted name of the serving table.
+    pub(crate) fn serving(&self, table: &MovingTable) -> String {
+        let name: &TableName = match self.is_renamed_away.get() && !table.keeps_source {
+            true => &table.away,
+            false => &table.name,
+        };
+        quoted(name)
+    }
+}
+
+/// The progress of a copy stream, as seen by the tasks that wait for it.
+#[derive(Default)]
+pub(crate) struct StreamState {
+    /// The server whose binlog is being read.
+    pub server_id: Cell<u64>,
+    /// All changes before this position are copied.
+    pub applied: RefCell<BinlogPosition>,
+    /// Like `applied`, but ignoring undecided transactions, of which there may always be some.
+    pub seen: RefCell<BinlogPosition>,
+    /// The end of the binlog when the stream started: a resumed stream can have a large backlog.
+    initial_end: RefCell<BinlogPosition>,
+    /// By table index: the rows copied, and whether the backfill is complete.
+    pub tables: RefCell<BTreeMap<usize, (u64, bool)>>,
+    /// Rows that differed after being copied, mostly because they had changed again.
+    pub mismatches: RefCell<BTreeSet<Mismatch>>,
+    /// True if `mismatches` is incomplete: an earlier stream had some, or there were too many.
+    pub has_lost_mismatches: Cell<bool>,
+    pub failed: RefCell<Option<ReshardError>>,
+    /// Held during each step; taking it pauses the stream between steps.
+    pub step_lock: tokio::sync::Mutex<()>,
+}
+
+impl StreamState {
+    /// True if every row was copied at least once.
+    pub(crate) fn is_backfilled(&self) -> bool {
+        self.tables.borrow().values().all(|(_, is_done)| *is_done)
+    }
+
+    /// True if the shadow tables lack only the most recent changes, so that verification can start.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.is_backfilled() && *self.seen.borrow() >= *self.initial_end.borrow()
+    }
+}
+
+/// The state of each copy stream, by source shard.
+pub(crate) type StreamStates = BTreeMap<ShardId, Rc<StreamState>>;
+
+/// Returns the rows that differed after a stream had copied them.
+pub(crate) fn mismatches_of(streams: &StreamStates) -> impl Iterator<Item = Mismatch> {
+    streams.values().flat_map(|stream| stream.mismatches.borrow().clone())
+}
+
+/// Copies the rows of one source shard.
+pub(crate) struct CopyStream {
+    pub source: ShardId,
+    pub shared: Rc<SharedState>,
+    pub state: Rc<StreamState>,
+    pub changes: Rc<ChangeQueue>,
+    readers: ShardConns,
+    writers: ShardConns,
+    checkpointed_at: Instant,
+    checkpointed_position: BinlogPosition,
+}
+
+impl CopyStream {
+    /// Connects to the source shard and loads the checkpoint.
+    pub(crate) async fn open(
+        source: ShardId,
+        shared: Rc<SharedState>,
+        changes: Rc<ChangeQueue>,
+    ) -> Result<CopyStream, ReshardError> {
+        let servers = shared.servers.clone();
+        let mut stream = CopyStream {
+            source,
+            state: Rc::default(),
+            changes,
+            readers: ShardConns::new(servers.clone(), Role::Read(source)),
+            writers: ShardConns::new(servers, Role::Write(source)),
+            checkpointed_at: Instant::now(),
+            checkpointed_position: BinlogPosition::default(),
+            shared: shared.clone(),
+        };
+        let conn = stream.readers.on(source).await?;
+        stream.state.server_id.set(conn.server_id().await?);
+        let end = conn.binlog_position().await?;
+        stream.state.initial_end.replace(end.unwrap_or_default());
+        if shared.checkpoint.had_mismatches(conn).await? {
+            stream.state.has_lost_mismatches.set(true);
+            shared.needs_verification.set(true);
+        }
+        let mut known = BTreeMap::new();
+        for (n, table) in shared.tables.iter().enumerate() {
+            if table.sources.contains(&source) {
+                let copied = shared.checkpoint.backfill_position(conn, table.id).await?;
+                let rows = copied.as_ref().map_or(0, |(_, rows)| *rows);
+                // In the rollback window the shadow tables start out complete.
+                let is_done =
+                    shared.checkpoint.serving == Layout::New || matches!(copied, Some((BackfillPosition::Complete, _)));
+                known.insert(n, (rows, is_done));
+            }
+        }
+        stream.state.tables.replace(known);
+        Ok(stream)
+    }
+
+    /// Copies until an error occurs, and stores the error in the stream's state.
+    pub(crate) async fn run(mut self) {
+        let (state, shared) = (self.state.clone(), self.shared.clone());
+        let (mut last_chunk, mut ended) = ((0, Duration::ZERO), Instant::now());
+        loop {
+            // Use the current limits, so that lifting one ends the rest early.
+            let (rate, percent) = (&self.shared.rows_per_second, &self.shared.work_percent);
+            let rests_until = ended + rest_time(last_chunk, rate.get(), percent.get());
+            let step = async {
+                let _guard = state.step_lock.lock().await;
+                let changed = self.copy_changes().await?;
+                let began = Instant::now();
+                let rests = shared.is_paused.get() || began < rests_until;
+                let copied = match shared.stream_limiter.begin() {
+                    Some(_permit) if !rests => self.copy_chunk().await?,
+                    _ => None,
+                };
+                Ok::<_, ReshardError>((changed, copied, began.elapsed()))
+            };
+            match step.await {
+                Ok((_, Some(rows), took)) => (last_chunk, ended) = ((rows, took), Instant::now()),
+                Ok((true, None, _)) => {}
+                Ok((false, None, _)) => {
+                    self.readers.clear_idle();
+                    self.writers.clear_idle();
+                    let notified = self.changes.notify.notified();
+                    let rest = rests_until.saturating_duration_since(Instant::now());
+                    let idle = if rest.is_zero() { IDLE } else { rest.min(IDLE) };
+                    let _ = tokio::time::timeout(idle, notified).await;
+                }
+                Err(error) => {
+                    state.failed.replace(Some(error));
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Copies the pending changes; returns false if there were none.
+    async fn copy_changes(&mut self) -> Result<bool, ReshardError> {
+        let ChangeBatch {
+            keys,
+            reached,
+            seen,
+        } = self.changes.take()?;
+        let any = !keys.is_empty();
+        if any {
+            self.copy_keys(keys).await?;
+        }
+        self.state.applied.replace(reached.clone());
+        self.state.seen.replace(seen);
+        if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL && self.checkpointed_position != reached {
+            let (checkpoint, source) = (self.shared.checkpoint, self.source);
+            // Skip this while statements are buffered: the cutover is about to recheck the rows.
+            if !self.shared.is_renamed_away.get() {
+                self.recheck_mismatches().await?;
+            }
+            let state = &self.state;
+            let has_mismatches = state.has_lost_mismatches.get() || !state.mismatches.borrow().is_empty();
+            let conn = self.readers.on(source).await?;
+            checkpoint.set_binlog_position(conn, &reached, has_mismatches).await?;
+            (self.checkpointed_at, self.checkpointed_position) = (Instant::now(), reached);
+        }
+        Ok(any)
+    }
+
+    /// Drops the mismatches whose rows now agree.
+    async fn recheck_mismatches(&mut self) -> Result<(), ReshardError> {
+        let (shared, mismatches) = (&self.shared, self.state.mismatches.borrow().clone());
+        let left = recheck(
+            &mut self.writers,
+            &shared.tables,
+            |t| shared.serving(t),
+            &mismatches,
+        )
+        .await?;
+        self.state.mismatches.replace(left);
+        Ok(())
+    }
+
+    async fn add_mismatches(&mut self, more: BTreeSet<Mismatch>) -> Result<(), ReshardError> {
+        let state = self.state.clone();
+        state.mismatches.borrow_mut().extend(more);
+        if state.mismatches.borrow().len() <= MISMATCHES_MAX {
+            return Ok(());
+        }
+        self.recheck_mismatches().await?;
+        // Require half the limit, or each further row would trigger a recheck of all of them.
+        if state.mismatches.borrow().len() > MISMATCHES_MAX / 2 {
+            state.mismatches.take();
+            state.has_lost_mismatches.set(true);
+            self.shared.needs_verification.set(true);
+        }
+        Ok(())
+    }
+
+    async fn copy_keys(&mut self, keys: ChangedKeys) -> Result<(), ReshardError> {
+        for (n, keys) in keys {
+            let (mut rows, mut by_shadow) = (Vec::new(), Vec::new());
+            for changed in keys {
+                match changed {
+                    ChangedRows::Row(condition) => rows.push(condition),
+                    ChangedRows::ByShadow(condition) => by_shadow.push(condition),
+                }
+            }
+            for some in by_shadow.chunks(CHANGED_MAX) {
+                self.copy_by_shadow_rows(n, some).await?;
+            }
+            for some in rows.chunks(CHANGED_MAX) {
+                self.copy_rows(n, some).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies again the rows whose shadow rows match one of the conditions.
+    async fn copy_by_shadow_rows(&mut self, n: usize, conditions: &[Box<str>]) -> Result<(), ReshardError> {
+        let table = &self.shared.tables.clone()[n];
+        let (key, met) = (&table.key, conditions.join(" OR "));
+        for target in &table.targets {
+            let mut low: Option<Vec<Literal>> = None;
+            loop {
+                let sql = format!(
+                    "SELECT {} FROM {} WHERE ({met}) AND {} ORDER BY {} LIMIT {CHANGED_MAX}",
+                    key.select_list(),
+                    table.shadow_sql(),
+                    key.between(low.as_deref(), None),
+                    key.order()
+                );
+                let conn = self.writers.on(*target).await?;
+                let found = conn.run(&sql).await?.text_rows()?;
+                let found: Vec<_> = found.iter().map(|row| key.literals(row)).collect();
+                let named = found.iter().map(|row| key.condition_of(row).into());
+                let named: Vec<Box<str>> = named.collect();
+                low = found.into_iter().next_back();
+                if low.is_none() {
+                    break;
+                }
+                self.copy_rows(n, &named).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Brings these rows up to date in the shadow table.
+    async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), ReshardError> {
+        let (shared, rows) = (self.shared.clone(), keys.join(" OR "));
+        let table = &shared.tables[n];
+        let _guard = match table.can_relocate {
+            true => Some(shared.relocation_lock.lock().await),
+            false => None,
+        };
+        let sources = match table.can_relocate {
+            true => table.sources.clone(),
+            false => vec![self.source],
+        };
+        // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
+        for target in &table.targets {
+            let sql = format!("DELETE FROM {} WHERE {rows}", table.shadow_sql());
+            let conn = self.writers.on(*target).await?;
+            run_with_retries(conn, &sql).await?;
+        }
+        let serving = self.shared.serving(table);
+        let sql = format!(
+            "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
+            table.selected
+        );
+        for source in &sources {
+            self.copy_result(table, *source, &sql).await?;
+        }
+        // Before that, the full verification is still to come.
+        if self.state.is_backfilled() {
+            let more =
+                find_mismatches(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
+            self.add_mismatches(more).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies the result of a `SELECT` on a source shard. Retries after a lock conflict, or if a server had
+    /// to be asked for the collation weights of some sharding keys.
+    async fn copy_result(
+        &mut self,
+        table: &MovingTable,
+        source: ShardId,
+        sql: &str,
+    ) -> Result<u64, ReshardError> {
+        let shared = self.shared.clone();
+        for _ in 0..TRIES {
+            let conn = self.readers.on(source).await?;
+            let none = (&ParamList::default(), &[][..]);
+            let rows = RowStream::select(conn, sql.as_bytes(), none).await?;
+            let to = (table, &shared.placer, &shared.needs_verification);
+            match batch_writer::copy(&mut self.writers, to, (conn, rows)).await {
+                Ok(Some(count)) => return Ok(count),
+                Ok(None) => {
+                    // An external server may lack the collation that the key has on the shards.
+                    let conn = match table.targets.first().filter(|_| conn.is_external) {
+                        Some(target) => self.writers.on(*target).await?,
+                        None => conn,
+                    };
+                    shared.placer.learn(conn).await?;
+                }
+                Err(e) if e.is_lock_conflict() => {
+                    if table.may_collide() {
+                        // The affected-row counts of some batches are lost.
+                        shared.needs_verification.set(true);
+                    }
+                    // The connections still have unread rows and responses.
+                    self.readers.clear();
+                    self.writers.clear();
+                }
+                Err(e) => return Err(e),
+            }
+        }
+        Err(ReshardError::new(format!("timed out waiting for row locks of {}", table.name)))
+    }
+
+    /// Copies the next chunk of the first incomplete table and returns its row count; `None` if the backfill
+    /// is complete.
+    async fn copy_chunk(&mut self) -> Result<Option<u64>, ReshardError> {
+        let next = {
+            let tables = self.state.tables.borrow();
+            tables
+                .iter()
+                .find(|(_, (_, is_done))| !is_done)
+                .map(|(n, (rows, _))| (*n, *rows))
+        };
+        let Some((n, before)) = next else {
+            return Ok(None);
+        };
+        let shared = self.shared.clone();
+        let (table, checkpoint, source) = (&shared.tables[n], shared.checkpoint, self.source);
+        let _guard = match table.can_relocate {
+            true => Some(shared.relocation_lock.lock().await),
+            false => None,
+        };
+        let conn = self.readers.on(source).await?;
+        let low = match checkpoint.backfill_position(conn, table.id).await? {
+            Some((BackfillPosition::UpTo(low), _)) => Some(low),
+            _ => None,
+        };
+        // A lower work percentage uses smaller chunks: statements can be delayed for the duration of one.
+        let rows = CHUNK_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
+        let serving = shared.serving(table);
+        let high = chunk_end(conn, table, &serving, (low.as_deref(), rows)).await?;
+        let chunk = table.key.between(low.as_deref(), high.as_deref());
+        // MariaDB's snapshots are consistent with its binlog; see `start_position`.
+        if !conn.version.contains("MariaDB") {
+            commit_wait::wait_for(conn, (table, &serving), &chunk).await?;
+        }
+        let sql = format!("SELECT {} FROM {serving} WHERE {chunk}", table.selected);
+        let rows = self.copy_result(table, source, &sql).await?;
+        let copied = match high {
+            Some(high) => BackfillPosition::UpTo(high),
+            None => BackfillPosition::Complete,
+        };
+        let conn = self.readers.on(source).await?;
+        let all = before + rows;
+        checkpoint.set_backfill_position(conn, table.id, (&copied, all)).await?;
+        let is_done = copied == BackfillPosition::Complete;
+        self.state.tables.borrow_mut().insert(n, (all, is_done));
+        Ok(Some(rows))
+    }
+}
+
+/// Runs a statement, retrying on lock conflicts.
+async fn run_with_retries(conn: &mut ServerConn, sql: &str) -> Result<(), ReshardError> {
+    for _ in 0..TRIES {
+        match conn.run(sql).await.map_err(ReshardError::from) {
+            Ok(_) => return Ok(()),
+            Err(e) if e.is_lock_conflict() => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Err(ReshardError::new(format!("timed out waiting for row locks on {}", conn.shard)))
+}
+
+/// Returns the key of the last row in the chunk of `rows` rows after `low`; `None` if fewer rows remain.
+pub(crate) async fn chunk_end(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    copy: &str,
+    (low, rows): (Option<&[String]>, u32),
+) -> Result<Option<Vec<String>>, ReshardError> {
+    let key = &table.key;
+    let sql = format!(
+        "SELECT {} FROM {copy} WHERE {} ORDER BY {} LIMIT {}, 1",
+        key.select_list(),
+        key.between(low, None),
+        key.order(),
+        rows - 1
+    );
+    let result = conn.run(&sql).await?;
+    let rows = result.text_rows()?;
+    Ok(rows.first().map(|row| key.literals(row)))
+}

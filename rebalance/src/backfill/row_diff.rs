@@ -1,0 +1,111 @@
+//! Finds the rows that differ between a serving table and its shadow table: by checksum first, and row by row
+//! where checksums differ.
+
+use crate::ReshardError;
+use crate::server::connections::ShardConns;
+use crate::model::moving_table::MovingTable;
+use catalog::{Placement, ShardId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Limit on tracked mismatches; beyond it the tables count as entirely different.
+pub(crate) const MISMATCHES_MAX: usize = 10_000;
+/// Rows per statement.
+const NAMED_MAX: usize = 250;
+
+/// A row that differed: its table's index in the job, and the condition that identifies it.
+pub(crate) type Mismatch = (usize, String);
+
+/// One side of a comparison: the shards, and the table's quoted name on them.
+type Side<'s> = (&'s [ShardId], &'s str);
+
+/// Returns the row count and the XOR of the row fingerprints.
+async fn checksum(
+    conns: &mut ShardConns,
+    table: &MovingTable,
+    (shards, copy): Side<'_>,
+    rows: &str,
+) -> Result<(u64, u64), ReshardError> {
+    let print = &table.fingerprint;
+    let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {copy} WHERE {rows}");
+    let mut sum = (0, 0);
+    for shard in shards {
+        let conn = conns.on(*shard).await?;
+        let result = conn.run(&sql).await?.text_rows()?;
+        let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
+        let (count, prints) = number(0).zip(number(1)).ok_or(wire::Malformed("a checksum"))?;
+        sum = (sum.0 + count, sum.1 ^ prints);
+    }
+    Ok(sum)
+}
+
+/// Returns the fingerprint of each row, by the condition that identifies it.
+async fn fingerprints(
+    conns: &mut ShardConns,
+    table: &MovingTable,
+    (shards, copy): Side<'_>,
+    rows: &str,
+) -> Result<BTreeMap<String, u64>, ReshardError> {
+    let (print, key) = (&table.fingerprint, table.key.select_list());
+    let sql = format!("SELECT {print}, {key} FROM {copy} WHERE {rows}");
+    let mut out = BTreeMap::<String, u64>::new();
+    for shard in shards {
+        let conn = conns.on(*shard).await?;
+        for row in conn.run(&sql).await?.text_rows()? {
+            let Some((print, key)) = row.split_first() else {
+                continue;
+            };
+            let condition = table.key.condition_of(&table.key.literals(key));
+            // A duplicated row must differ from a single one.
+            let print: u64 = print.parse().unwrap_or_default();
+            let entry = out.entry(condition).or_default();
+            *entry = entry.wrapping_mul(31).wrapping_add(print);
+        }
+    }
+    Ok(out)
+}
+
+/// Returns the rows matching the condition `rows` that differ between the serving and the shadow table. `n`
+/// is the table's index in the job.
+pub(crate) async fn find_mismatches(
+    conns: &mut ShardConns,
+    (n, table): (usize, &MovingTable),
+    serving: Side<'_>,
+    rows: &str,
+) -> Result<BTreeSet<Mismatch>, ReshardError> {
+    let (next, mut out) = (table.shadow_sql(), BTreeSet::new());
+    // Each shard has all rows of a reference table.
+    let together = match table.to {
+        Placement::Reference => 1,
+        _ => table.targets.len().max(1),
+    };
+    for targets in table.targets.chunks(together) {
+        let old = checksum(conns, table, serving, rows).await?;
+        if old == checksum(conns, table, (targets, &next), rows).await? {
+            continue;
+        }
+        let old = fingerprints(conns, table, serving, rows).await?;
+        let new = fingerprints(conns, table, (targets, &next), rows).await?;
+        let keys = old.keys().chain(new.keys());
+        let differing = keys.filter(|key| old.get(*key) != new.get(*key));
+        out.extend(differing.map(|key| (n, key.clone())));
+    }
+    Ok(out)
+}
+
+/// Returns the mismatches that still differ. `serving` gives the current name of a serving table.
+pub(crate) async fn recheck(
+    conns: &mut ShardConns,
+    tables: &[MovingTable],
+    serving: impl Fn(&MovingTable) -> String,
+    mismatches: &BTreeSet<Mismatch>,
+) -> Result<BTreeSet<Mismatch>, ReshardError> {
+    let mut out = BTreeSet::new();
+    for (n, table) in tables.iter().enumerate() {
+        let rows: Vec<&str> = mismatches.iter().filter(|d| d.0 == n).map(|d| &*d.1).collect();
+        for some in rows.chunks(NAMED_MAX) {
+            let (copy, rows) = (serving(table), some.join(" OR "));
+            out.extend(find_mismatches(conns, (n, table), (&table.sources, &copy), &rows).await?);
+        }
+    }
+    Ok(out)
+}

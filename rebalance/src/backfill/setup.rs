@@ -1,0 +1,137 @@
+//! Prepares the backfill: creates the empty shadow tables and determines the binlog position at which
+//! catch-up starts on each source.
+
+use crate::ReshardError;
+use crate::server::connections::{Role, Servers};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::table_names::{Layout, MOVE_DATABASE};
+use crate::backfill::checkpoint::Checkpoint;
+use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
+use crate::ddl::{check_constraints, triggers};
+use catalog::{SameName, ShardId};
+use shard::{BinlogPosition, ServerConn};
+use sql::Flavor;
+use sql::ident::quote_name;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long to wait for XA branches that were prepared before the start position.
+const PREPARED_TIMEOUT: Duration = Duration::from_secs(60);
+const PREPARED_POLL: Duration = Duration::from_millis(50);
+
+/// Creates the shadow tables unless the job has a checkpoint, and returns each source's binlog position for
+/// catch-up. Returns `None` if a checkpoint is missing in the rollback window.
+pub(crate) async fn prepare(
+    servers: &Servers,
+    plan: &CopyPlan,
+    checkpoint: Checkpoint,
+) -> Result<Option<BTreeMap<ShardId, BinlogPosition>>, ReshardError> {
+    let mut known = BTreeMap::new();
+    for shard in plan.sources() {
+        let mut conn = servers.open(shard, Role::Prepare).await?;
+        if let Some(position) = checkpoint.binlog_position(&mut conn).await? {
+            known.insert(shard, position);
+        }
+    }
+    if known.len() == plan.sources().len() {
+        return Ok(Some(known));
+    }
+    if plan.serving == Layout::New {
+        return Ok(None);
+    }
+    let catalog = servers.meta.watch().borrow().clone();
+    triggers::create_definers(servers, &catalog, plan).await?;
+    create_shadow_tables(servers, plan).await?;
+    let mut out = BTreeMap::new();
+    for shard in plan.sources() {
+        let mut conn = servers.open(shard, Role::Prepare).await?;
+        checkpoint.clear(&mut conn).await?;
+        let position = start_position(&mut conn).await?;
+        checkpoint.set_binlog_position(&mut conn, &position, false).await?;
+        out.insert(shard, position);
+    }
+    Ok(Some(out))
+}
+
+async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), ReshardError> {
+    // Shards that only give up tables need the database too: the tables are renamed into it.
+    for shard in plan.affected_shards() {
+        let make = format!(
+            "CREATE DATABASE IF NOT EXISTS {}",
+            quote_name(MOVE_DATABASE)
+        );
+        servers.open(shard, Role::Prepare).await?.run(&make).await?;
+    }
+    for table in &plan.tables {
+        let Some(model) = table.sources.first().or(table.holders.first()) else {
+            continue;
+        };
+        let mut conn = servers.connect(*model).await?;
+        let create = shadow_definition(&mut conn, table).await?;
+        // Reference tables copied to a joining shard have had no preflight check.
+        let flavor = Flavor::from_version(&conn.version);
+        if let Some(why) = unsupported_feature(&create, flavor) {
+            return Err(ReshardError::new(format!("{} {why}", table.name)));
+        }
+        let create = match &table.cross_engine {
+            Some(c) => format!("CREATE TABLE {} {}", table.shadow_sql(), c.translation.create),
+            None => check_constraints::for_shadow_table(&create, table, flavor),
+        };
+        for shard in &table.targets {
+            let mut conn = servers.open(*shard, Role::Prepare).await?;
+            if conn.is_external {
+                // Shards have every database of the catalog; an external server may not.
+                let database = quote_name(&table.name.database);
+                let make = format!("CREATE DATABASE IF NOT EXISTS {database}");
+                conn.run(&make).await?;
+            }
+            conn.run(&format!("DROP TABLE IF EXISTS {}", table.shadow_sql()))
+                .await?;
+            let made = conn.run(&create).await;
+            made.map_err(|e| check_constraints::with_hint(e.into(), table))?;
+            triggers::validate(&mut conn, table).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a binlog position such that every earlier change is visible to subsequent reads.
+async fn start_position(conn: &mut ServerConn) -> Result<BinlogPosition, ReshardError> {
+    let none = || ReshardError::new("the binary log is disabled (log_bin is off)");
+    let position = match conn.version.contains("MariaDB") {
+        true => {
+            conn.run("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+                .await?;
+            let sql = "SHOW STATUS WHERE Variable_name IN \
+                       ('Binlog_snapshot_file', 'Binlog_snapshot_position')";
+            let result = conn.run(sql).await?;
+            let rows = result.text_rows()?;
+            conn.run("ROLLBACK").await?;
+            let value = |name: &str| {
+                let mut rows = rows.iter();
+                let row = rows.find(|r| r.first().is_some_and(|n| n.is_name(name)))?;
+                row.get(1).cloned()
+            };
+            let file = value("Binlog_snapshot_file").filter(|f| !f.is_empty());
+            let offset = value("Binlog_snapshot_position").and_then(|p| p.parse().ok());
+            let (file, offset) = file.zip(offset).ok_or_else(none)?;
+            BinlogPosition::new(&file, offset)
+        }
+        // Logged changes may not be committed yet; each chunk waits for that.
+        false => conn.binlog_position().await?.ok_or_else(none)?,
+    };
+    // Rows of prepared branches are in the binlog before this position, but not yet visible.
+    let before = conn.prepared_branches().await?;
+    let until = Instant::now() + PREPARED_TIMEOUT;
+    loop {
+        let now = conn.prepared_branches().await?;
+        match before.iter().find(|b| now.contains(b)) {
+            None => return Ok(position),
+            Some([.., name]) if Instant::now() > until => {
+                let text = format!("a transaction is still prepared on {}: {name}", conn.shard);
+                return Err(ReshardError::new(text));
+            }
+            Some(_) => tokio::time::sleep(PREPARED_POLL).await,
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! Reads a shard's binlog to find the changed rows. Only their keys are queued: a row's current value is read
+//! from the shard when it is copied, however often it changed.
+
+use crate::ReshardError;
+use crate::model::primary_key::ChangedRows;
+use crate::model::moving_table::MovingTable;
+use crate::catch_up::statement_events;
+use crate::server::settings;
+use catalog::ShardId;
+use shard::{BinlogPosition, BinlogStream, ServerConn};
+use sql::Flavor;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::rc::Rc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::sync::Notify;
+use wire::binlog::{EventContent, Event, Rows, TableMap, event};
+
+/// Limit on queued keys; beyond it, reading pauses until some are copied.
+const KEYS_MAX: usize = 1_000_000;
+const FULL_PAUSE: Duration = Duration::from_millis(5);
+/// Limit on the keys of one transaction that are withheld until it commits. The keys of a larger transaction
+/// are queued early: its rows are locked, so reading them waits for its end.
+const OPEN_MAX: usize = 100_000;
+
+/// Changed rows, by table index in the job.
+pub(crate) type ChangedKeys = BTreeMap<usize, HashSet<ChangedRows>>;
+
+/// Changes that are not copied yet.
+#[derive(Default)]
+struct Pending {
+    keys: ChangedKeys,
+    count: usize,
+    /// Every change before this position is in `keys` or already copied.
+    reached: BinlogPosition,
+    /// Like `reached`, but ignoring prepared and open transactions.
+    seen: BinlogPosition,
+    /// Timestamp of the latest change, in seconds since the Unix epoch.
+    written_s: u32,
+    failed: Option<ReshardError>,
+}
+
+/// Changes that a copy stream has taken from the queue.
+pub(crate) struct ChangeBatch {
+    pub keys: ChangedKeys,
+    /// The binlog position up to which the batch is complete.
+    pub reached: BinlogPosition,
+    /// Like `reached`, but ignoring prepared and open transactions.
+    pub seen: BinlogPosition,
+}
+
+/// The changes of one shard, queued between its binlog reader and its copy stream.
+#[derive(Default)]
+pub(crate) struct ChangeQueue {
+    pending: RefCell<Pending>,
+    /// Signals new changes, a new position or an error.
+    pub notify: Notify,
+}
+
+impl ChangeQueue {
+    /// Takes all queued changes, or returns the binlog reader's error.
+    pub(crate) fn take(&self) -> Result<ChangeBatch, ReshardError> {
+        let mut pending = self.pending.borrow_mut();
+        if let Some(error) = &pending.failed {
+            return Err(error.clone());
+        }
+        pending.count = 0;
+        Ok(ChangeBatch {
+            keys: std::mem::take(&mut pending.keys),
+            reached: pending.reached.clone(),
+            seen: pending.seen.clone().max(pending.reached.clone()),
+        })
+    }
+
+    /// Estimates the catch-up lag in milliseconds, from the timestamp of the latest queued change.
+    pub(crate) fn lag_ms(&self) -> u64 {
+        let pending = self.pending.borrow();
+        if pending.keys.is_empty() {
+            return 0;
+        }
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let written = Duration::from_secs(pending.written_s.into());
+        now.saturating_sub(written).as_millis() as u64
+    }
+
+    fn end(&self, error: ReshardError) {
+        self.pending.borrow_mut().failed = Some(error);
+        self.notify.notify_one();
+    }
+}
+
+/// Reads a shard's binlog from `from` until an error occurs. The error is delivered through the queue.
+pub(crate) async fn read_binlog(
+    (source, mut conn): (ShardId, ServerConn),
+    server_id: u32,
+    from: BinlogPosition,
+    tables: Rc<Vec<MovingTable>>,
+    changes: Rc<ChangeQueue>,
+) {
+    changes.pending.borrow_mut().reached = from.clone();
+    let read = async {
+        // The server may have restarted with other options since the preflight checks.
+        let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
+        if let Some(why) = settings::check_binlog_filters(&mut conn, &names).await? {
+            return Err(ReshardError::binlog_lost(why));
+        }
+        let flavor = Flavor::from_version(&conn.version);
+        let log = conn.read_binlog(server_id, &from).await?;
+        let reader = BinlogReader {
+            source,
+            flavor,
+            tables,
+            maps: HashMap::new(),
+            open: Vec::new(),
+            in_transaction: false,
+            prepared: HashMap::new(),
+            position: from,
+            changes: changes.clone(),
+        };
+        reader.run(log).await
+    };
+    let Err(error) = read.await;
+    changes.end(error);
+}
+
+/// A table index and changed rows of that table.
+type TableChange = (usize, ChangedRows);
+
+struct BinlogReader {
+    /// The shard whose binlog is read.
+    source: ShardId,
+    flavor: Flavor,
+    tables: Rc<Vec<MovingTable>>,
+    /// By binlog table id: the table's index in the job and its table map.
+    maps: HashMap<u64, (usize, TableMap)>,
+    /// Rows of the transaction being read.
+    open: Vec<TableChange>,
+    /// True inside a transaction, where reading cannot be resumed.
+    in_transaction: bool,
+    /// Rows of prepared XA branches by xid; they change when the branch commits.
+    prepared: HashMap<Vec<u8>, Vec<TableChange>>,
+    position: BinlogPosition,
+    changes: Rc<ChangeQueue>,
+}
+
+impl BinlogReader {
+    async fn run(mut self, mut log: BinlogStream) -> Result<std::convert::Infallible, ReshardError> {
+        loop {
+            let bytes = log.next().await?;
+            let event = event(&bytes, log.checksummed)?;
+            self.handle_event(&event)?;
+            while self.changes.pending.borrow().count > KEYS_MAX {
+                tokio::time::sleep(FULL_PAUSE).await;
+            }
+        }
+    }
+
+    fn handle_event(&mut self, event: &Event<'_>) -> Result<(), ReshardError> {
+        match &event.content {
+            EventContent::Rotate { file, position } => {
+                let file = String::from_utf8_lossy(file);
+                self.position = BinlogPosition::new(&file, *position);
+            }
+            EventContent::TableMap(map) => self.map(map),
+            EventContent::Rows(rows) => {
+                self.rows(rows)?;
+                if self.open.len() > OPEN_MAX {
+                    self.flush_open(event.written_s);
+                }
+            }
+            EventContent::Committed => self.commit(event.written_s),
+            EventContent::Prepared(xid) => {
+                self.in_transaction = false;
+                let rows = std::mem::take(&mut self.open);
+                if !rows.is_empty() {
+                    self.prepared.insert(xid.clone(), rows);
+                }
+            }
+            EventContent::Statement { database, text } => {
+                self.statement((database, text), event.written_s)?;
+            }
+            EventContent::PartialUpdate { table_id } => self.partial_update(*table_id)?,
+            EventContent::Unreadable(why) => {
+                let text =
+                    format!("changes in the binary log cannot be read ({why}): cancel the job");
+                return Err(ReshardError::permanent(text));
+            }
+            EventContent::Other => {}
+        }
+        // The next position in a rotate event refers to the previous file.
+        let rotates = matches!(event.content, EventContent::Rotate { .. });
+        if let Some(next) = event.next_position.filter(|_| !rotates) {
+            // The 32-bit position wraps around after 4 GiB.
+            let mut offset = self.position.offset & !0xffff_ffff | u64::from(next);
+            if offset < self.position.offset {
+                offset += 1 << 32;
+            }
+            self.position.offset = offset;
+        }
+        let mut pending = self.changes.pending.borrow_mut();
+        // Open and prepared transactions must be read again after a restart.
+        match self.prepared.is_empty() && !self.in_transaction {
+            true => pending.reached = self.position.clone(),
+            false => pending.seen = self.position.clone(),
+        }
+        if !self.in_transaction {
+            self.changes.notify.notify_one();
+        }
+        Ok(())
+    }
+
+    fn map(&mut self, map: &TableMap) {
+        self.in_transaction = true;
+        // Both the binlog and the catalog have names as the server stores them: `T` and `t` are different
+        // tables.
+        let is_it =
+            |t: &&MovingTable| *t.name.database == *map.database && *t.name.table == *map.table;
+        // Ignore tables for which this shard is not a source: their rows here do not move.
+        let is_read = |t: &MovingTable| t.sources.contains(&self.source) && is_it(&t);
+        match self.tables.iter().position(is_read) {
+            Some(n) => drop(self.maps.insert(map.table_id, (n, map.clone()))),
+            None => drop(self.maps.remove(&map.table_id)),
+        }
+    }
+
+    fn rows(&mut self, rows: &Rows<'_>) -> Result<(), ReshardError> {
+        let Some((n, map)) = self.maps.get(&rows.table_id) else {
+            return Ok(());
+        };
+        let table = &self.tables[*n];
+        let (wanted, open, mut unread) = (table.key.logged_columns(), &mut self.open, false);
+        if !rows.covers_columns(&wanted) || !table.cascades.iter().all(|c| c.is_logged(rows)) {
+            return Err(ReshardError::binlog_lost(format!(
+                "a change of {} is in the binary log without its key: set binlog_row_image = FULL",
+                table.name
+            )));
+        }
+        rows.each(map, &wanted, |key| {
+            match table.key.condition(key) {
+                Some(condition) => open.push((*n, ChangedRows::Row(condition.into()))),
+                None => unread = true,
+            }
+            Ok(())
+        })?;
+        for cascade in &table.cascades {
+            let of = cascade.table;
+            match cascade.affected_rows(map, rows)? {
+                Some(all) => open.extend(all.into_iter().map(|c| (of, c))),
+                None => unread = true,
+            }
+        }
+        match unread {
+            true => Err(ReshardError::new(format!(
+                "{}: a key in the binary log does not match the table's primary key; was the table altered \
+                 on the shard?",
+                table.name
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    fn partial_update(&self, table_id: u64) -> Result<(), ReshardError> {
+        let Some((n, _)) = self.maps.get(&table_id) else {
+            return Ok(());
+        };
+        Err(ReshardError::binlog_lost(format!(
+            "a change of {} is in the binary log as a partial update: set binlog_row_value_options = ''",
+            self.tables[*n].name
+        )))
+    }
+
+    fn commit(&mut self, written_s: u32) {
+        self.in_transaction = false;
+        self.flush_open(written_s);
+    }
+
+    fn flush_open(&mut self, written_s: u32) {
+        let rows = std::mem::take(&mut self.open);
+        self.enqueue(rows, written_s);
+    }
+
+    fn enqueue(&mut self, rows: Vec<TableChange>, written_s: u32) {
+        let mut pending = self.changes.pending.borrow_mut();
+        if !rows.is_empty() {
+            pending.written_s = written_s;
+        }
+        for (table, key) in rows {
+            if pending.keys.entry(table).or_default().insert(key) {
+                pending.count += 1;
+            }
+        }
+    }
+
+    fn statement(
+        &mut self,
+        (database, text): (&[u8], &[u8]),
+        written_s: u32,
+    ) -> Result<(), ReshardError> {
+        let text = String::from_utf8_lossy(text);
+        let begins = |with: &str| {
+            let start = text.get(..with.len());
+            start.is_some_and(|s| s.eq_ignore_ascii_case(with))
+        };
+        // Statements that occur inside a transaction or XA branch.
+        let inside = ["BEGIN", "XA START", "XA END", "SAVEPOINT", "ROLLBACK TO"];
+        if inside.iter().any(|w| begins(w)) {
+            self.in_transaction = true;
+            return Ok(());
+        }
+        if let Some(xid) = text.strip_prefix("XA COMMIT ") {
+            let rows = self.prepared.remove(xid.trim().as_bytes());
+            self.enqueue(rows.unwrap_or_default(), written_s);
+        } else if let Some(xid) = text.strip_prefix("XA ROLLBACK ") {
+            self.prepared.remove(xid.trim().as_bytes());
+        } else {
+            self.commit(written_s);
+            let database = String::from_utf8_lossy(database);
+            statement_events::check(&self.tables, (&database, &text), self.flavor)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,87 @@
+//! Executes the tasks of a [`CutoverMachine`]: submits its proposals, and delegates the work on the shards to
+//! a [`BufferedTables`].
+
+use crate::ReshardError;
+use crate::clock::now_ms;
+use crate::context::JobContext;
+use crate::state_machine::{CutoverMachine, CutoverVerdict, Reply, Stage, Task};
+use catalog::{Rejected, ReshardStep};
+use meta_client::MetaError;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+/// Pause after a proposal whose outcome is unknown.
+const UNKNOWN_PAUSE: Duration = Duration::from_millis(200);
+/// How long to wait for the local catalog to reach an epoch that the metadata service reported.
+const EPOCH_WAIT: Duration = Duration::from_millis(200);
+
+/// The shard-side operations of a cutover attempt, on the tables whose statements are buffered.
+pub(crate) trait BufferedTables {
+    /// See [`Task::Run`]. The future is dropped at `until`.
+    async fn run(&mut self, stage: Stage, until: Instant) -> Result<(), ReshardError>;
+
+    /// See [`Task::LetGo`].
+    async fn abort(&mut self, needs_revert: bool) -> Result<(), ReshardError>;
+}
+
+/// The outcome of a cutover attempt, as recorded in the catalog.
+pub(crate) enum AttemptOutcome {
+    /// Holds how long statements were buffered.
+    Committed(Duration),
+    Aborted(ReshardError),
+}
+
+/// Runs a cutover attempt to completion. The attempt is aborted once statements have been buffered for
+/// `pause`.
+///
+/// # Errors
+/// Returns why the attempt was interrupted; statements may still be buffered.
+pub(crate) async fn run_attempt(
+    cx: &JobContext,
+    (mut machine, mut task): (CutoverMachine, Task),
+    pause: Duration,
+    tables: &mut impl BufferedTables,
+) -> Result<AttemptOutcome, ReshardError> {
+    let (updates, mut buffered_since) = (cx.meta.watch(), None);
+    let reply_to = |done: Result<(), ReshardError>| done.map_or_else(Reply::Failed, |()| Reply::Done);
+    loop {
+        let reply = match task {
+            Task::Propose { step, epoch } => propose(cx, step, epoch).await,
+            Task::Run(stage) => {
+                let until = *buffered_since.get_or_insert_with(Instant::now) + pause;
+                let too_long = |_| {
+                    let why = "the cutover took longer than statements may be buffered";
+                    Err(ReshardError::new(why))
+                };
+                let done = timeout_at(until, tables.run(stage, until)).await;
+                reply_to(done.unwrap_or_else(too_long))
+            }
+            Task::Abort { needs_revert } => reply_to(tables.abort(needs_revert).await),
+            Task::End(CutoverVerdict::Committed) => {
+                let waited = buffered_since.map(|since| since.elapsed());
+                return Ok(AttemptOutcome::Committed(waited.unwrap_or_default()));
+            }
+            Task::End(CutoverVerdict::Aborted(why)) => return Ok(AttemptOutcome::Aborted(why)),
+            Task::End(CutoverVerdict::Interrupted(why)) => return Err(why),
+        };
+        let catalog = updates.borrow().clone();
+        task = machine.next(reply, &catalog, now_ms());
+    }
+}
+
+/// Proposes a job step, and waits until the local catalog reflects the metadata service's reply.
+pub(crate) async fn propose(cx: &JobContext, step: ReshardStep, epoch: Option<u64>) -> Reply {
+    let Err(error) = cx.meta.propose(cx.command(step), epoch).await else {
+        return Reply::Done;
+    };
+    match &error {
+        MetaError::Rejected(Rejected::Epoch { now, .. }) => {
+            let mut updates = cx.meta.watch();
+            // On timeout, the next proposal is simply stale too.
+            let _ = timeout(EPOCH_WAIT, updates.wait_for(|c| c.epoch >= *now)).await;
+        }
+        MetaError::Rejected(_) => {}
+        _ => sleep(UNKNOWN_PAUSE).await,
+    }
+    error.into()
+}

@@ -1,0 +1,55 @@
+//! Carries `AUTO_INCREMENT` counters over at cutover, so that the ids of deleted rows are not reused.
+
+use crate::ReshardError;
+use crate::model::table_names::{MOVE_DATABASE, quoted};
+use crate::model::moving_table::MovingTable;
+use catalog::{ShardId, TableName};
+use shard::ServerConn;
+use sql::ident::quote_string;
+use std::collections::BTreeMap;
+
+/// The next `AUTO_INCREMENT` value, by table.
+pub(crate) type Counters = BTreeMap<TableName, u64>;
+
+/// Reads the counters of the renamed-away tables and the shadow tables on one shard.
+pub(crate) async fn read(
+    conn: &mut ServerConn,
+    tables: &[MovingTable],
+) -> Result<Counters, ReshardError> {
+    if !conn.version.contains("MariaDB") {
+        // MySQL otherwise reports statistics that are up to a day old.
+        conn.run("SET SESSION information_schema_stats_expiry = 0")
+            .await?;
+    }
+    let copies = tables.iter().flat_map(|t| [&t.away.table, &t.shadow.table]);
+    let names: Vec<_> = copies.map(|name| quote_string(name, false)).collect();
+    let sql = format!(
+        "SELECT TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA = '{MOVE_DATABASE}' AND AUTO_INCREMENT IS NOT NULL AND TABLE_NAME IN ({})",
+        names.join(", ")
+    );
+    let rows = conn.run(&sql).await?.text_rows()?;
+    let counter = |row: Vec<String>| {
+        let next = row.get(1)?.parse().ok()?;
+        Some((TableName::new(MOVE_DATABASE, row.first()?), next))
+    };
+    Ok(rows.into_iter().filter_map(counter).collect())
+}
+
+/// Raises the counter of each shadow table on a shard whose `known` value is below the one in `left`.
+pub(crate) async fn raise(
+    (conn, shard): (&mut ServerConn, ShardId),
+    (tables, known): (&[MovingTable], &Counters),
+    left: &Counters,
+) -> Result<(), ReshardError> {
+    for table in tables.iter().filter(|t| t.targets.contains(&shard)) {
+        let next = left.get(&table.away).copied().unwrap_or(0);
+        // Some servers report no counter for an empty table.
+        if known.get(&table.shadow).copied().unwrap_or(0) < next {
+            let copy = quoted(&table.shadow);
+            conn.run(&format!("ALTER TABLE {copy} AUTO_INCREMENT = {next}"))
+                .await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! Renames tables into place on an external server. Unlike on shards, this happens after the catalog has
+//! committed the cutover: the server's applications write to whichever table has the name, and an aborted
+//! attempt would lose those writes. No proxy serves these tables, so no statement waits for the rename.
+
+use crate::ReshardError;
+use crate::server::connections::{Role, Servers};
+use crate::ddl::foreign_keys;
+use crate::model::table_names::{Layout, quoted};
+use crate::progress::ProgressReporter;
+use catalog::record::PlacementRecord;
+use catalog::{Catalog, Reshard, ShardId, Table, TableName};
+use schema::size::table_size;
+use shard::ServerConn;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a job retries an external server after cutover before it may end without that server.
+const EXTERNAL_TIMEOUT: Duration = Duration::from_secs(300);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Returns the tables that the catalog places on an external server, each with its shadow table's name.
+fn pending_renames<'c>(
+    (servers, catalog): (&Servers, &'c Catalog),
+    reshard: &Reshard,
+    external: ShardId,
+) -> Vec<(&'c Table, TableName)> {
+    let mut out = Vec::new();
+    for moved in &reshard.spec.tables {
+        let is_there = |t: &&Table| catalog.external_server_of(&t.placement).map(|g| g.id) == Some(external);
+        let table = catalog.tables.get(&moved.name).map(|t| &**t);
+        let copy = match moved.after == PlacementRecord::Single(external) {
+            true => Layout::New,
+            false => Layout::Old,
+        };
+        out.extend(
+            table
+                .filter(is_there)
+                .map(|t| (t, copy.name(servers.job, t.id))),
+        );
+    }
+    out
+}
+
+/// Renames the pending tables on one server; idempotent. Must not run while statements are buffered.
+pub(crate) async fn rename_on(
+    of: (&Servers, &Catalog),
+    reshard: &Reshard,
+    (external, conn): (ShardId, &mut ServerConn),
+) -> Result<(), ReshardError> {
+    let mut waiting = Vec::new();
+    for (table, copy) in pending_renames(of, reshard, external) {
+        if table_size(conn, &copy).await?.is_some() {
+            waiting.push((table, copy));
+        }
+    }
+    if waiting.is_empty() {
+        return Ok(());
+    }
+    let copies: Vec<_> = waiting.iter().map(|(t, copy)| (&t.name, copy)).collect();
+    for (table, copy) in &waiting {
+        foreign_keys::add_before_rename(conn, copy, &table.definition.foreign_keys, &copies).await?;
+    }
+    let pairs = copies.iter();
+    let pairs = pairs.map(|(name, copy)| format!("{} TO {}", quoted(copy), quoted(name)));
+    let pairs = Vec::from_iter(pairs).join(", ");
+    conn.run(&format!("RENAME TABLE {pairs}")).await?;
+    for (table, _) in waiting {
+        let keys = &table.definition.foreign_keys;
+        if !keys.is_empty() {
+            foreign_keys::restore(conn, &table.name, keys).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Renames the pending tables on every external server that has any.
+pub(crate) async fn rename_on_all(of: (&Servers, &Catalog), reshard: &Reshard) -> Result<(), ReshardError> {
+    let (servers, catalog) = of;
+    for external in catalog.external_servers.keys() {
+        if !pending_renames(of, reshard, *external).is_empty() {
+            let mut conn = servers.open(*external, Role::Cutover).await?;
+            rename_on(of, reshard, (*external, &mut conn)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Retries [`rename_on_all`] right after a cutover. A job can end without an unreachable external server, and
+/// ends immediately after a rollback, so a short outage must not leave the tables without their names.
+pub(crate) async fn rename_with_retries(of: (&Servers, &Catalog), reshard: &Reshard, report: &ProgressReporter) {
+    let until = Instant::now() + EXTERNAL_TIMEOUT;
+    while let Err(error) = rename_on_all(of, reshard).await {
+        report.publish_error(&error).await;
+        if Instant::now() > until || of.0.check_driver().await.is_err() {
+            return;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}

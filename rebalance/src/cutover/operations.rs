@@ -1,0 +1,435 @@
+//! The cutover operations on the servers. While statements are buffered, the serving tables are renamed away,
+//! and the shadow tables receive the final changes and take their names. [`crate::state_machine`] decides the
+//! order.
+//!
+//! A table that is in use cannot be renamed, so no open transaction loses its writes, and a statement that
+//! bypasses the proxies finds no table to write to.
+
+use crate::ReshardError;
+use crate::server::connections::{Role, Servers};
+use crate::backfill::copy_stream::{SharedState, StreamState, StreamStates, mismatches_of};
+use crate::model::copy_plan::CopyPlan;
+use crate::cutover::auto_increment::Counters;
+use crate::backfill::row_diff::Mismatch;
+use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
+use crate::server::fencing::Fence;
+use crate::server::table_locks::{no_wait, try_lock, wait_briefly};
+use crate::model::table_names::quoted;
+use crate::backfill::checkpoint::Checkpoint;
+use crate::model::moving_table::MovingTable;
+use crate::verify::Verifier;
+use crate::cutover::{auto_increment, undo_capture};
+use crate::ddl::{foreign_keys, triggers};
+use catalog::{ShardId, TableName};
+use futures_util::future::join_all;
+use peers::Peers;
+use shard::{BinlogPosition, ServerConn};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Pause before retrying a table that is in use.
+const IN_USE_PAUSE: Duration = Duration::from_millis(3);
+/// How long an attempt may spend reducing the lag before it starts buffering statements.
+const REDUCE_LAG_TIMEOUT: Duration = Duration::from_secs(10);
+/// Polling interval for the progress of the copy streams.
+const CATCH_UP_POLL: Duration = Duration::from_millis(1);
+
+/// The connections and state of one cutover attempt.
+pub(crate) struct Cutover<'r> {
+    pub servers: &'r Servers,
+    pub peers: &'r Peers,
+    pub plan: &'r CopyPlan,
+    pub shared: &'r SharedState,
+    pub streams: &'r StreamStates,
+    conns: BTreeMap<ShardId, ServerConn>,
+    /// Connections to unaffected shards that have the tables: a transaction there may continue on an affected
+    /// shard.
+    others: BTreeMap<ShardId, ServerConn>,
+    fence: Fence,
+    /// The `AUTO_INCREMENT` counters of the renamed-away tables.
+    counters: Counters,
+}
+
+/// Runs an operation on all connections concurrently and waits for every result.
+async fn run_on_all<'c, T, A>(
+    conns: &'c mut BTreeMap<ShardId, ServerConn>,
+    ask: impl Fn(ShardId, &'c mut ServerConn) -> A,
+) -> Vec<(ShardId, Result<T, ReshardError>)>
+where
+    A: Future<Output = Result<T, ReshardError>>,
+{
+    let asked = conns.iter_mut().map(|(shard, conn)| {
+        let (shard, result) = (*shard, ask(*shard, conn));
+        async move { (shard, result.await) }
+    });
+    join_all(asked).await
+}
+
+/// Returns the results by shard, or the first error.
+fn collect_results<T>(results: Vec<(ShardId, Result<T, ReshardError>)>) -> Result<BTreeMap<ShardId, T>, ReshardError> {
+    let results = results.into_iter();
+    results.map(|(shard, a)| a.map(|a| (shard, a))).collect()
+}
+
+/// Locks the buffered tables that a shard has.
+pub(crate) async fn lock_tables(
+    (servers, plan): (&Servers, &CopyPlan),
+    shard: ShardId,
+    conn: &mut ServerConn,
+) -> Result<(), ReshardError> {
+    match plan.locks_on(shard) {
+        Some(lock) => try_lock((servers, shard), conn, &lock).await,
+        None => Ok(()),
+    }
+}
+
+/// The points around the two renames at which foreign keys and triggers are dropped or created.
+#[derive(Debug, Clone, Copy)]
+enum RenameHook {
+    BeforeAway,
+    AfterAway,
+    BeforeIn,
+    AfterIn,
+}
+
+impl RenameHook {
+    /// Statements are buffered, so tables that are to have no foreign keys or triggers are skipped.
+    async fn run(self, plan: &CopyPlan, shard: ShardId, conn: &mut ServerConn) -> Result<(), ReshardError> {
+        let tables: Vec<_> = match self {
+            RenameHook::BeforeAway | RenameHook::AfterAway => outgoing(plan, shard).collect(),
+            RenameHook::BeforeIn | RenameHook::AfterIn => incoming(plan, shard, conn.is_external).collect(),
+        };
+        let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.shadow)).collect();
+        for table in &tables {
+            let (name, keys) = (&table.name, &table.foreign_keys);
+            match self {
+                RenameHook::BeforeAway => {
+                    if foreign_keys::has_name_conflict(table, &plan.tables) {
+                        foreign_keys::drop_all(conn, table, name).await?;
+                    }
+                    triggers::drop_known(conn, table).await?;
+                }
+                RenameHook::AfterAway => foreign_keys::drop_all(conn, table, &table.away).await?,
+                RenameHook::BeforeIn => foreign_keys::add_before_rename(conn, &table.shadow, keys, &copies).await?,
+                RenameHook::AfterIn => {
+                    if !keys.is_empty() {
+                        foreign_keys::sync(conn, name, keys).await?;
+                    }
+                    if !table.triggers.is_empty() {
+                        triggers::sync(conn, name, &table.triggers).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the tables that a shard renames away.
+fn outgoing(plan: &CopyPlan, shard: ShardId) -> impl Iterator<Item = &MovingTable> {
+    let tables = plan.tables.iter();
+    tables.filter(move |t| t.holders.contains(&shard))
+}
+
+/// Returns the tables that a shard renames in during the attempt. For external servers see
+/// [`crate::cutover::external_rename`].
+fn incoming(plan: &CopyPlan, shard: ShardId, is_external: bool) -> impl Iterator<Item = &MovingTable> {
+    let tables = plan.tables.iter();
+    tables.filter(move |t| t.targets.contains(&shard) && !is_external)
+}
+
+pub(crate) fn has_foreign_keys(plan: &CopyPlan) -> bool {
+    plan.tables.iter().any(|t| !t.foreign_keys.is_empty())
+}
+
+impl<'r> Cutover<'r> {
+    /// Opens every connection that is needed while statements are buffered.
+    pub(crate) async fn open(
+        (servers, peers): (&'r Servers, &'r Peers),
+        (plan, shared): (&'r CopyPlan, &'r SharedState),
+        streams: &'r StreamStates,
+    ) -> Result<Self, ReshardError> {
+        let (mut conns, mut others) = (BTreeMap::new(), BTreeMap::new());
+        for shard in plan.affected_shards() {
+            let mut conn = servers.open(shard, Role::Cutover).await?;
+            match has_foreign_keys(plan) {
+                true => drop(conn.run(foreign_keys::SETTINGS).await?),
+                false => wait_briefly(&mut conn).await?,
+            }
+            conns.insert(shard, conn);
+        }
+        for shard in plan.buffered.keys().filter(|s| !conns.contains_key(s)) {
+            let mut conn = servers.open(*shard, Role::Cutover).await?;
+            wait_briefly(&mut conn).await?;
+            others.insert(*shard, conn);
+        }
+        let fence = Fence::open(servers, &plan.affected_shards()).await?;
+        Ok(Self {
+            servers,
+            peers,
+            plan,
+            shared,
+            streams,
+            conns,
+            others,
+            fence,
+            counters: Counters::new(),
+        })
+    }
+
+    /// Waits until the tables, which are buffered as of `epoch`, are no longer in use.
+    pub(crate) async fn drain(
+        &mut self,
+        epoch: u64,
+        (until, transactions_wait): (Instant, Duration),
+    ) -> Result<(), ReshardError> {
+        let buffered = self.plan.buffered();
+        wait_for_epoch((self.servers, self.peers), buffered, epoch, until).await?;
+        let unused_by = until.min(Instant::now() + transactions_wait);
+        wait_for_claims((self.servers, self.peers), epoch, (until, unused_by)).await?;
+        self.wait_until_unused(unused_by).await?;
+        let plan = self.plan;
+        let ended = run_on_all(&mut self.conns, |_, conn| undo_capture::stop_capture(conn, plan, until));
+        collect_results(ended.await).map(drop)
+    }
+
+    pub(crate) async fn fence(&mut self) -> Result<(), ReshardError> {
+        self.fence.fence_deregistered(self.servers).await
+    }
+
+    /// Applies the remaining changes, which are final once the tables are renamed away. Fails if a previously
+    /// mismatched row still differs.
+    pub(crate) async fn apply_final_changes(
+        &mut self,
+        until: Instant,
+        verifier: &mut Verifier,
+        mismatches: &BTreeSet<Mismatch>,
+    ) -> Result<(), ReshardError> {
+        let applied = |stream: &StreamState| stream.applied.borrow().clone();
+        self.catch_up(until, applied).await?;
+        let mut mismatches = mismatches.clone();
+        mismatches.extend(mismatches_of(self.streams));
+        match verifier.recheck(&mismatches).await?.first() {
+            Some((n, row)) => Err(ReshardError::new(self.shared.tables[*n].mismatch_message(row))),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until no open transaction has used the tables, by briefly locking all of them at once.
+    async fn wait_until_unused(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let of = (self.servers, self.plan);
+        loop {
+            let began = Instant::now();
+            let lock = |shard, conn| lock_tables(of, shard, conn);
+            let mut locked = run_on_all(&mut self.conns, lock).await;
+            locked.extend(run_on_all(&mut self.others, lock).await);
+            for conns in [&mut self.conns, &mut self.others] {
+                let unlocked = run_on_all(conns, |_, conn| async move {
+                    Ok(conn.run("UNLOCK TABLES").await?)
+                });
+                collect_results(unlocked.await)?;
+            }
+            let is_in_use = |r: &Result<(), ReshardError>| r.as_ref().is_err_and(ReshardError::is_lock_conflict);
+            let in_use = locked.iter().find(|(_, r)| is_in_use(r));
+            let in_use = in_use.map(|(shard, _)| *shard);
+            let others = locked.into_iter().filter(|(_, r)| !is_in_use(r));
+            collect_results(others.collect())?;
+            let Some(shard) = in_use else { return Ok(()) };
+            // If the server waited for the lock, another round would take just as long.
+            if Instant::now() + began.elapsed() > until {
+                let shard = self.servers.name(shard);
+                return Err(ReshardError::in_use(format!(
+                    "a transaction on {shard} still uses the tables"
+                )));
+            }
+            tokio::time::sleep(IN_USE_PAUSE).await;
+        }
+    }
+
+    /// Runs `RENAME TABLE` with these pairs on all shards concurrently, retrying where a table is briefly in
+    /// use.
+    async fn rename(
+        &mut self,
+        until: Instant,
+        pairs: impl Fn(ShardId) -> Vec<(TableName, TableName)>,
+    ) -> Result<(), ReshardError> {
+        let renamed = run_on_all(&mut self.conns, |shard, conn| {
+            let pairs = pairs(shard);
+            async move {
+                let now = no_wait(conn);
+                let pairs = pairs.iter();
+                let pairs = pairs.map(|(a, b)| format!("{}{now} TO {}", quoted(a), quoted(b)));
+                let pairs: Vec<_> = pairs.collect();
+                if pairs.is_empty() {
+                    return Ok(());
+                }
+                let sql = format!("RENAME TABLE {}", pairs.join(", "));
+                loop {
+                    match conn.run(&sql).await.map_err(ReshardError::from) {
+                        Ok(_) => return Ok(()),
+                        Err(e) if e.is_lock_conflict() && Instant::now() < until => {
+                            tokio::time::sleep(IN_USE_PAUSE).await;
+                        }
+                        Err(e) => return Err(e),
+                    }
+                }
+            }
+        });
+        collect_results(renamed.await).map(drop)
+    }
+
+    async fn run_hook(&mut self, hook: RenameHook) -> Result<(), ReshardError> {
+        let plan = self.plan;
+        let done = run_on_all(&mut self.conns, |shard, conn| hook.run(plan, shard, conn));
+        collect_results(done.await).map(drop)
+    }
+
+    async fn log_positions(&mut self) -> Result<BTreeMap<ShardId, Option<BinlogPosition>>, ReshardError> {
+        let asked = run_on_all(&mut self.conns, |_, conn| async move {
+            Ok(conn.binlog_position().await?)
+        });
+        collect_results(asked.await)
+    }
+
+    pub(crate) async fn rename_away(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let (plan, shared, streams) = (self.plan, self.shared, self.streams);
+        let mut guards = Vec::new();
+        for stream in streams.values() {
+            guards.push(stream.step_lock.lock().await);
+        }
+        let here = |shard| {
+            let buffered = outgoing(plan, shard);
+            buffered.map(|t| (t.name.clone(), t.away.clone())).collect()
+        };
+        self.run_hook(RenameHook::BeforeAway).await?;
+        self.rename(until, here).await?;
+        shared.is_renamed_away.set(true);
+        self.run_hook(RenameHook::AfterAway).await
+    }
+
+    /// Copies changes until the remaining backlog needs only a small part of `pause`. No statements are
+    /// buffered yet. Prepared transactions are ignored, because under load there are always some.
+    pub(crate) async fn reduce_lag(&mut self, pause: Duration) -> Result<(), ReshardError> {
+        let until = Instant::now() + REDUCE_LAG_TIMEOUT;
+        loop {
+            let began = Instant::now();
+            let seen = |stream: &StreamState| stream.seen.borrow().clone();
+            self.catch_up(until + pause / 2, seen).await?;
+            let (took, is_late) = (began.elapsed(), Instant::now() > until);
+            if took * 10 < pause || is_late && took * 2 < pause {
+                return Ok(());
+            }
+            if is_late {
+                let why =
+                    "rows change faster than they are copied: statements would be buffered for too long";
+                return Err(ReshardError::new(why));
+            }
+        }
+    }
+
+    /// Fails if a shard's primary has changed: the binlog being read belongs to the former one.
+    pub(crate) async fn check_servers(&mut self) -> Result<(), ReshardError> {
+        let servers = run_on_all(&mut self.conns, |_, conn| async move {
+            Ok(conn.server_id().await?)
+        });
+        let servers = collect_results(servers.await)?;
+        for (shard, stream) in self.streams {
+            if servers.get(shard) != Some(&stream.server_id.get()) {
+                let shard = self.servers.name(*shard);
+                return Err(ReshardError::new(format!(
+                    "another server has taken over {shard}: catch-up restarts on it"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the shadow tables have every change made so far; `reached` gives a stream's position.
+    async fn catch_up(
+        &mut self,
+        until: Instant,
+        reached: impl Fn(&StreamState) -> BinlogPosition,
+    ) -> Result<(), ReshardError> {
+        let mut last = self.log_positions().await?;
+        self.check_servers().await?;
+        for (shard, stream) in self.streams {
+            let last = last.remove(shard).flatten();
+            let last = last.ok_or_else(|| ReshardError::new("the binary log is disabled"))?;
+            while reached(stream) < last {
+                if let Some(error) = stream.failed.borrow().clone() {
+                    return Err(error);
+                }
+                if Instant::now() > until {
+                    return Err(ReshardError::new("the final changes were not copied in time"));
+                }
+                tokio::time::sleep(CATCH_UP_POLL).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn raise_counters(&mut self) -> Result<(), ReshardError> {
+        let tables = &self.plan.tables;
+        let known = run_on_all(&mut self.conns, |_, conn| auto_increment::read(conn, tables));
+        let known = collect_results(known.await)?;
+        for (copy, next) in known.values().flatten() {
+            let largest = self.counters.entry(copy.clone()).or_default();
+            *largest = (*next).max(*largest);
+        }
+        let (left, none) = (&self.counters, Counters::new());
+        let raised = run_on_all(&mut self.conns, |shard, conn| {
+            let known = known.get(&shard).unwrap_or(&none);
+            auto_increment::raise((conn, shard), (tables, known), left)
+        });
+        collect_results(raised.await).map(drop)
+    }
+
+    /// Renames the shadow tables into place and checkpoints the binlog positions at which the reverse
+    /// catch-up starts.
+    pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let (servers, plan, streams) = (self.servers, self.plan, self.streams);
+        let mut guards = Vec::new();
+        for stream in streams.values() {
+            guards.push(stream.step_lock.lock().await);
+        }
+        let here = |shard| {
+            let got = incoming(plan, shard, servers.is_external(shard));
+            got.map(|t| (t.shadow.clone(), t.name.clone())).collect()
+        };
+        self.raise_counters().await?;
+        self.run_hook(RenameHook::BeforeIn).await?;
+        self.rename(until, here).await?;
+        self.run_hook(RenameHook::AfterIn).await?;
+        let back = Checkpoint {
+            serving: plan.serving.other(),
+            ..self.shared.checkpoint
+        };
+        let begun = run_on_all(&mut self.conns, |_, conn| async move {
+            if let Some(position) = conn.binlog_position().await? {
+                back.set_binlog_position(conn, &position, false).await?;
+            }
+            Ok(())
+        });
+        collect_results(begun.await).map(drop)
+    }
+
+    /// Returns the next unused id of a table whose ids come from the metadata service after the cutover.
+    pub(crate) async fn next_id(&mut self, name: &TableName, column: &str) -> Result<u64, ReshardError> {
+        let Some(table) = self.plan.tables.iter().find(|t| t.name == *name) else {
+            return Ok(1);
+        };
+        let column = sql::ident::quote_name(column);
+        let sql = format!(
+            "SELECT COALESCE(MAX({column}), 0) + 1 FROM {}",
+            quoted(&table.name)
+        );
+        let mut next = self.counters.get(&table.away).copied().unwrap_or(0).max(1);
+        for shard in &table.targets {
+            if let Some(conn) = self.conns.get_mut(shard) {
+                next = next.max(conn.run(&sql).await?.number().unwrap_or(1));
+            }
+        }
+        Ok(next)
+    }
+}

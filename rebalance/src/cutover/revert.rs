@@ -1,0 +1,80 @@
+//! Reverts an aborted cutover on the shards: table names, foreign keys and triggers.
+
+use crate::ReshardError;
+use crate::server::connections::{Role, Servers};
+use crate::model::copy_plan::CopyPlan;
+use crate::cutover::operations::has_foreign_keys;
+use crate::state_machine::{CutoverName, ExistingNames, revert_renames};
+use crate::model::table_names::quoted;
+use crate::model::moving_table::MovingTable;
+use crate::ddl::{foreign_keys, triggers};
+use catalog::{ShardId, TableName};
+use futures_util::future::join_all;
+use schema::size::table_size;
+use shard::ServerConn;
+
+/// Restores the table names that match the catalog, after an attempt that this or an earlier driver aborted.
+pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result<(), ReshardError> {
+    let shards = plan.affected_shards();
+    let each = shards.iter().map(|shard| revert_on(servers, plan, *shard));
+    join_all(each).await.into_iter().collect()
+}
+
+async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result<(), ReshardError> {
+    let mut conn = servers.open(shard, Role::Cutover).await?;
+    if has_foreign_keys(plan) {
+        conn.run(foreign_keys::SETTINGS).await?;
+    }
+    let (mut renames, mut back) = (Vec::new(), Vec::new());
+    for table in &plan.tables {
+        let there = ExistingNames {
+            own: exists(&mut conn, &table.name).await?,
+            away: exists(&mut conn, &table.away).await?,
+            shadow: exists(&mut conn, &table.shadow).await?,
+        };
+        if there.shadow {
+            foreign_keys::drop_all(&mut conn, table, &table.shadow).await?;
+        }
+        let gives = !table.keeps_source && table.holders.contains(&shard);
+        let pairs = revert_renames(there, gives, table.targets.contains(&shard));
+        if there.own && !pairs.is_empty() {
+            triggers::drop_all(&mut conn, table).await?;
+            foreign_keys::drop_all(&mut conn, table, &table.name).await?;
+        }
+        let named = |name: &CutoverName| match name {
+            CutoverName::Own => quoted(&table.name),
+            CutoverName::Away => quoted(&table.away),
+            CutoverName::Shadow => table.shadow_sql(),
+        };
+        back.extend(pairs.contains(&(CutoverName::Away, CutoverName::Own)).then_some(table));
+        renames.extend(
+            pairs
+                .iter()
+                .map(|(a, b)| format!("{} TO {}", named(a), named(b))),
+        );
+    }
+    let copies: Vec<_> = back.iter().map(|t| (&t.name, &t.away)).collect();
+    for table in &back {
+        foreign_keys::add_before_rename(&mut conn, &table.away, &table.foreign_keys, &copies).await?;
+    }
+    if !renames.is_empty() {
+        // A single statement, so that direct writers find either all of the tables or none.
+        conn.run(&format!("RENAME TABLE {}", renames.join(", ")))
+            .await?;
+    }
+    // All tables have their names again.
+    let serves = |t: &&MovingTable| !t.keeps_source && t.holders.contains(&shard);
+    for table in plan.tables.iter().filter(serves) {
+        if !table.foreign_keys.is_empty() {
+            foreign_keys::restore(&mut conn, &table.name, &table.foreign_keys).await?;
+        }
+        if !table.triggers.is_empty() {
+            triggers::restore(&mut conn, &table.name, &table.triggers).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn exists(conn: &mut ServerConn, table: &TableName) -> Result<bool, ReshardError> {
+    Ok(table_size(conn, table).await?.is_some())
+}

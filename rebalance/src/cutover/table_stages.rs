@@ -1,0 +1,103 @@
+//! Maps the stages of a cutover attempt to operations on the moving tables, and cleans up after an abort.
+
+use crate::ReshardError;
+use crate::cutover::attempt::BufferedTables;
+use crate::context::JobContext;
+use crate::model::copy_plan::CopyPlan;
+use crate::cutover::operations::Cutover;
+use crate::backfill::row_diff::Mismatch;
+use crate::state_machine::Stage;
+use crate::model::table_names::Layout;
+use crate::cutover::revert::revert_cutover;
+use crate::verify::Verifier;
+use catalog::record::PlacementRecord;
+use catalog::{Change, Reshard};
+use meta_client::MetaError;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// The state of one cutover attempt of a job that moves tables.
+pub(crate) struct TableCutover<'w> {
+    pub cx: &'w JobContext,
+    pub job: &'w Reshard,
+    pub plan: &'w CopyPlan,
+    /// The tasks of the copy streams and binlog readers.
+    pub tasks: &'w mut JoinSet<()>,
+    /// `None` once the attempt is aborted.
+    pub connections: Option<(Cutover<'w>, Verifier)>,
+    /// Rows that differed when last verified.
+    pub mismatches: &'w BTreeSet<Mismatch>,
+    pub transactions_wait: Duration,
+}
+
+impl BufferedTables for TableCutover<'_> {
+    async fn run(&mut self, stage: Stage, until: Instant) -> Result<(), ReshardError> {
+        let Some((cutover, verifier)) = &mut self.connections else {
+            return Err(ReshardError::new("the cutover attempt was aborted"));
+        };
+        match stage {
+            Stage::Drain(epoch) => cutover.drain(epoch, (until, self.transactions_wait)).await,
+            Stage::Fence => cutover.fence().await,
+            Stage::RenameAway => cutover.rename_away(until).await,
+            Stage::CatchUp => {
+                cutover.apply_final_changes(until, verifier, self.mismatches).await?;
+                match cutover.shared.needs_verification.get() {
+                    true => Err(ReshardError::new(
+                        "a row may have been altered or dropped while being copied: all rows are verified \
+                         again",
+                    )),
+                    false => Ok(()),
+                }
+            }
+            Stage::RenameIn => {
+                cutover.rename_in(until).await?;
+                raise_ids(self.cx, (self.job, self.plan), cutover).await
+            }
+        }
+    }
+
+    async fn abort(&mut self, needs_revert: bool) -> Result<(), ReshardError> {
+        self.connections = None;
+        // Stop the streams first: they may be using a table that is about to be renamed back.
+        self.tasks.shutdown().await;
+        // Skip this if nothing was renamed: an unreachable shard must not delay statements on the others.
+        if needs_revert {
+            revert_cutover(&self.cx.servers, self.plan).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Raises the sequence of each table that stops being unsharded: its ids came from its server, and now come
+/// from the metadata service.
+async fn raise_ids(
+    cx: &JobContext,
+    (job, plan): (&Reshard, &CopyPlan),
+    cutover: &mut Cutover<'_>,
+) -> Result<(), ReshardError> {
+    let catalog = cx.meta.watch().borrow().clone();
+    for moved in &job.spec.tables {
+        let (from, to, ids) = match plan.serving {
+            Layout::Old => (&moved.before, &moved.after, &moved.auto_increment),
+            Layout::New => (&moved.after, &moved.before, &moved.auto_increment_before),
+        };
+        let was_single = matches!(from, PlacementRecord::Single(_));
+        let is_single = matches!(to, PlacementRecord::Single(_));
+        let table = catalog.tables.get(&moved.name);
+        if let (true, false) = (was_single, is_single)
+            && let (Some(auto), Some(table)) = (ids, table)
+        {
+            let next = cutover.next_id(&moved.name, &auto.column).await?;
+            let table = table.id;
+            let raise = Change::RaiseSequence { table, next };
+            match cx.meta.submit("resharding", raise, None).await {
+                // The sequence is already past that id.
+                Ok(_) | Err(MetaError::Rejected(_)) => {}
+                Err(e) => return Err(e.into()),
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,39 @@
+//! Stops undo capture before a cutover: no provisional commit on the old shards may still need compensation,
+//! and the undo triggers must not stay on the renamed-away tables.
+
+use crate::ReshardError;
+use crate::model::copy_plan::CopyPlan;
+use shard::ServerConn;
+use std::time::Duration;
+use tokio::time::Instant;
+use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
+
+/// Pause before retrying a table whose before images are still needed.
+const NEEDED_PAUSE: Duration = Duration::from_millis(5);
+
+/// Stops undo capture for the job's tables on one shard. The tables are not being written; the next
+/// transaction that needs before images starts capture again.
+pub(crate) async fn stop_capture(
+    conn: &mut ServerConn,
+    plan: &CopyPlan,
+    until: Instant,
+) -> Result<(), ReshardError> {
+    if !has_undo_tables(conn).await? {
+        return Ok(());
+    }
+    for table in &plan.tables {
+        loop {
+            let why = match disable_undo_log(conn, &table.name).await? {
+                UndoSetup::Busy(why) if Instant::now() < until => why,
+                UndoSetup::Busy(why) | UndoSetup::Refused(why) => {
+                    let name = &table.name;
+                    return Err(ReshardError::new(format!("before images of {name} are still needed: {why}")));
+                }
+                _ => break,
+            };
+            tracing::debug!(table = %table.name, why, "before images are still needed");
+            tokio::time::sleep(NEEDED_PAUSE).await;
+        }
+    }
+    Ok(())
+}

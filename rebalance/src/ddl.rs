@@ -1,0 +1,7 @@
+//! The schema of shadow tables: definitions, constraints, triggers and translation between engines.
+
+pub(crate) mod check_constraints;
+pub mod cross_engine;
+pub(crate) mod foreign_keys;
+pub(crate) mod table_definition;
+pub(crate) mod triggers;

@@ -1,0 +1,118 @@
+//! Avoids name conflicts between CHECK constraints. MySQL requires these names to be unique per database
+//! (error 3822), and all shadow tables share one database. Generated names (`table_chk_1`) are renamed with
+//! their table; user-defined names are not.
+
+use crate::ReshardError;
+use crate::server::connections::Servers;
+use crate::model::copy_plan::CopyPlan;
+use crate::model::table_names::MOVE_DATABASE;
+use crate::model::moving_table::MovingTable;
+use crate::ddl::table_definition::shadow_definition;
+use catalog::SameName;
+use router::statement_flags::is_word;
+use shard::ServerConn;
+use sql::ident::quote_name;
+use sql::{Flavor, LexMode, Lexed};
+use std::ops::Range;
+
+/// ER_CHECK_CONSTRAINT_DUP_NAME.
+const DUPLICATE_NAME: u16 = 3822;
+
+/// Returns the byte ranges of the quoted CHECK names in a `CREATE TABLE`. Empty on MariaDB, where they cannot
+/// conflict.
+fn name_ranges(create: &str, flavor: Flavor) -> Vec<Range<usize>> {
+    let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok();
+    let tokens = lexed.filter(|_| !flavor.mariadb).map(|l| l.tokens);
+    let is = |token, word: &[u8]| is_word(create.as_bytes(), token, word);
+    let all = tokens.iter().flat_map(|t| t.windows(3));
+    let checks = all.filter(|t| is(t[0], b"CONSTRAINT") && is(t[2], b"CHECK"));
+    checks.map(|t| t[1].range()).collect()
+}
+
+/// Returns the part of a generated constraint name after the table name, including the closing quote.
+fn generated_suffix<'n>(name: &'n str, table: &str) -> Option<&'n str> {
+    let rest = name.strip_prefix(quote_name(table).strip_suffix('`')?)?;
+    (rest.starts_with("_chk_") && rest != "_chk_`").then_some(rest)
+}
+
+/// Rewrites the generated CHECK names in `create` as if the table were renamed to its shadow table.
+pub(crate) fn for_shadow_table(create: &str, table: &MovingTable, flavor: Flavor) -> String {
+    let mut out = create.to_string();
+    for at in name_ranges(create, flavor).into_iter().rev() {
+        if let Some(rest) = generated_suffix(&create[at.clone()], &table.name.table) {
+            out.replace_range(at, &format!("`{}{rest}", table.shadow.table));
+        }
+    }
+    out
+}
+
+/// Adds the remedy to the error if a shadow table was refused because of a duplicate CHECK name.
+pub(crate) fn with_hint(error: ReshardError, table: &MovingTable) -> ReshardError {
+    match error.code {
+        Some(DUPLICATE_NAME) => error.with_context(&format!(
+            "another table being moved has a CHECK with the same name as one of {}; cancel the job, and add \
+             one of the constraints again without a name",
+            table.name
+        )),
+        _ => error,
+    }
+}
+
+/// Lists the CHECK constraints of the shadow tables already on a server, as (constraint, table) rows.
+async fn existing_checks(conn: &mut ServerConn) -> Result<Vec<Vec<String>>, ReshardError> {
+    let sql = format!(
+        "SELECT CONSTRAINT_NAME, TABLE_NAME FROM information_schema.TABLE_CONSTRAINTS \
+         WHERE CONSTRAINT_SCHEMA = '{MOVE_DATABASE}' AND CONSTRAINT_TYPE = 'CHECK'"
+    );
+    Ok(conn.run(&sql).await?.text_rows()?)
+}
+
+/// Describes each user-defined CHECK name that would occur twice among the shadow tables of a shard.
+pub(crate) async fn find_name_conflicts(servers: &Servers, plan: &CopyPlan) -> Result<Vec<String>, ReshardError> {
+    let (mut found, mut seen) = (Vec::new(), Vec::<(_, String, String)>::new());
+    for table in &plan.tables {
+        let Some(model) = table.sources.first().or(table.holders.first()) else {
+            continue;
+        };
+        let mut conn = servers.connect(*model).await?;
+        let create = shadow_definition(&mut conn, table).await?;
+        let all = name_ranges(&create, Flavor::from_version(&conn.version)).into_iter();
+        let all = all.map(|at| &create[at]);
+        let chosen = Vec::from_iter(all.filter(|n| generated_suffix(n, &table.name.table).is_none()));
+        if chosen.is_empty() {
+            continue;
+        }
+        let outgoing = table.holders.iter().filter(|_| !table.keeps_source);
+        // A cross-engine target gets a translated definition instead.
+        let incoming = table.targets.iter().filter(|_| table.cross_engine.is_none());
+        for shard in outgoing.chain(incoming) {
+            let others = existing_checks(&mut servers.connect(*shard).await?).await?;
+            for check in &chosen {
+                // An earlier job on the same table ends before this one starts.
+                let is_taken = |row: &Vec<String>| {
+                    matches!(&row[..], [name, copy]
+                        if quote_name(name).is_name(check) && !copy.ends_with(&format!("_{}", table.id.0)))
+                };
+                let duplicate = seen
+                    .iter()
+                    .find(|(s, name, _)| s == shard && name.is_name(check));
+                let own = table.name.to_string();
+                let conflict = match duplicate {
+                    Some((.., other)) if *other == own => Some("its shadow table".to_string()),
+                    Some((.., other)) => Some(format!("{other}, which moves in the same job")),
+                    None => others.iter().any(is_taken).then(|| {
+                        "the shadow tables of another resharding job that is not finished".to_string()
+                    }),
+                };
+                found.extend(conflict.map(|conflict| {
+                    format!(
+                        "{own} has the CHECK {check}, whose name MySQL would reject as a duplicate of one \
+                         in {conflict}: drop the constraint, and add it again without a name"
+                    )
+                }));
+                seen.push((*shard, check.to_string(), own));
+            }
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,59 @@
+//! Removes what a finished or cancelled job has left on the shards.
+
+use crate::ReshardError;
+use crate::cutover::external_rename;
+use crate::server::connections::{Role, Servers};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::table_names::{Layout, quoted};
+use crate::backfill::checkpoint::Checkpoint;
+use catalog::{Catalog, Reshard, ShardId};
+
+/// Drops the job's shadow tables and checkpoints.
+pub(crate) async fn clean_up(
+    servers: &Servers,
+    catalog: &Catalog,
+    reshard: &Reshard,
+) -> Result<(), ReshardError> {
+    // A job that could never start must be cleaned up too.
+    let shards = match CopyPlan::of(catalog, servers.job, reshard) {
+        Ok(plan) => plan.affected_shards(),
+        Err(_) => [catalog.shard_ids(), reshard.spec.joins.clone()].concat(),
+    };
+    for shard in shards {
+        match clean_up_on(servers, catalog, reshard, shard).await {
+            // A shard whose joining was cancelled may be gone, and so may an external server.
+            Err(e) if catalog.joining.contains_key(&shard) || is_unreachable_external(servers, shard, &e) => {
+                tracing::warn!(shard = servers.name(shard), error = %e, "shadow tables are left on a shard");
+            }
+            done => done?,
+        }
+    }
+    Ok(())
+}
+
+fn is_unreachable_external(servers: &Servers, shard: ShardId, error: &ReshardError) -> bool {
+    servers.is_external(shard) && !error.is_refusal()
+}
+
+async fn clean_up_on(
+    servers: &Servers,
+    catalog: &Catalog,
+    reshard: &Reshard,
+    shard: ShardId,
+) -> Result<(), ReshardError> {
+    let (job, mut conn) = (servers.job, servers.open(shard, Role::Prepare).await?);
+    // Rename pending tables first, so that a serving table is not dropped.
+    external_rename::rename_on((servers, catalog), reshard, (shard, &mut conn)).await?;
+    let moved = reshard.spec.tables.iter();
+    let ids = moved.filter_map(|t| Some(catalog.tables.get(&t.name)?.id));
+    for id in ids {
+        for copy in [Layout::Old, Layout::New] {
+            let name = quoted(&copy.name(job, id));
+            conn.run(&format!("DROP TABLE IF EXISTS {name}")).await?;
+        }
+    }
+    for serving in [Layout::Old, Layout::New] {
+        Checkpoint { job, serving }.clear(&mut conn).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,395 @@
+//! The resharding workflow in one direction: backfill, catch-up, verification, and cutover when requested.
+
+use crate::ReshardError;
+use crate::cutover::attempt::{AttemptOutcome, run_attempt};
+use crate::cutover::table_stages::TableCutover;
+use crate::clock::now_ms;
+use crate::server::connections::Role;
+use crate::context::JobContext;
+use crate::backfill::copy_stream::{CopyStream, SharedState, StreamStates, mismatches_of};
+use crate::model::copy_plan::CopyPlan;
+use crate::cutover::operations::Cutover;
+use crate::backfill::row_diff::Mismatch;
+use crate::preflight::job_checks::server_obstacles;
+use crate::server::fencing::{Unfenceable, find_unfenceable};
+use crate::catch_up::binlog_reader::{ChangeQueue, read_binlog};
+use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
+use crate::model::table_names::Layout;
+use crate::cutover::backoff::AttemptSchedule;
+use crate::model::row_placement::RowPlacer;
+use crate::backfill::setup::prepare;
+use crate::progress::STAGE_READY;
+use crate::backfill::rate_limit::rest_time;
+use crate::backfill::checkpoint::Checkpoint;
+use crate::model::moving_table::MovingTable;
+use crate::backfill::throttle::Throttle;
+use crate::verify::{PassProgress, Verifier, VerifyPass};
+use crate::cutover::{external_rename, blockers};
+use catalog::reshard::ReshardLimits;
+use catalog::{Reshard, ShardId};
+use futures_util::future::try_join_all;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// Polling interval for the job's goal and limits.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often to check that every proxy can be fenced; no proxy is fenced sooner than this after its last
+/// heartbeat.
+const FENCING_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a new proxy may take to create its accounts.
+const ACCOUNT_GRACE: Duration = Duration::from_secs(1);
+/// The lowest replica server id used for reading a shard's binlog.
+const SERVER_ID: u32 = 1 << 30;
+
+/// Whether every proxy can be fenced.
+enum Fencing {
+    /// The check failed or has not run, for this reason.
+    Unknown(String),
+    /// Every proxy could be fenced at this time.
+    All(Instant),
+    /// A proxy could not be fenced. It may be deregistered by cutover time and still write, so it counts
+    /// until it has the missing accounts.
+    NotAll(Instant, Unfenceable),
+}
+
+/// The running state of a job in one phase.
+pub(crate) struct Workflow<'c> {
+    cx: &'c JobContext,
+    /// The job as it was when the workflow started.
+    began: Reshard,
+    plan: CopyPlan,
+    shared: Rc<SharedState>,
+    streams: StreamStates,
+    changes: BTreeMap<ShardId, Rc<ChangeQueue>>,
+    /// The copy streams and binlog readers, aborted on drop.
+    tasks: JoinSet<()>,
+    throttle: Throttle,
+    fencing: Fencing,
+    /// The verification in progress; `None` once it is complete.
+    pass: Option<VerifyPass>,
+    /// Rows that differed when last verified.
+    mismatches: BTreeSet<Mismatch>,
+    /// Held until backfill and verification are complete.
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl<'c> Workflow<'c> {
+    /// Creates the shadow tables or resumes from the checkpoint, and starts the streams. Returns `None` if
+    /// changes needed for a rollback are lost.
+    pub(crate) async fn begin(
+        cx: &'c JobContext,
+        plan: CopyPlan,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<Option<Self>, ReshardError> {
+        cx.report.begin(plan.serving == Layout::New).await;
+        let Some((_, began)) = cx.current() else {
+            return Err(ReshardError::new("another proxy has taken over the job"));
+        };
+        let affected = plan.affected_shards();
+        let ended = affected.iter().map(|s| cx.servers.kill_all(*s, &affected));
+        try_join_all(ended).await?;
+        let checkpoint = Checkpoint {
+            job: cx.job(),
+            serving: plan.serving,
+        };
+        let Some(from) = prepare(&cx.servers, &plan, checkpoint).await? else {
+            return Ok(None);
+        };
+        let tables = Rc::new(plan.tables.clone());
+        let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
+        let shared = Rc::new(SharedState {
+            servers: cx.servers.clone(),
+            checkpoint,
+            tables: tables.clone(),
+            placer: RowPlacer::default(),
+            is_renamed_away: Cell::new(false),
+            // The warnings that an earlier driver or attempt received are lost.
+            needs_verification: Cell::new(tables.iter().any(may_differ)),
+            // Paused until the limits are applied.
+            is_paused: Cell::new(true),
+            stream_limiter: Default::default(),
+            rows_per_second: Cell::new(0),
+            work_percent: Cell::new(100),
+            relocation_lock: tokio::sync::Mutex::default(),
+        });
+        let (mut streams, mut all, mut tasks) = (StreamStates::new(), BTreeMap::new(), JoinSet::new());
+        for (source, position) in from {
+            let changes = Rc::new(ChangeQueue::default());
+            let log = cx.servers.open(source, Role::Binlog(source)).await?;
+            let server_id = SERVER_ID + (cx.job().0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
+            let log = (source, log);
+            let follower = read_binlog(log, server_id, position, tables.clone(), changes.clone());
+            tasks.spawn_local(follower);
+            let stream = CopyStream::open(source, shared.clone(), changes.clone()).await?;
+            streams.insert(source, stream.state.clone());
+            all.insert(source, changes);
+            tasks.spawn_local(stream.run());
+        }
+        Ok(Some(Workflow {
+            cx,
+            began: Reshard::clone(&began),
+            throttle: Throttle::new(cx.servers.clone(), affected),
+            fencing: Fencing::Unknown("fencing has not been checked yet".to_string()),
+            // In the rollback window the shadow tables start out complete.
+            pass: (checkpoint.serving == Layout::Old).then(|| VerifyPass::new(shared.clone())),
+            plan,
+            shared,
+            streams,
+            changes: all,
+            tasks,
+            mismatches: BTreeSet::new(),
+            permit,
+        }))
+    }
+
+    /// Discards the checkpoints after the binlog has lost changes that were not read yet.
+    pub(crate) async fn discard_progress(&mut self) -> Result<(), ReshardError> {
+        self.tasks.shutdown().await;
+        for source in self.streams.keys() {
+            let mut conn = self.cx.servers.open(*source, Role::Prepare).await?;
+            self.shared.checkpoint.clear(&mut conn).await?;
+        }
+        Ok(())
+    }
+
+    fn check(&self) -> Result<(), ReshardError> {
+        let failed = self.streams.values().find_map(|s| s.failed.borrow().clone());
+        failed.map_or(Ok(()), Err)
+    }
+
+    /// Runs until the job changes phase in the catalog or is to end.
+    pub(crate) async fn until_next_phase(&mut self) -> Result<(), ReshardError> {
+        let (mut attempts, mut compares_at) = (AttemptSchedule::new(), Instant::now());
+        loop {
+            self.check()?;
+            let Some((_, reshard)) = self.cx.current() else {
+                return Ok(());
+            };
+            // A late proposal to buffer statements may predate this workflow.
+            if reshard.phase != self.began.phase || reshard.phase.is_buffering() || should_end(&reshard, now_ms()) {
+                self.tasks.shutdown().await;
+                return Ok(());
+            }
+            let (limits, report) = (&reshard.spec.limits, &self.cx.report);
+            match self.pass {
+                Some(_) => {
+                    let streams = self.streams.len();
+                    self.throttle.apply(limits, &self.shared, streams).await;
+                }
+                None => self.throttle.stop(),
+            }
+            report.update(&self.shared, &self.streams, &self.changes).await;
+            self.check_fencing().await;
+            let is_caught_up = self.streams.values().all(|s| s.is_caught_up());
+            self.restart_verification(&reshard);
+            if is_caught_up && self.pass.is_some() && !self.shared.is_paused.get() {
+                report.stage("verifying");
+                if Instant::now() < compares_at {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+                let began = Instant::now();
+                self.compare().await?;
+                compares_at =
+                    Instant::now() + rest_time((0, began.elapsed()), 0, limits.work_percent_max);
+            } else if self.pass.is_none() && self.cx.should_cut_over() && attempts.is_due() {
+                self.kill_old_transactions(&reshard).await;
+                if self.attempt(&reshard, &mut attempts).await? {
+                    return Ok(());
+                }
+                attempts.back_off();
+            } else {
+                report.stage(&self.stage(limits, wants_cutover(&reshard)));
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Starts a new verification if the last one is invalidated; in the rollback window, only once a rollback
+    /// is requested.
+    fn restart_verification(&mut self, reshard: &Reshard) {
+        let is_needed = self.plan.serving == Layout::Old || wants_cutover(reshard);
+        match &self.pass {
+            // The pass has not started, and will see everything written so far.
+            Some(pass) if pass.is_new() => self.shared.needs_verification.set(false),
+            None if is_needed && self.shared.needs_verification.take() => {
+                self.pass = Some(VerifyPass::new(self.shared.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the stage to show to users.
+    fn stage(&self, limits: &ReshardLimits, wants_to_cut_over: bool) -> String {
+        let has_work = self.pass.is_some() || wants_to_cut_over;
+        if let Some(reason) = Throttle::pause_reason(limits).filter(|_| has_work) {
+            return reason;
+        }
+        match (&self.pass, &self.throttle.busy, self.plan.serving) {
+            (Some(_), Some(busy), _) => format!("waiting: {busy}"),
+            (Some(_), None, _) => "copying".to_string(),
+            (None, _, Layout::Old) => STAGE_READY.to_string(),
+            (None, _, Layout::New) => "done; the rollback window is open".to_string(),
+        }
+    }
+
+    async fn check_fencing(&mut self) {
+        let checked_at = match &self.fencing {
+            Fencing::Unknown(_) => None,
+            Fencing::All(at) | Fencing::NotAll(at, _) => Some(*at),
+        };
+        if checked_at.is_some_and(|at| at.elapsed() < FENCING_INTERVAL) {
+            return;
+        }
+        let (now, affected) = (Instant::now(), self.plan.affected_shards());
+        let before = match &self.fencing {
+            Fencing::NotAll(_, before) => Some(before.clone()),
+            _ => None,
+        };
+        let mut unfenceable = find_unfenceable(&self.cx.servers, &affected, before.as_ref()).await;
+        if let (Ok(Some(_)), None) = (&unfenceable, &before) {
+            // A proxy that has just registered creates its accounts shortly afterwards.
+            tokio::time::sleep(ACCOUNT_GRACE).await;
+            unfenceable = find_unfenceable(&self.cx.servers, &affected, None).await;
+        }
+        self.fencing = match (unfenceable, before) {
+            (Ok(None), _) => Fencing::All(now),
+            (Ok(Some(unfenceable)), _) | (Err(_), Some(unfenceable)) => Fencing::NotAll(now, unfenceable),
+            (Err(e), None) => Fencing::Unknown(e.to_string()),
+        };
+    }
+
+    /// Verifies the next chunk. Rows that change constantly remain mismatches until the cutover.
+    async fn compare(&mut self) -> Result<(), ReshardError> {
+        let Some(pass) = &mut self.pass else {
+            return Ok(());
+        };
+        match pass.step().await? {
+            PassProgress::Partial(table, chunks) => self.cx.report.record_verified(table, chunks),
+            PassProgress::Complete(mismatches) => {
+                self.mismatches = mismatches;
+                (self.pass, self.permit) = (None, None);
+            }
+        }
+        Ok(())
+    }
+
+    /// Kills the transactions that have blocked the cutover for longer than the job's limit.
+    async fn kill_old_transactions(&self, reshard: &Reshard) {
+        let limit = Duration::from_secs(reshard.spec.limits.transaction_s_max.into());
+        let waited = self.cx.report.blocked_for();
+        if !limit.is_zero() && waited.is_some_and(|w| w >= limit) {
+            let ended = blockers::kill_old(&self.cx.peers, self.cx.job(), limit).await;
+            self.cx.report.record_kills(ended);
+        }
+    }
+
+    /// Returns a known obstacle to the cutover, without buffering any statement.
+    async fn obstacle(&self, attempts: &AttemptSchedule) -> Result<Option<ReshardError>, ReshardError> {
+        let cx = self.cx;
+        if let Fencing::Unknown(why) | Fencing::NotAll(_, Unfenceable { why, .. }) = &self.fencing {
+            return Ok(Some(ReshardError::new(why.clone())));
+        }
+        if let Some(age) = attempts.blocker_age()
+            && blockers::any(&cx.peers, cx.job(), age).await
+        {
+            let error = ReshardError::new("a transaction still uses the tables");
+            return Ok(Some(blockers::with_blocker(&cx.peers, cx.job(), error).await));
+        }
+        let Some((catalog, reshard)) = cx.current() else {
+            return Ok(None);
+        };
+        let found = server_obstacles(&cx.servers, (&catalog, &self.plan), &reshard).await?;
+        Ok(found.first().map(ReshardError::new))
+    }
+
+    /// Attempts a cutover; returns false if it was aborted and nothing has changed.
+    async fn attempt(&mut self, reshard: &Reshard, attempts: &mut AttemptSchedule) -> Result<bool, ReshardError> {
+        let (cx, shared) = (self.cx, self.shared.clone());
+        if let Some(obstacle) = self.obstacle(attempts).await? {
+            cx.report.record_abort(&obstacle);
+            return Ok(false);
+        }
+        cx.report.stage("cutting over");
+        let mut verifier = Verifier::new(shared.clone());
+        verifier.connect().await?;
+        self.mismatches = verifier.recheck(&self.mismatches).await?;
+        let with = (&cx.servers, &cx.peers);
+        let ready = Cutover::open(with, (&self.plan, &shared), &self.streams);
+        let mut cutover = ready.await?;
+        cutover.check_servers().await?;
+        let pause = Duration::from_millis(reshard.spec.limits.pause_ms_max.into());
+        if let Err(error) = cutover.reduce_lag(pause).await {
+            cx.report.record_abort(&error);
+            return Ok(false);
+        }
+        // Reducing the lag can take seconds, during which the goal may change.
+        if !cx.should_cut_over() {
+            return Ok(false);
+        }
+        let mut tables = TableCutover {
+            cx,
+            job: &self.began,
+            plan: &self.plan,
+            tasks: &mut self.tasks,
+            connections: Some((cutover, verifier)),
+            mismatches: &self.mismatches,
+            transactions_wait: attempts.transactions_wait(pause),
+        };
+        let machine = CutoverMachine::begin(cx.job(), &self.began);
+        let ended = run_attempt(cx, machine, pause, &mut tables).await?;
+        drop(tables);
+        match ended {
+            AttemptOutcome::Committed(waited) => {
+                tracing::info!(job = cx.job().0, ?waited, "cutover committed");
+                cx.report.record_cutover(waited);
+                self.tasks.shutdown().await;
+                if let Some((catalog, reshard)) = cx.current() {
+                    external_rename::rename_with_retries((&cx.servers, &catalog), &reshard, &cx.report).await;
+                }
+                Ok(true)
+            }
+            AttemptOutcome::Aborted(error) => {
+                tracing::warn!(job = cx.job().0, %error, "cutover attempt aborted");
+                self.resume().await?;
+                if error.is_lock_conflict() {
+                    cx.report.record_blocked();
+                    attempts.record_blocked(pause);
+                }
+                let error = blockers::with_blocker(&cx.peers, cx.job(), error).await;
+                cx.report.record_abort(&error);
+                Ok(false)
+            }
+        }
+    }
+
+    /// Restarts the streams from their checkpoints after an aborted attempt.
+    async fn resume(&mut self) -> Result<(), ReshardError> {
+        let mut mismatches = std::mem::take(&mut self.mismatches);
+        mismatches.extend(mismatches_of(&self.streams));
+        let again = Workflow::begin(self.cx, self.plan.clone(), None).await?;
+        let again = again.ok_or_else(|| ReshardError::new("the binary log has lost changes"))?;
+        let is_rollback = self.plan.serving == Layout::New;
+        let is_unsure = |t: &MovingTable| t.may_collide() || is_rollback && t.cross_engine.is_some();
+        if !self.plan.tables.iter().any(is_unsure) {
+            // Interrupted writes are repeated, and the server repeats its warnings.
+            again.shared.needs_verification.set(self.shared.needs_verification.get());
+        }
+        // The tables were verified before the attempt, and still are unless the backfill restarts.
+        let is_backfilled = again.streams.values().all(|s| s.is_backfilled());
+        *self = match is_backfilled {
+            true => Workflow {
+                mismatches,
+                pass: None,
+                ..again
+            },
+            false => again,
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,11 @@
+//! What a job moves: its tables, their keys, names and fingerprints, and the shards involved.
+
+pub mod affected_shards;
+pub(crate) mod cascade;
+pub(crate) mod copy_plan;
+pub(crate) mod fingerprint;
+pub(crate) mod foreign_key_rules;
+pub(crate) mod moving_table;
+pub(crate) mod primary_key;
+pub(crate) mod row_placement;
+pub(crate) mod table_names;

@@ -1,0 +1,107 @@
+//! The copy plan of a job: its moving tables and the shards involved, in the current direction.
+
+use crate::model::foreign_key_rules::{check_foreign_keys, register_cascades};
+use crate::model::affected_shards::shards_with;
+use crate::model::table_names::{Layout, quoted};
+use crate::model::moving_table::{MovingTable, moving_table};
+use catalog::reshard::TableMove;
+use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
+use router::views::Views;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The tables that a job copies, with their sources and targets.
+#[derive(Debug, Clone)]
+pub(crate) struct CopyPlan {
+    /// The layout that currently serves.
+    pub serving: Layout,
+    pub tables: Vec<MovingTable>,
+    /// By shard, the tables whose statements are buffered during cutover, including referenced tables that do
+    /// not move.
+    pub buffered: BTreeMap<ShardId, Vec<TableName>>,
+}
+
+impl CopyPlan {
+    /// Builds the plan for a job's current phase: from the serving layout to the other one.
+    pub(crate) fn of(catalog: &Catalog, job: JobId, reshard: &Reshard) -> Result<CopyPlan, String> {
+        let serving = match reshard.phase.is_cut_over() {
+            true => Layout::New,
+            false => Layout::Old,
+        };
+        if !reshard.spec.leaves.is_empty() {
+            // Removing a shard moves no rows.
+            return Ok(CopyPlan {
+                serving,
+                tables: Vec::new(),
+                buffered: BTreeMap::new(),
+            });
+        }
+        // Views are not copied: they read whichever table has the name.
+        let is_view = |t: &&TableMove| catalog.tables.get(&t.name).is_some_and(|t| t.is_view());
+        let tables = reshard.spec.tables.iter().filter(|t| !is_view(t));
+        let joins = &reshard.spec.joins[..];
+        let buffered = by_shard(catalog, tables.clone());
+        let tables = tables.filter(|t| !joins.is_empty() || t.before != t.after);
+        let tables = tables.map(|t| moving_table(catalog, job, t, (serving, joins)));
+        let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
+        let views = Views::of(catalog);
+        for table in &mut tables {
+            table
+                .views
+                .extend(views.over(std::slice::from_ref(&table.name)));
+        }
+        register_cascades(catalog, &mut tables)?;
+        check_foreign_keys(catalog, &tables)?;
+        Ok(CopyPlan {
+            serving,
+            tables,
+            buffered,
+        })
+    }
+
+    fn shards(&self, of: impl Fn(&MovingTable) -> &Vec<ShardId>) -> Vec<ShardId> {
+        let all: BTreeSet<_> = self.tables.iter().flat_map(|t| of(t).clone()).collect();
+        all.into_iter().collect()
+    }
+
+    /// Returns the buffered tables of all shards.
+    pub(crate) fn buffered(&self) -> Vec<TableName> {
+        let all: BTreeSet<_> = self.buffered.values().flatten().collect();
+        all.into_iter().cloned().collect()
+    }
+
+    /// Builds the `LOCK TABLES` statement for a shard's buffered tables.
+    pub(crate) fn locks_on(&self, shard: ShardId) -> Option<String> {
+        let all = self.buffered.get(&shard)?.iter();
+        let all: Vec<_> = all.map(|name| format!("{} WRITE", quoted(name))).collect();
+        Some(format!("LOCK TABLES {}", all.join(", ")))
+    }
+
+    /// Returns the shards that rows are read from.
+    pub(crate) fn sources(&self) -> Vec<ShardId> {
+        self.shards(|t| &t.sources)
+    }
+
+    /// Returns every shard that holds, supplies or receives a moving table.
+    pub(crate) fn affected_shards(&self) -> Vec<ShardId> {
+        let mut all = self.shards(|t| &t.holders);
+        all.extend(self.sources());
+        all.extend(self.shards(|t| &t.targets));
+        all.sort_unstable();
+        all.dedup();
+        all
+    }
+}
+
+/// Groups the tables by the shards that currently have them.
+fn by_shard<'m>(
+    catalog: &Catalog,
+    tables: impl Iterator<Item = &'m TableMove>,
+) -> BTreeMap<ShardId, Vec<TableName>> {
+    let mut out: BTreeMap<ShardId, Vec<TableName>> = BTreeMap::new();
+    for table in tables.filter_map(|t| catalog.tables.get(&t.name)) {
+        for shard in shards_with(&table.placement, &catalog.shard_ids()) {
+            out.entry(shard).or_default().push(table.name.clone());
+        }
+    }
+    out
+}

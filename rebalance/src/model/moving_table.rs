@@ -1,0 +1,193 @@
+//! Describes a table that a job moves, in the direction in which rows are currently copied.
+
+use crate::model::cascade::Cascade;
+use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
+use crate::model::primary_key::PrimaryKey;
+use crate::model::affected_shards::affected_shards;
+use crate::model::table_names::{Layout, quoted};
+use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
+use catalog::reshard::TableMove;
+use catalog::{Catalog, JobId, Placement, SameName, ShardId, TableId, TableName};
+use sql::ident::quote_name;
+use std::collections::BTreeSet;
+
+/// A table whose rows are copied.
+#[derive(Debug, Clone)]
+pub(crate) struct MovingTable {
+    /// The name of the serving table.
+    pub name: TableName,
+    pub id: TableId,
+    /// The views that read the table.
+    pub views: Vec<TableName>,
+    pub key: PrimaryKey,
+    /// The non-generated columns, quoted and comma-separated.
+    pub columns: String,
+    /// The select list that reads `columns` for copying.
+    pub selected: String,
+    /// See [`fingerprint`].
+    pub fingerprint: String,
+    /// The stored generated columns, which the shadow table recomputes.
+    pub stored_generated: Vec<String>,
+    /// True if rows on two shards may be equal in a secondary unique key.
+    has_loose_key: bool,
+    /// Set if the shadow table is on a server of the other engine.
+    pub cross_engine: Option<CrossEngine>,
+    /// Positions of the sharding key columns in `columns`.
+    pub sharding_columns: Vec<usize>,
+    /// The target placement.
+    pub to: Placement,
+    /// The affected shards that have the serving table.
+    pub holders: Vec<ShardId>,
+    /// The holders that rows are read from.
+    pub sources: Vec<ShardId>,
+    /// The shards that get a shadow table.
+    pub targets: Vec<ShardId>,
+    /// True if the serving tables are not renamed away, as when a shard joins.
+    pub keeps_source: bool,
+    /// The foreign keys, which only the serving table has.
+    pub foreign_keys: Vec<ForeignKey>,
+    /// The triggers, which only the serving table has.
+    pub triggers: Vec<Trigger>,
+    /// The foreign keys through which changes to this table cascade to others.
+    pub cascades: Vec<Cascade>,
+    /// True if a row can change shards while keeping its primary key.
+    pub can_relocate: bool,
+    /// The name of the serving table after it is renamed away.
+    pub away: TableName,
+    /// The name of the shadow table until it is renamed in.
+    pub shadow: TableName,
+}
+
+/// Returns the affected shards that have the table under this placement.
+fn holders(
+    catalog: &Catalog,
+    placement: &Placement,
+    affected: &BTreeSet<ShardId>,
+) -> Vec<ShardId> {
+    let has = |s: &&ShardId| match placement {
+        Placement::Single(own) | Placement::View(own) => *s == own,
+        Placement::Reference | Placement::Sharded(_) => !catalog.external_servers.contains_key(s),
+    };
+    affected.iter().filter(has).copied().collect()
+}
+
+/// True if the primary key determines a row's shard.
+fn is_in_primary_key(placement: &Placement, definition: &TableDefinition) -> bool {
+    let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
+    match placement {
+        Placement::Sharded(s) => primary.is_some_and(|p| p.has_all(&s.key)),
+        _ => true,
+    }
+}
+
+/// True if the table has a unique key that no shard can enforce: ids supplied by clients may be duplicated.
+fn has_loose_key(placement: &Placement, definition: &TableDefinition) -> bool {
+    let Placement::Sharded(s) = placement else {
+        return false;
+    };
+    let is_loose = |k: &UniqueKey| k.name != "PRIMARY" && !k.has_all(&s.key);
+    definition.unique_keys.iter().any(is_loose)
+}
+
+/// Returns the holders that rows are read from.
+fn sources(placement: &Placement, holders: &[ShardId]) -> Vec<ShardId> {
+    let holders = holders.iter().copied();
+    match placement {
+        Placement::Sharded(s) => holders.filter(|h| s.shards().contains(h)).collect(),
+        // All holders have the same rows.
+        _ => holders.take(1).collect(),
+    }
+}
+
+/// Describes one table's move, given the serving layout and the joining shards. Fails if it cannot be copied.
+pub(crate) fn moving_table(
+    catalog: &Catalog,
+    job: JobId,
+    moved: &TableMove,
+    (serving, joins): (Layout, &[ShardId]),
+) -> Result<MovingTable, String> {
+    let name = &moved.name;
+    let table = catalog.tables.get(name);
+    let table = table.ok_or_else(|| format!("there is no table {name}"))?;
+    let of = |e: String| format!("{name}: {e}");
+    let is_rollback = serving == Layout::New;
+    let from = catalog.placement_of(moved, is_rollback).map_err(of)?;
+    let to = catalog.placement_of(moved, !is_rollback).map_err(of)?;
+    let cross_engine = CrossEngine::of(moved, is_rollback);
+    let all = affected_shards(&from, &to, &catalog.shard_ids());
+    let holders_now = holders(catalog, &from, &all);
+    let keeps_source = !joins.is_empty();
+    let sources = match keeps_source {
+        // The tables stay in place; joining shards copy them from one existing shard.
+        true => catalog.shards.keys().take(1).copied().collect(),
+        false => sources(&from, &holders_now),
+    };
+    let definition = &table.definition;
+    let key = PrimaryKey::of(definition).map_err(of)?;
+    let stored = definition.columns.iter().filter(|c| c.generated.is_none());
+    let selected = Vec::from_iter(stored.clone().map(|c| selected(c, cross_engine.is_some())));
+    let stored: Vec<&str> = stored.map(|c| c.name.as_str()).collect();
+    let sharding = match &to {
+        Placement::Sharded(s) => &s.key[..],
+        _ => &[],
+    };
+    let column = |name: &str| {
+        let found = stored.iter().position(|c| c.is_name(name));
+        found.ok_or_else(|| format!("{}: the sharding column {name} is not a stored column", moved.name))
+    };
+    let sharding_columns = sharding.iter().map(|k| column(&k.name));
+    let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
+    Ok(MovingTable {
+        name: name.clone(),
+        id: table.id,
+        views: Vec::new(),
+        key,
+        columns: columns.join(", "),
+        selected: selected.join(", "),
+        fingerprint: fingerprint(definition, cross_engine.as_ref()),
+        stored_generated: stored_generated(definition),
+        has_loose_key: has_loose_key(&from, definition),
+        cross_engine,
+        sharding_columns: sharding_columns.collect::<Result<_, _>>()?,
+        foreign_keys: definition.foreign_keys.clone(),
+        triggers: definition.triggers.clone(),
+        cascades: Vec::new(),
+        can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
+        targets: match keeps_source {
+            true => joins.to_vec(),
+            false => holders(catalog, &to, &all),
+        },
+        keeps_source,
+        holders: holders_now,
+        sources,
+        to,
+        away: serving.name(job, table.id),
+        shadow: serving.other().name(job, table.id),
+    })
+}
+
+impl MovingTable {
+    /// True if two serving rows may collide in a unique key of the shadow table, where one replaces the
+    /// other.
+    pub(crate) fn may_collide(&self) -> bool {
+        self.has_loose_key || self.cross_engine.as_ref().is_some_and(|c| c.may_collide)
+    }
+
+    /// Returns the message for a row whose mismatch prevents the cutover.
+    pub(crate) fn mismatch_message(&self, row: &str) -> String {
+        let text = format!("the serving and shadow tables of {} differ in the row {row}", self.name);
+        match self.stored_generated.is_empty() {
+            true => text,
+            false => format!(
+                "{text}; the shadow table recomputes {} in UTC: if a stored generated column depends on the \
+                 writer's time zone or other settings, convert it to a plain column first",
+                self.stored_generated.join(", ")
+            ),
+        }
+    }
+
+    /// Returns the quoted name of the shadow table.
+    pub(crate) fn shadow_sql(&self) -> String {
+        quoted(&self.shadow)
+    }
+}

@@ -1,0 +1,381 @@
+//! Builds SQL conditions on primary keys, for a row in a binlog event and for a chunk.
+
+use catalog::SameName;
+use catalog::definition::{Column, ForeignKey, TableDefinition};
+use schema::collation_weights::charset_of;
+use sql::ident::quote_name;
+use std::fmt::Write;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use wire::binlog::FieldValue;
+
+/// A key value as a constant SQL expression.
+pub(crate) type Literal = String;
+
+/// A condition that identifies one or more changed rows.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum ChangedRows {
+    /// The rows that match the condition, in the serving or the shadow table.
+    Row(Box<str>),
+    /// The rows whose shadow rows match the condition: the source may have changed the columns that it tests.
+    ByShadow(Box<str>),
+}
+
+/// The columns of a primary key, in key order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PrimaryKey(Vec<KeyPart>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct KeyPart {
+    /// The quoted column name.
+    name: String,
+    /// The column's position in the table.
+    index: usize,
+    kind: PartKind,
+}
+
+impl KeyPart {
+    /// Takes the position and type of `column`, for use in conditions on the column `name`.
+    fn of(table: &TableDefinition, column: &str, name: &str) -> Result<KeyPart, String> {
+        let columns = table.columns.iter().enumerate();
+        let mut columns = columns.filter(|(_, c)| c.name.is_name(column));
+        let found = columns.next();
+        let (index, found) = found.ok_or_else(|| format!("column {column} could not be read"))?;
+        let kind = PartKind::of(found).ok_or_else(|| {
+            let kind = &found.data_type;
+            format!("its key has the column {column} of type {kind}, which resharding does not support yet")
+        })?;
+        let name = quote_name(name);
+        Ok(KeyPart { name, index, kind })
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum PartKind {
+    Signed,
+    Unsigned,
+    /// A string with its character set and collation.
+    Text(String, String),
+    /// Binary data, zero-padded to this length; the binlog omits the padding.
+    Bytes(usize),
+    Temporal,
+    Decimal,
+    Year,
+    /// Compared and sorted by index; holds an upper bound on the number of values.
+    Enum(usize),
+    Uuid,
+    Inet6,
+    Inet4,
+}
+
+/// An ENUM with more values is compared by range instead of with an IN list.
+const ENUM_VALUES_MAX: usize = 1000;
+
+impl PartKind {
+    fn of(column: &Column) -> Option<PartKind> {
+        let kind = column.data_type.as_str();
+        let name = kind.split(['(', ' ']).next().unwrap_or_default();
+        Some(match name {
+            "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => {
+                match kind.contains("unsigned") {
+                    true => PartKind::Unsigned,
+                    false => PartKind::Signed,
+                }
+            }
+            "char" | "varchar" => {
+                let collation = column.collation.clone();
+                PartKind::Text(charset_of(&collation)?.to_string(), collation)
+            }
+            "binary" => {
+                let len = kind.split(['(', ')']).nth(1).and_then(|n| n.parse().ok());
+                PartKind::Bytes(len.unwrap_or(1))
+            }
+            "varbinary" => PartKind::Bytes(0),
+            "date" | "datetime" | "timestamp" => PartKind::Temporal,
+            "decimal" => PartKind::Decimal,
+            // YEAR(2) is sorted by year but compared by its digits: 99 > 00.
+            "year" if !kind.contains("(2)") => PartKind::Year,
+            // Commas inside values inflate the count, which only adds indexes that no row has.
+            "enum" => PartKind::Enum(1 + kind.matches(',').count()),
+            "uuid" => PartKind::Uuid,
+            "inet6" => PartKind::Inet6,
+            "inet4" => PartKind::Inet4,
+            _ => return None,
+        })
+    }
+
+    /// Returns the select expression whose result converts to a literal.
+    fn select_list(&self, name: &str) -> String {
+        match self {
+            PartKind::Signed | PartKind::Unsigned | PartKind::Decimal | PartKind::Year => {
+                name.to_string()
+            }
+            PartKind::Enum(_) => format!("{name} + 0"),
+            PartKind::Text(..) | PartKind::Bytes(_) => format!("HEX({name})"),
+            PartKind::Temporal | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
+                format!("CAST({name} AS CHAR)")
+            }
+        }
+    }
+
+    fn literal_from_result(&self, shown: &str) -> Literal {
+        match self {
+            PartKind::Signed
+            | PartKind::Unsigned
+            | PartKind::Decimal
+            | PartKind::Year
+            | PartKind::Enum(_) => shown.to_string(),
+            PartKind::Text(charset, collation) => {
+                format!("_{charset} x'{shown}' COLLATE {collation}")
+            }
+            PartKind::Bytes(_) => format!("x'{shown}'"),
+            PartKind::Temporal | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
+                format!("'{shown}'")
+            }
+        }
+    }
+
+    fn literal_from_binlog(&self, value: FieldValue<'_>) -> Option<Literal> {
+        Some(match (self, value) {
+            (PartKind::Unsigned | PartKind::Enum(_), FieldValue::Integer { raw, .. }) => {
+                raw.to_string()
+            }
+            (PartKind::Year, FieldValue::Integer { raw: 0, .. }) => "0".to_string(),
+            (PartKind::Year, FieldValue::Integer { raw, .. }) => (1900 + raw).to_string(),
+            (PartKind::Decimal, FieldValue::Decimal(d)) => d.text(),
+            (PartKind::Inet6, FieldValue::Bytes(b)) => {
+                format!("'{}'", Ipv6Addr::from(zero_padded::<16>(b)?))
+            }
+            (PartKind::Inet4, FieldValue::Bytes(b)) => {
+                format!("'{}'", Ipv4Addr::from(zero_padded::<4>(b)?))
+            }
+            // The binlog has display order, not the byte order in which some UUID versions are stored.
+            (PartKind::Uuid, FieldValue::Bytes(b)) => format!("'{}'", hex(&zero_padded::<16>(b)?, 0)),
+            (PartKind::Signed, FieldValue::Integer { raw, bytes }) => {
+                let unused = 64 - 8 * u32::from(bytes);
+                ((raw << unused) as i64 >> unused).to_string()
+            }
+            (PartKind::Text(..), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, 0)),
+            (PartKind::Bytes(len), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, *len)),
+            (PartKind::Temporal, FieldValue::Date(y, m, d)) => format!("'{y:04}-{m:02}-{d:02}'"),
+            (PartKind::Temporal, FieldValue::DateTime((y, m, d), (h, i, s), micros)) => {
+                format!("'{y:04}-{m:02}-{d:02} {h:02}:{i:02}:{s:02}.{micros:06}'")
+            }
+            // The connection's time zone is UTC, as for values read from a server.
+            (PartKind::Temporal, FieldValue::Timestamp(0, 0)) => "'0000-00-00'".to_string(),
+            (PartKind::Temporal, FieldValue::Timestamp(s, micros)) => {
+                format!("FROM_UNIXTIME({s}.{micros:06})")
+            }
+            _ => return None,
+        })
+    }
+
+    /// Builds a comparison of the column with a literal; `than` is `>`, `<` or `<=`.
+    fn compared(&self, name: &str, than: &str, literal: &str) -> String {
+        // Servers use an index for a list of ENUM indexes, but not for a range.
+        if let (PartKind::Enum(values @ ..=ENUM_VALUES_MAX), Ok(n)) = (self, literal.parse()) {
+            let these = match than {
+                ">" => n + 1..*values + 1,
+                "<" => 0..n,
+                _ => 0..n + 1,
+            };
+            let these: Vec<_> = these.map(|n: usize| n.to_string()).collect();
+            return match these.is_empty() {
+                true => "FALSE".to_string(),
+                false => format!("{name} IN ({})", these.join(", ")),
+            };
+        }
+        format!("{name} {than} {literal}")
+    }
+}
+
+/// Restores the trailing zeros that the binlog omits.
+fn zero_padded<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
+    let mut all = [0; N];
+    all.get_mut(..bytes.len())?.copy_from_slice(bytes);
+    Some(all)
+}
+
+fn hex(bytes: &[u8], len: usize) -> String {
+    let mut out = String::with_capacity(2 * bytes.len().max(len));
+    let fill = std::iter::repeat_n(&0, len.saturating_sub(bytes.len()));
+    for b in bytes.iter().chain(fill) {
+        // Writing to memory cannot fail.
+        let _ = write!(out, "{b:02X}");
+    }
+    out
+}
+
+impl PrimaryKey {
+    /// Returns the table's primary key, or why it cannot identify rows.
+    pub(crate) fn of(table: &TableDefinition) -> Result<PrimaryKey, String> {
+        let primary = table.unique_keys.iter().find(|k| k.name == "PRIMARY");
+        let primary = primary.ok_or("it has no primary key: add one")?;
+        if !primary.partial.is_empty() {
+            return Err("its primary key includes a column prefix or an expression".to_string());
+        }
+        let parts = primary.columns.iter().map(|c| KeyPart::of(table, c, c));
+        let parts: Result<Vec<_>, _> = parts.collect();
+        parts.map(PrimaryKey)
+    }
+
+    /// Returns the columns of a child table's foreign key, with the positions and types of the columns of
+    /// `table` that they reference.
+    pub(crate) fn of_references(
+        table: &TableDefinition,
+        key: &ForeignKey,
+    ) -> Result<PrimaryKey, String> {
+        let pairs = key.columns.iter().zip(&key.referred);
+        let parts = pairs.map(|(own, referred)| KeyPart::of(table, referred, own));
+        let parts: Result<Vec<_>, _> = parts.collect();
+        parts.map(PrimaryKey)
+    }
+
+    /// Returns the positions of the key columns in ascending order, as in binlog events.
+    pub(crate) fn logged_columns(&self) -> Vec<usize> {
+        let mut all: Vec<_> = self.0.iter().map(|p| p.index).collect();
+        all.sort_unstable();
+        all
+    }
+
+    /// Builds the condition for one row from values in the order of [`Self::logged_columns`].
+    pub(crate) fn condition(&self, logged: &[FieldValue<'_>]) -> Option<String> {
+        let order = self.logged_columns();
+        let parts = self.0.iter().map(|p| {
+            let at = order.iter().position(|i| *i == p.index)?;
+            let literal = p.kind.literal_from_binlog(*logged.get(at)?)?;
+            Some(format!("{} = {literal}", p.name))
+        });
+        let parts: Option<Vec<String>> = parts.collect();
+        Some(format!("({})", parts?.join(" AND ")))
+    }
+
+    /// Builds the condition for one row from literals in key order.
+    pub(crate) fn condition_of(&self, literals: &[Literal]) -> String {
+        let parts = self.0.iter().zip(literals);
+        let parts: Vec<_> = parts.map(|(p, l)| format!("{} = {l}", p.name)).collect();
+        format!("({})", parts.join(" AND "))
+    }
+
+    /// Returns the select list that reads a row's key.
+    pub(crate) fn select_list(&self) -> String {
+        let shown: Vec<_> = self.0.iter().map(|p| p.kind.select_list(&p.name)).collect();
+        shown.join(", ")
+    }
+
+    /// Converts the values read with [`Self::select_list`] to literals.
+    pub(crate) fn literals(&self, shown: &[String]) -> Vec<Literal> {
+        let parts = self.0.iter().zip(shown);
+        parts.map(|(p, s)| p.kind.literal_from_result(s)).collect()
+    }
+
+    /// Returns the column list for `ORDER BY`.
+    pub(crate) fn order(&self) -> String {
+        let names: Vec<_> = self.0.iter().map(|p| p.name.as_str()).collect();
+        names.join(", ")
+    }
+
+    /// Builds the condition for keys above `low`, up to and including `high`.
+    pub(crate) fn between(&self, low: Option<&[Literal]>, high: Option<&[Literal]>) -> String {
+        let low = low.map(|l| self.compared(l, ">", ""));
+        let high = high.map(|h| self.compared(h, "<", "="));
+        let both: Vec<_> = low.into_iter().chain(high).collect();
+        match both.is_empty() {
+            true => "TRUE".to_string(),
+            false => both.join(" AND "),
+        }
+    }
+
+    /// Expands the comparison column by column: servers do not use an index for row comparisons.
+    fn compared(&self, bound: &[Literal], than: &str, or_last: &str) -> String {
+        let mut cases = Vec::new();
+        for n in 0..self.0.len().min(bound.len()) {
+            let equal = self.0[..n].iter().zip(bound);
+            let equal = equal.map(|(p, l)| format!("{} = {l} AND ", p.name));
+            let is_last = n + 1 == self.0.len();
+            let or = if is_last { or_last } else { "" };
+            let part = &self.0[n];
+            let last = part
+                .kind
+                .compared(&part.name, &format!("{than}{or}"), &bound[n]);
+            cases.push(format!("{}{last}", equal.collect::<String>()));
+        }
+        format!("({})", cases.join(" OR "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::definition::UniqueKey;
+
+    fn table(columns: &[(&str, &str, &str)], primary: &[&str]) -> TableDefinition {
+        let column = |(name, kind, collation): &(&str, &str, &str)| Column {
+            name: name.to_string(),
+            data_type: kind.to_string(),
+            collation: collation.to_string(),
+            ..Column::default()
+        };
+        TableDefinition {
+            columns: columns.iter().map(column).collect(),
+            unique_keys: vec![UniqueKey {
+                name: "PRIMARY".into(),
+                columns: primary.iter().map(|c| c.to_string()).collect(),
+                partial: Vec::new(),
+            }],
+            ..TableDefinition::default()
+        }
+    }
+
+    #[test]
+    fn binlog_keys_become_typed_conditions() {
+        let columns = [
+            ("t", "timestamp(3)", ""),
+            ("a", "mediumint(9)", ""),
+            ("b", "binary(4)", ""),
+            ("c", "varchar(9)", "latin1_swedish_ci"),
+        ];
+        let key = PrimaryKey::of(&table(&columns, &["c", "b", "a"])).unwrap();
+        assert_eq!(key.logged_columns(), [1, 2, 3]);
+        let integer = FieldValue::Integer {
+            raw: 0xff_fffb,
+            bytes: 3,
+        };
+        let row = [
+            integer,
+            FieldValue::Bytes(b"\x01"),
+            FieldValue::Bytes(b"\xe9"),
+        ];
+        assert_eq!(
+            key.condition(&row).unwrap(),
+            "(`c` = _latin1 x'E9' COLLATE latin1_swedish_ci AND `b` = x'01000000' AND `a` = -5)"
+        );
+        assert_eq!(key.condition(&row[..2]), None);
+        for unread in ["double", "year(2)"] {
+            let refusal = PrimaryKey::of(&table(&[("a", unread, "")], &["a"]));
+            assert!(refusal.unwrap_err().contains(unread));
+        }
+    }
+
+    #[test]
+    fn chunk_bounds_are_expanded() {
+        let key = table(&[("a", "int", ""), ("b", "int unsigned", "")], &["a", "b"]);
+        let key = PrimaryKey::of(&key).unwrap();
+        let (low, high) = (["1".to_string(), "2".into()], ["3".to_string(), "4".into()]);
+        assert_eq!(
+            key.between(Some(&low), Some(&high)),
+            "(`a` > 1 OR `a` = 1 AND `b` > 2) AND (`a` < 3 OR `a` = 3 AND `b` <= 4)"
+        );
+        assert_eq!(key.between(None, None), "TRUE");
+        let of_enum = [("e", "enum('a','b','c')", ""), ("a", "int", "")];
+        let key = PrimaryKey::of(&table(&of_enum, &["e", "a"])).unwrap();
+        assert_eq!(
+            key.between(
+                Some(&["1".into(), "7".into()]),
+                Some(&["3".into(), "9".into()])
+            ),
+            "(`e` IN (2, 3) OR `e` = 1 AND `a` > 7) AND (`e` IN (0, 1, 2) OR `e` = 3 AND `a` <= 9)"
+        );
+        let key = PrimaryKey::of(&table(&of_enum, &["e"])).unwrap();
+        assert_eq!(key.between(Some(&["3".into()]), None), "(FALSE)");
+    }
+}

@@ -1,0 +1,5 @@
+//! Read-only checks before a job starts, cuts over or removes a shard.
+
+pub mod cutover_dry_run;
+pub mod job_checks;
+pub(crate) mod local_objects;

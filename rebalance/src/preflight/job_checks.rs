@@ -1,0 +1,385 @@
+//! Preflight checks: estimates the size of a resharding job and reports all obstacles at once, before
+//! anything changes.
+
+use crate::ReshardError;
+use crate::server::connections::Servers;
+use crate::model::copy_plan::CopyPlan;
+use crate::server::fencing::find_unfenceable;
+use crate::ddl::foreign_keys::inbound_foreign_keys;
+use crate::preflight::local_objects::find_local_objects;
+use crate::model::affected_shards::affected_shards;
+use crate::model::moving_table::MovingTable;
+use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
+use crate::ddl::{cross_engine, check_constraints, triggers};
+use crate::server::{privileges, settings};
+use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
+use catalog::{Catalog, JobId, Placement, ShardId, Table};
+use meta_client::MetaService;
+use schema::foreign_key::{cross_shard_message, stays_on_one_shard};
+use schema::side_effects;
+use schema::temp_table::LOSSY_CHARSETS;
+use schema::size::table_size;
+use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
+use shard::ShardDirectory;
+use sql::Flavor;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Approximate time, in milliseconds, to move one table's foreign keys to its shadow table.
+const FOREIGN_KEYS_MS: u32 = 100;
+
+/// The estimated amount of data to copy for one table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableEstimate {
+    /// The qualified table name.
+    pub table: String,
+    /// Names of the shards that get shadow tables.
+    pub shards: Vec<String>,
+    /// Estimated row count.
+    pub rows: u64,
+    /// Estimated size in bytes.
+    pub bytes: u64,
+    /// Bytes per receiving shard, assuming an even distribution.
+    pub shares: Vec<(String, u64)>,
+}
+
+/// The findings of the preflight checks.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PreflightReport {
+    /// One estimate per table.
+    pub estimates: Vec<TableEstimate>,
+    /// Obstacles to the job, each with its remedy.
+    pub obstacles: Vec<String>,
+    /// Free disk space by shard name, for servers that report it.
+    pub free_bytes: BTreeMap<String, u64>,
+    /// Binlog retention in seconds by shard name, for servers that purge their binlog.
+    pub log_retention_s: BTreeMap<String, u64>,
+}
+
+/// Checks a requested job against the catalog and the servers. Obstacles are part of the report; an error
+/// means that the checks could not run.
+pub async fn run_preflight(
+    meta: Arc<dyn MetaService>,
+    shards: Arc<ShardDirectory>,
+    asked: &NewReshard,
+) -> Result<PreflightReport, ReshardError> {
+    let catalog = meta.watch().borrow().clone();
+    let mut out = PreflightReport::default();
+    let later = catalog.after_moves(&asked.tables);
+    let later = later.as_ref().unwrap_or(&catalog);
+    for moved in &asked.tables {
+        if let Some(table) = catalog.tables.get(&moved.name) {
+            let found = check_definition((&catalog, later), table, moved);
+            out.obstacles.extend(found);
+        }
+    }
+    let job = JobId(0);
+    let reshard = Reshard {
+        spec: asked.clone(),
+        phase: ReshardPhase::Copying,
+        driver: 0,
+        since: 0,
+    };
+    let servers = Servers {
+        shards,
+        meta,
+        job,
+        driver: 0,
+    };
+    let plan = match CopyPlan::of(&catalog, job, &reshard) {
+        Ok(plan) => plan,
+        Err(why) => {
+            out.obstacles.push(why);
+            // Report the servers' problems in the same run.
+            for shard in catalog.shard_ids() {
+                check_server((&servers, shard), &asked.tables, &mut out).await?;
+            }
+            return Ok(out);
+        }
+    };
+    if !asked.leaves.is_empty() {
+        let unfenceable = find_unfenceable(&servers, &asked.leaves, None).await?;
+        out.obstacles.extend(unfenceable.map(|b| b.why));
+        for shard in &asked.leaves {
+            let alone = find_local_objects(&servers, &catalog, *shard).await?;
+            out.obstacles.extend(alone);
+        }
+        return Ok(out);
+    }
+    out.obstacles.extend(too_many_foreign_keys(&plan, asked));
+    for shard in plan.affected_shards() {
+        check_server((&servers, shard), &asked.tables, &mut out).await?;
+    }
+    match check_tables(&servers, (&catalog, &plan), &reshard, &mut out).await {
+        // An error caused by a missing privilege must not hide the report that names the privilege.
+        Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
+        done => done?,
+    }
+    out.obstacles.sort();
+    out.obstacles.dedup();
+    Ok(out)
+}
+
+/// Checks that the pause suffices: foreign keys are moved table by table while statements are buffered.
+fn too_many_foreign_keys(plan: &CopyPlan, asked: &NewReshard) -> Option<String> {
+    let with_keys = plan.tables.iter().filter(|t| !t.foreign_keys.is_empty());
+    let needed_ms = FOREIGN_KEYS_MS * with_keys.count() as u32;
+    (needed_ms > asked.limits.pause_ms_max / 2).then(|| {
+        let enough_ms = 2 * needed_ms;
+        format!(
+            "moving the foreign keys of these tables takes about {needed_ms} ms of the cutover, during \
+             which statements are buffered: allow it with --pause-ms-max {enough_ms}"
+        )
+    })
+}
+
+/// Finds objects on the servers, existing or being created, that a cutover would break.
+pub(crate) async fn server_obstacles(
+    servers: &Servers,
+    (catalog, plan): (&Catalog, &CopyPlan),
+    reshard: &Reshard,
+) -> Result<Vec<String>, ReshardError> {
+    let mut found = inbound_foreign_keys(servers, plan).await?;
+    found.extend(cross_engine::find_obstacles(servers, catalog, plan).await?);
+    let older = catalog.jobs.keys().find(|id| **id < servers.job);
+    found.extend(older.map(|JobId(id)| {
+        format!(
+            "an earlier schema change is not finished: see job {id} in SHOW DDL JOBS"
+        )
+    }));
+    for moved in &reshard.spec.tables {
+        found.extend(dependent_routine(servers, catalog, moved).await?);
+        found.extend(unknown_view(servers, catalog, moved).await?);
+    }
+    Ok(found)
+}
+
+/// Finds stored code on an unsharded table's server that uses the table: after the move it would find no
+/// table, or only some of the rows. Views are checked separately.
+async fn dependent_routine(
+    servers: &Servers,
+    catalog: &Catalog,
+    moved: &TableMove,
+) -> Result<Option<String>, ReshardError> {
+    let table = catalog.tables.get(&moved.name);
+    let Some(Placement::Single(shard)) = table.map(|t| &t.placement) else {
+        return Ok(None);
+    };
+    let mut conn = servers.connect(*shard).await?;
+    let found = blocking_dependents(&mut conn, &moved.name, TableDistribution::Replicated, &SearchScope::Server).await?;
+    Ok(found.first().map(|first| {
+        let (name, shard) = (&moved.name, &conn.shard);
+        format!("the {first} uses {name} on {shard}: drop it first")
+    }))
+}
+
+/// Finds a view that predates its server's joining the cluster and is not in the catalog: it would keep
+/// reading the data that is left behind.
+async fn unknown_view(
+    servers: &Servers,
+    catalog: &Catalog,
+    moved: &TableMove,
+) -> Result<Option<String>, ReshardError> {
+    let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) else {
+        return Ok(None);
+    };
+    let shards = match &table.placement {
+        Placement::Single(shard) | Placement::View(shard) => vec![*shard],
+        Placement::Sharded(sharding) => sharding.shards().to_vec(),
+        // A reference table is the same on every shard, and so is a view of it.
+        Placement::Reference => return Ok(None),
+    };
+    let is_known = |object: &str| {
+        let name = object.strip_prefix("view ").and_then(|v| v.split_once('.'));
+        name.is_none_or(|(database, view)| catalog.table(database, view).is_some())
+    };
+    for shard in shards {
+        let mut conn = servers.connect(shard).await?;
+        let found = blocking_dependents(&mut conn, &moved.name, TableDistribution::Sharded, &SearchScope::Server).await?;
+        if let Some(view) = found.iter().find(|object| !is_known(object)) {
+            let (name, shard) = (&moved.name, &conn.shard);
+            return Ok(Some(format!(
+                "the {view} on {shard} reads {name} but is not in the catalog: drop it, and create it again \
+                 through the proxy"
+            )));
+        }
+    }
+    Ok(None)
+}
+
+async fn estimate(
+    servers: &Servers,
+    table: &MovingTable,
+    obstacles: &mut Vec<String>,
+) -> Result<TableEstimate, ReshardError> {
+    let (name, mut rows, mut bytes) = (&table.name, 0, 0);
+    for source in &table.sources {
+        let mut conn = servers.connect(*source).await?;
+        if let Some(size) = table_size(&mut conn, name).await? {
+            (rows, bytes) = (rows + size.rows, bytes + size.bytes);
+            let engine = size.engine;
+            if !engine.eq_ignore_ascii_case("innodb") {
+                obstacles.push(format!("{name} uses the storage engine {engine}: use InnoDB"));
+            }
+        }
+    }
+    if let Some(model) = table.sources.first().or(table.holders.first()) {
+        let mut conn = servers.connect(*model).await?;
+        let create = shadow_definition(&mut conn, table).await?;
+        let flavor = Flavor::from_version(&conn.version);
+        obstacles.extend(unsupported_feature(&create, flavor).map(|why| format!("{name} {why}")));
+    }
+    // A shard that is being drained gets an empty shadow table, which fits even on a full disk.
+    let gets_rows = |shard: &&ShardId| match &table.to {
+        Placement::Sharded(to) => to.shards().contains(shard),
+        Placement::Single(to) | Placement::View(to) => to == *shard,
+        Placement::Reference => true,
+    };
+    let receivers: Vec<_> = table.targets.iter().filter(gets_rows).collect();
+    let each_bytes = match table.to {
+        Placement::Reference => bytes,
+        _ => bytes / receivers.len().max(1) as u64,
+    };
+    let shards = table.targets.iter().map(|s| servers.name(*s));
+    Ok(TableEstimate {
+        table: name.to_string(),
+        shards: shards.collect(),
+        rows,
+        bytes,
+        shares: receivers
+            .iter()
+            .map(|s| (servers.name(**s), each_bytes))
+            .collect(),
+    })
+}
+
+/// Checks a server's settings and the account's privileges on the tables, and records its binlog retention
+/// and free disk space.
+async fn check_server(
+    (servers, shard): (&Servers, ShardId),
+    tables: &[TableMove],
+    out: &mut PreflightReport,
+) -> Result<(), ReshardError> {
+    let mut conn = servers.connect(shard).await?;
+    out.obstacles.extend(settings::check_variables(&mut conn).await?);
+    let user = servers.login(shard)?.user;
+    let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
+    let lacking = privileges::missing_privileges(&mut conn, &user, &names).await?;
+    out.obstacles.extend(lacking);
+    match settings::check_binlog_filters(&mut conn, &names).await {
+        // The report already names the missing privilege.
+        Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
+        found => out.obstacles.extend(found?),
+    }
+    if let Some(seconds) = settings::log_retention_s(&mut conn).await? {
+        out.log_retention_s.insert(servers.name(shard), seconds);
+    }
+    if let Some(disk) = conn.disk_space().await? {
+        out.free_bytes.insert(servers.name(shard), disk.free_bytes);
+    }
+    Ok(())
+}
+
+async fn check_tables(
+    servers: &Servers,
+    (catalog, plan): (&Catalog, &CopyPlan),
+    reshard: &Reshard,
+    out: &mut PreflightReport,
+) -> Result<(), ReshardError> {
+    let unfenceable = find_unfenceable(servers, &plan.affected_shards(), None).await?;
+    out.obstacles.extend(unfenceable.map(|b| b.why));
+    let found = server_obstacles(servers, (catalog, plan), reshard).await?;
+    out.obstacles.extend(found);
+    out.obstacles
+        .extend(check_constraints::find_name_conflicts(servers, plan).await?);
+    for table in &plan.tables {
+        let estimate = estimate(servers, table, &mut out.obstacles).await?;
+        out.estimates.push(estimate);
+    }
+    Ok(())
+}
+
+/// True for `enum('a','')` and `set('a','')`.
+fn has_empty_member(data_type: &str) -> bool {
+    let list = data_type.strip_prefix("enum(");
+    let mut rest = list.or(data_type.strip_prefix("set(")).unwrap_or_default();
+    while let Some(text) = rest.strip_prefix('\'') {
+        // A doubled quote inside a string is an escaped quote.
+        let (mut end, bytes) = (0, text.as_bytes());
+        while let Some(b) = bytes.get(end) {
+            match (b, bytes.get(end + 1)) {
+                (b'\'', Some(b'\'')) => end += 2,
+                (b'\'', _) => break,
+                _ => end += 1,
+            }
+        }
+        if end == 0 {
+            return true;
+        }
+        rest = text.get(end + 1..).unwrap_or_default();
+        rest = rest.strip_prefix(',').unwrap_or_default();
+    }
+    false
+}
+
+/// Checks a table's definition. `later` is the catalog after the cutover.
+fn check_definition(
+    (catalog, later): (&Catalog, &Catalog),
+    table: &Table,
+    moved: &TableMove,
+) -> Vec<String> {
+    let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
+    let placed = catalog.placement_of(moved, true);
+    let is_left_alone = |p| affected_shards(&table.placement, p, &catalog.shard_ids()).is_empty();
+    if table.is_view() || placed.as_ref().is_ok_and(is_left_alone) {
+        return out;
+    }
+    out.extend(triggers::obstacle(name, &d.triggers));
+    out.extend(triggers::used_by(catalog, name).filter(|_| moved.before != moved.after));
+    let changes = placed.as_ref().ok();
+    let changes = changes.and_then(|p| side_effects::check(later, name, p, d).err());
+    out.extend(changes.map(|why| format!("{name}: {why}")));
+    for k in &d.foreign_keys {
+        let stays = |p| stays_on_one_shard(later, name, p, k);
+        if placed.as_ref().is_ok_and(|p| !stays(p)) {
+            out.push(cross_shard_message(name, &k.table));
+        }
+    }
+    let lossy = |c: &&catalog::definition::Column| {
+        let charset = c.collation.split('_').next().unwrap_or_default();
+        LOSSY_CHARSETS.contains(&charset)
+    };
+    if let Some(c) = d.columns.iter().find(|c| has_empty_member(&c.data_type)) {
+        out.push(format!(
+            "{name}.{} has '' among the values of its ENUM or SET, which copying cannot tell from an empty \
+             or invalid value: remove it from the list",
+            c.name
+        ));
+    }
+    if let Some(c) = d.columns.iter().find(lossy) {
+        out.push(format!(
+            "{name}.{} has the collation {}, whose strings do not always survive conversion: use utf8mb4",
+            c.name, c.collation
+        ));
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::has_empty_member;
+
+    #[test]
+    fn an_empty_member_is_detected() {
+        for (data_type, has) in [
+            ("enum('a','')", true),
+            ("enum('')", true),
+            ("set('a','')", true),
+            ("enum('','b')", true),
+            ("enum('a','''','b,''')", false),
+            ("varchar(3)", false),
+        ] {
+            assert_eq!(has_empty_member(data_type), has, "{data_type}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Access to the servers: connections, table locks, fencing, and checks of settings, privileges and replicas.
+
+pub(crate) mod connections;
+pub(crate) mod fencing;
+pub(crate) mod privileges;
+pub(crate) mod replica_lag;
+pub(crate) mod settings;
+pub(crate) mod table_locks;

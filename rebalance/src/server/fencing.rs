@@ -1,0 +1,113 @@
+//! Fences deregistered proxies before a cutover. They cannot have learned that the tables are buffered, so
+//! their accounts on the shards are terminated before any table is renamed.
+
+use crate::ReshardError;
+use crate::server::connections::Servers;
+use catalog::ShardId;
+use shard::account::ManagementConn;
+
+/// A proxy that cannot be fenced.
+#[derive(Debug, Clone)]
+pub(crate) struct Unfenceable {
+    /// The proxy's incarnation; `None` if the problem is in this proxy.
+    incarnation: Option<u64>,
+    /// Why the proxy cannot be fenced.
+    pub why: String,
+}
+
+/// Finds a proxy that cannot be fenced because it has no accounts of its own on one of the shards: nothing
+/// could stop its statements there after it is deregistered. A proxy that has just registered may briefly
+/// lack its accounts. A proxy found `before` still counts after it is gone.
+pub(crate) async fn find_unfenceable(
+    servers: &Servers,
+    affected: &[ShardId],
+    before: Option<&Unfenceable>,
+) -> Result<Option<Unfenceable>, ReshardError> {
+    let state = servers.meta.state().await?;
+    if let Some(before) = before
+        && let Some(gone) = before.incarnation
+        && !state.incarnations.contains_key(&gone)
+    {
+        return Ok(Some(before.clone()));
+    }
+    // A sole proxy is the driver itself, and moves no rows while it is stalled.
+    if state.incarnations.len() < 2 {
+        return Ok(None);
+    }
+    let lacks = |incarnation, proxy: &str, shard: &str| {
+        let why = format!(
+            "proxy {proxy} has no account of its own on {shard}, so it cannot be fenced: set manager_user \
+             in its configuration"
+        );
+        Some(Unfenceable { incarnation, why })
+    };
+    let handles = servers.shards.all();
+    // No proxy sends client statements to an external server.
+    for shard in affected.iter().filter(|s| !servers.is_external(**s)) {
+        let name = &*servers.name(*shard);
+        let Some(login) = handles.get(name).and_then(|h| h.manager.as_ref()) else {
+            return Ok(lacks(None, "here", name));
+        };
+        let there = ManagementConn::connect(login).await?.list().await?;
+        let has = |i: &u64| there.iter().any(|a| a.incarnation == *i);
+        if let Some((i, proxy)) = state.incarnations.iter().find(|(i, _)| !has(i)) {
+            return Ok(lacks(Some(*i), &proxy.name, name));
+        }
+    }
+    Ok(None)
+}
+
+/// Connections of the management accounts, opened before statements are buffered.
+pub(crate) struct Fence {
+    managers: Vec<ManagementConn>,
+}
+
+impl Fence {
+    pub(crate) async fn open(servers: &Servers, shards: &[ShardId]) -> Result<Fence, ReshardError> {
+        let mut managers = Vec::new();
+        for shard in shards {
+            let name = servers.name(*shard);
+            let all = servers.shards.all();
+            // Without a management account all proxies share one account, which cannot be terminated.
+            if let Some(login) = all.get(&name).and_then(|h| h.manager.as_ref()) {
+                managers.push(ManagementConn::connect(login).await?);
+            }
+        }
+        Ok(Fence { managers })
+    }
+
+    /// Kills all current proxy sessions on the shards; returns false if proxies have no accounts of their
+    /// own.
+    pub(crate) async fn end_sessions(&mut self) -> Result<bool, ReshardError> {
+        for manager in &mut self.managers {
+            manager.kill_proxy_sessions().await?;
+        }
+        Ok(!self.managers.is_empty())
+    }
+
+    /// Terminates the accounts of deregistered proxies.
+    pub(crate) async fn fence_deregistered(&mut self, servers: &Servers) -> Result<(), ReshardError> {
+        let mut seen = Vec::new();
+        for (n, manager) in self.managers.iter_mut().enumerate() {
+            let mut there: Vec<u64> = manager
+                .list()
+                .await?
+                .iter()
+                .map(|a| a.incarnation)
+                .collect();
+            there.dedup();
+            seen.extend(there.into_iter().map(|i| (n, i)));
+        }
+        // Read the state last: a proxy that had an account above was registered before that.
+        let state = servers.meta.state().await?;
+        for (n, incarnation) in seen {
+            let is_gone = incarnation <= state.last_incarnation
+                && !state.incarnations.contains_key(&incarnation);
+            if is_gone && !self.managers[n].end(incarnation).await? {
+                let text = format!("connections of incarnation {incarnation} are still open");
+                return Err(ReshardError::new(text));
+            }
+        }
+        Ok(())
+    }
+}

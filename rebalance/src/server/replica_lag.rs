@@ -1,0 +1,152 @@
+//! Measures replication lag for throttling: every copied row is also replicated.
+
+use crate::ReshardError;
+use crate::server::connections::Servers;
+use catalog::ShardId;
+use shard::{ConnClass, Login, ServerConn};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// How often a primary's replica list is refreshed.
+const LIST_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The replicas that a primary reports.
+struct ReplicaList {
+    at: Instant,
+    replicas: Vec<Replica>,
+}
+
+struct Replica {
+    login: Login,
+    /// `None` while not connected.
+    conn: Option<ServerConn>,
+    /// The replica did not respond; it is skipped until the list is refreshed.
+    is_unreachable: bool,
+}
+
+/// Monitors the replicas of several shards.
+pub(crate) struct Replicas {
+    servers: Servers,
+    known: BTreeMap<ShardId, ReplicaList>,
+}
+
+impl Replicas {
+    pub(crate) fn new(servers: Servers) -> Self {
+        let known = BTreeMap::new();
+        Self { servers, known }
+    }
+
+    /// Closes all connections.
+    pub(crate) fn clear(&mut self) {
+        self.known.clear();
+    }
+
+    /// Returns the address and lag in seconds of a replica that lags by more than `max_s`. `conn` is a
+    /// connection to the primary. Unreachable and stopped replicas are ignored.
+    pub(crate) async fn find_lagging(
+        &mut self,
+        (shard, conn): (ShardId, &mut ServerConn),
+        max_s: u32,
+    ) -> Option<(String, u64)> {
+        let is_old = |l: &ReplicaList| l.at.elapsed() > LIST_INTERVAL;
+        if self.known.get(&shard).is_none_or(is_old) {
+            let listed = self.list(shard, conn).await;
+            let replicas = listed.unwrap_or_else(|error| {
+                let shard = &conn.shard;
+                tracing::debug!(%shard, %error, "could not list replicas");
+                Vec::new()
+            });
+            let at = Instant::now();
+            self.known.insert(shard, ReplicaList { at, replicas });
+        }
+        for replica in &mut self.known.get_mut(&shard)?.replicas {
+            let lag = replica.lag_s().await;
+            if let Some(lag) = lag.filter(|b| *b > u64::from(max_s)) {
+                let (host, port) = (&replica.login.host, replica.login.port);
+                return Some((format!("{host}:{port}"), lag));
+            }
+        }
+        None
+    }
+
+    /// Lists a primary's replicas. They accept the primary's login, because accounts are replicated.
+    async fn list(&self, shard: ShardId, conn: &mut ServerConn) -> Result<Vec<Replica>, ReshardError> {
+        let primary = self.servers.login(shard)?;
+        let sql = match conn.version.contains("MariaDB") {
+            true => "SHOW SLAVE HOSTS",
+            false => "SHOW REPLICAS",
+        };
+        let listed = conn.run(sql).await?.text_rows()?;
+        // Jobs also read the binlog, with this account. Count its connections only if no other account has
+        // any.
+        let dumps = "SELECT DISTINCT SUBSTRING_INDEX(HOST, ':', 1), USER = SUBSTRING_INDEX(USER(), '@', 1) \
+                     FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' ORDER BY 2";
+        let mut from = conn.run(dumps).await?.text_rows()?;
+        let first = from.first().and_then(|r| r.get(1)).cloned();
+        from.retain(|r| r.get(1) == first.as_ref());
+        let mut out = Vec::new();
+        for row in &listed {
+            // Without report_host a replica is listed without a host; use the address that it connects from.
+            let only = from.first().filter(|_| from.len() == 1);
+            let named = row.get(1).filter(|host| !host.is_empty());
+            let host = named.or_else(|| only?.first());
+            let port = row.get(2).and_then(|p| p.parse().ok());
+            let (Some(host), Some(port)) = (host, port) else {
+                continue;
+            };
+            let login = Login {
+                host: host.as_str().into(),
+                port,
+                ..primary.clone()
+            };
+            out.push(Replica {
+                login,
+                conn: None,
+                is_unreachable: false,
+            });
+        }
+        Ok(out)
+    }
+}
+
+impl Replica {
+    async fn lag_s(&mut self) -> Option<u64> {
+        if self.is_unreachable {
+            return None;
+        }
+        match self.query_lag().await {
+            Ok(lag) => lag,
+            Err(error) => {
+                let replica = &self.login;
+                tracing::debug!(?replica, %error, "could not read replication lag");
+                (self.conn, self.is_unreachable) = (None, true);
+                None
+            }
+        }
+    }
+
+    /// Returns the replication lag in seconds, excluding any configured delay.
+    async fn query_lag(&mut self) -> Result<Option<u64>, ReshardError> {
+        let conn = match &mut self.conn {
+            Some(conn) => conn,
+            free => {
+                let class = ConnClass::default();
+                free.insert(ServerConn::connect(&self.login, class, Rc::default(), 1).await?)
+            }
+        };
+        let sql = match conn.version.contains("MariaDB") {
+            true => "SHOW SLAVE STATUS",
+            false => "SHOW REPLICA STATUS",
+        };
+        let (columns, rows) = conn.run(sql).await?.rows()?;
+        let number = |names: [&str; 2]| {
+            let at = columns.iter().position(|c| names.contains(&&*c.name))?;
+            let cell = rows.first()?.get(at)?.as_deref()?;
+            std::str::from_utf8(cell).ok()?.parse::<u64>().ok()
+        };
+        let lag = number(["Seconds_Behind_Master", "Seconds_Behind_Source"]);
+        let wanted = number(["SQL_Delay", "SQL_Delay"]).unwrap_or_default();
+        Ok(lag.map(|b| b.saturating_sub(wanted)))
+    }
+}

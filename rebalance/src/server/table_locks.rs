@@ -1,0 +1,63 @@
+//! Table locks with a short wait: a queued lock request blocks every later statement on the tables.
+
+use crate::ReshardError;
+use crate::server::connections::Servers;
+use catalog::ShardId;
+use shard::{ServerConn, ShardError, kill_query};
+use std::pin::pin;
+use std::time::Duration;
+
+/// MySQL has no NOWAIT for `LOCK TABLES` and no `lock_wait_timeout` below one second, so the statement is
+/// killed after this time.
+const QUEUED_MAX: Duration = Duration::from_millis(80);
+/// ER_QUERY_INTERRUPTED.
+const INTERRUPTED: u16 = 1317;
+
+/// Returns the NOWAIT clause if the server supports it. An external server's tables may be in constant use,
+/// so there only a queued request gets the lock.
+pub(crate) fn no_wait(conn: &ServerConn) -> &'static str {
+    match conn.version.contains("MariaDB") && !conn.is_external {
+        true => " NOWAIT",
+        false => "",
+    }
+}
+
+/// Sets a short lock timeout where NOWAIT is not used, in case the KILL does not arrive.
+pub(crate) async fn wait_briefly(conn: &mut ServerConn) -> Result<(), ReshardError> {
+    if no_wait(conn).is_empty() {
+        conn.run("SET SESSION lock_wait_timeout = 1").await?;
+    }
+    Ok(())
+}
+
+/// Runs a `LOCK TABLES` statement. If the tables are in use, the error satisfies
+/// [`ReshardError::is_lock_conflict`].
+pub(crate) async fn try_lock(
+    (servers, shard): (&Servers, ShardId),
+    conn: &mut ServerConn,
+    lock: &str,
+) -> Result<(), ReshardError> {
+    let no_wait = no_wait(conn);
+    if !no_wait.is_empty() {
+        conn.run(&format!("{lock}{no_wait}")).await?;
+        return Ok(());
+    }
+    let (login, thread) = (servers.login(shard)?, conn.thread_id);
+    let locked = {
+        let mut locking = pin!(conn.run(lock));
+        if let Ok(locked) = tokio::time::timeout(QUEUED_MAX, &mut locking).await {
+            return Ok(locked.map(drop)?);
+        }
+        // If this fails, the KILL may still hit any later statement, so the connection is unusable.
+        kill_query(&login, thread).await?;
+        locking.await.map(drop)
+    };
+    conn.absorb_late_kill().await?;
+    match locked {
+        Err(ShardError::Server { err, .. }) if err.code == INTERRUPTED => {
+            let text = format!("a transaction on {} uses the tables", conn.shard);
+            Err(ReshardError::in_use(text))
+        }
+        locked => Ok(locked?),
+    }
+}

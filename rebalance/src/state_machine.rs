@@ -1,0 +1,14 @@
+//! The state machines of a resharding job: decisions without I/O or a clock.
+//!
+//! The catalog stores the job's phase. [`JobAction`] says what to do in that phase, [`CutoverMachine`] steps
+//! through one cutover attempt, and [`revert_renames`] says how to restore the table names after an abort.
+//! `rebalance/tests/simulation/` runs them against models of the shards, the proxies and the network.
+
+mod job_action;
+mod renames;
+mod cutover_machine;
+
+pub(crate) use job_action::should_end;
+pub use job_action::{JobAction, wants_cutover};
+pub use renames::{CutoverName, ExistingNames, revert_renames};
+pub use cutover_machine::{Reply, Stage, CutoverMachine, CutoverVerdict, Task};

@@ -1,0 +1,463 @@
+//! Builds queries and query blocks from the parser's AST.
+
+use crate::Refusal;
+use crate::analyze::Analysis;
+use crate::analyze::block::*;
+use crate::analyze::condition::{ConstraintExtractor, Side};
+use crate::analyze::expr_children::{Part, window_parts};
+use crate::analyze::from::FromRanges;
+use crate::analyze::instance::TableInstanceId;
+use crate::analyze::scope::Scope;
+use crate::plan::PlanContext;
+use catalog::Catalog;
+use errors::ReadError;
+use sql::outline::{Clause, Outline, SelectClauses, TailClauses};
+use sql::parse::token_at;
+use sql::{Flavor, LexMode, Token, TokenRange};
+use sqlparser::ast::{self, Expr, GroupByExpr, LimitClause, OrderByKind, SetExpr, TableFactor};
+
+/// Builds the analysis of one statement.
+pub(super) struct Builder<'a> {
+    pub out: Analysis<'a>,
+    pub catalog: &'a Catalog,
+    pub database: Option<&'a str>,
+    pub flavor: Flavor,
+    pub mode: LexMode,
+    pub text: &'a [u8],
+    pub tokens: &'a [Token],
+    /// `None` if parentheses are unbalanced; no token ranges are known then.
+    pub outline: Option<Outline<'a>>,
+    /// The token index of the UPDATE or DELETE keyword.
+    pub verb: u32,
+    /// The current block, in which names are resolved.
+    pub block: Option<BlockId>,
+    /// The enclosing queries, outermost first.
+    pub queries: Vec<QueryId>,
+    /// The number of enclosing blocks.
+    pub depth: usize,
+    /// The token ranges of the tables and conditions of the current FROM clause, in order.
+    pub ranges: FromRanges,
+    /// The first table of the current FROM item, or of its innermost parentheses.
+    pub first_of_item: TableInstanceId,
+    /// The derived tables of the current FROM clause.
+    pub derived: Vec<(TableInstanceId, &'a TableFactor)>,
+    /// The number of table references and function calls analyzed so far.
+    pub relations_seen: usize,
+    pub functions_seen: usize,
+}
+
+impl<'a> Builder<'a> {
+    /// Creates a builder that has analyzed nothing yet.
+    pub(super) fn new(
+        ctx: PlanContext<'a>,
+        (text, tokens): (&'a [u8], &'a [Token]),
+        outline: Option<Outline<'a>>,
+        out: Analysis<'a>,
+    ) -> Self {
+        Self {
+            out,
+            catalog: ctx.catalog,
+            database: ctx.database,
+            flavor: ctx.flavor,
+            mode: ctx.mode,
+            text,
+            tokens,
+            outline,
+            verb: 0,
+            block: None,
+            queries: Vec::new(),
+            depth: 0,
+            ranges: FromRanges::default(),
+            first_of_item: 0,
+            derived: Vec::new(),
+            relations_seen: 0,
+            functions_seen: 0,
+        }
+    }
+
+    pub(super) fn scope(&self) -> Scope<'_, 'a> {
+        Scope {
+            blocks: &self.out.blocks,
+            instances: &self.out.instances,
+            block: self.block,
+            joined: None,
+        }
+    }
+
+    pub(super) fn refuse(&mut self, r: Refusal) {
+        self.out.refusal.get_or_insert(r);
+    }
+
+    /// Refuses the statement because of an unsupported construct.
+    pub(super) fn unsupported(&mut self, what: &'static str) {
+        self.out.is_understood = false;
+        self.refuse(ReadError::UnsupportedConstruct { what }.into());
+    }
+
+    /// Collects key constraints from the current block's WHERE. Its FROM must already be analyzed.
+    pub(super) fn collect_where(&mut self, e: Option<&Expr>) {
+        let block = self.block.and_then(|b| self.out.blocks.get(b));
+        let joins = block.is_some_and(|b| b.from.iter().any(FromItem::has_outer_join));
+        self.collect_constraints(e, Side::Both, None, !joins);
+    }
+
+    /// Collects key constraints from the ON condition of a join of the tables `joined`.
+    pub(super) fn collect_on(&mut self, e: Option<&Expr>, side: Side<'_>, joined: &[TableInstanceId]) {
+        self.collect_constraints(e, side, Some(joined), false);
+    }
+
+    fn collect_constraints(
+        &mut self,
+        e: Option<&Expr>,
+        side: Side<'_>,
+        joined: Option<&[TableInstanceId]>,
+        null_is_stored: bool,
+    ) {
+        if let Some(e) = e {
+            let reader = ConstraintExtractor {
+                tokens: self.tokens,
+                scope: Scope {
+                    joined,
+                    ..self.scope()
+                },
+                null_is_stored,
+            };
+            let constraints = reader.constraints(e, side);
+            self.out.constraints.and_all(constraints);
+        }
+    }
+
+    /// Analyzes a query at the given position, nested in the given outer block.
+    pub(super) fn query(
+        &mut self,
+        q: &'a ast::Query,
+        position: QueryPosition,
+        outer_block: Option<BlockId>,
+        tokens: Option<TokenRange>,
+    ) -> QueryId {
+        let id = self.enter(q, position, tokens);
+        let outside = std::mem::replace(&mut self.block, outer_block);
+        if let Some(with) = &q.with {
+            self.with(id, with, outer_block);
+        }
+        let mut at = self.body_start(q, tokens);
+        let end = tokens.map_or(0, |t| t.end);
+        let body = self.body(&q.body, id, &mut at, end);
+        // ORDER BY and LIMIT of a single SELECT can reference its tables.
+        self.block = match body {
+            Body::Block(b) => Some(b),
+            _ => outer_block,
+        };
+        self.out.queries[id].body = body;
+        let rest = at.map(|at| TokenRange::new(at, end));
+        if let (Some(rest), Some(outline)) = (rest, &self.outline) {
+            self.out.queries[id].clauses = outline.tail(rest, false);
+        }
+        self.tail(id, q);
+        self.block = outside;
+        self.queries.pop();
+        id
+    }
+
+    /// Adds an empty query and makes it the innermost enclosing query.
+    pub(super) fn enter(
+        &mut self,
+        q: &'a ast::Query,
+        position: QueryPosition,
+        tokens: Option<TokenRange>,
+    ) -> QueryId {
+        let id = self.out.queries.len();
+        self.out.queries.push(Query {
+            ast: q,
+            position,
+            ctes: Vec::new(),
+            body: Body::Unknown,
+            order_by: Vec::new(),
+            limit: None,
+            offset: None,
+            tokens,
+            clauses: TailClauses::default(),
+            outer: Vec::new(),
+            has_unresolved: false,
+        });
+        self.queries.push(id);
+        id
+    }
+
+    /// The token index at which a query's body starts, after its WITH clause.
+    pub(super) fn body_start(&self, q: &ast::Query, tokens: Option<TokenRange>) -> Option<u32> {
+        let start = tokens?.start;
+        match q.with.as_ref().map(|w| w.cte_tables.last()) {
+            None => Some(start),
+            Some(last) => Some(token_at(self.tokens, last?.closing_paren_token.0.span)? + 1),
+        }
+    }
+
+    pub(super) fn with(&mut self, id: QueryId, with: &'a ast::With, outer_block: Option<BlockId>) {
+        if with.recursive {
+            self.check_recursive(with);
+        }
+        self.out.queries[id].ctes = with
+            .cte_tables
+            .iter()
+            .map(|c| Cte {
+                alias: &c.alias,
+                query: None,
+                // Without RECURSIVE, the name of a later CTE refers to a table.
+                is_visible: with.recursive,
+            })
+            .collect();
+        for (i, cte) in with.cte_tables.iter().enumerate() {
+            let tokens = self.outline.as_ref().and_then(|o| {
+                let close = token_at(self.tokens, cte.closing_paren_token.0.span)?;
+                o.closed_by(close)
+            });
+            let query = self.query(&cte.query, QueryPosition::With(id), outer_block, tokens);
+            let cte = &mut self.out.queries[id].ctes[i];
+            (cte.query, cte.is_visible) = (Some(query), true);
+        }
+    }
+
+    /// Refuses a recursive CTE named like a table: servers differ in which names the first queries see.
+    fn check_recursive(&mut self, with: &ast::With) {
+        let names = with.cte_tables.iter().map(|c| &c.alias.name.value);
+        let is_table = |name: &&String| {
+            self.database
+                .is_some_and(|d| self.catalog.table(d, name).is_some())
+        };
+        if let Some(name) = names.into_iter().find(is_table) {
+            self.out.is_understood = false;
+            let name = name.clone();
+            self.refuse(ReadError::RecursiveName { name }.into());
+        }
+    }
+
+    /// Analyzes a query body. `at` is the index of its first token and is advanced past its last; it becomes
+    /// `None` once the position is lost.
+    fn body(
+        &mut self,
+        body: &'a SetExpr,
+        query: QueryId,
+        at: &mut Option<u32>,
+        end: u32,
+    ) -> Body<'a> {
+        match body {
+            SetExpr::Select(s) => {
+                let verb = token_at(self.tokens, s.select_token.0.span).filter(|v| Some(*v) == *at);
+                let clauses = self
+                    .outline
+                    .as_ref()
+                    .zip(verb)
+                    .map(|(o, v)| o.select(v, end));
+                *at = clauses.map(|c| c.end);
+                Body::Block(self.select(s, query, clauses))
+            }
+            SetExpr::Query(q) => {
+                let outline = self.outline.as_ref();
+                let inside = outline.zip(*at).and_then(|(o, at)| o.inside(at));
+                *at = inside.map(|r| r.end + 1);
+                let outer_block = self.block;
+                Body::Query(self.query(q, QueryPosition::Operand(query), outer_block, inside))
+            }
+            SetExpr::SetOperation { .. } => self.set_operation(body, query, at, end),
+            SetExpr::Values(v) => {
+                let outline = self.outline.as_ref();
+                *at = outline.zip(*at).and_then(|(o, at)| o.values(at, end));
+                let rows = v.rows.iter().flat_map(|r| r.iter());
+                Body::Rows(rows.map(|e| self.expression(e, None)).collect())
+            }
+            SetExpr::Table(_) => {
+                *at = None;
+                self.unsupported("TABLE without SELECT");
+                Body::Unknown
+            }
+            _ => {
+                *at = None;
+                self.unsupported("this kind of query");
+                Body::Unknown
+            }
+        }
+    }
+
+    /// Analyzes UNION, INTERSECT or EXCEPT. `at` is used as in [`Self::body`].
+    fn set_operation(
+        &mut self,
+        body: &'a SetExpr,
+        query: QueryId,
+        at: &mut Option<u32>,
+        end: u32,
+    ) -> Body<'a> {
+        let SetExpr::SetOperation {
+            op,
+            set_quantifier,
+            left,
+            right,
+        } = body
+        else {
+            return Body::Unknown;
+        };
+        let outer_block = self.block;
+        let left = Box::new(self.body(left, query, at, end));
+        self.block = outer_block;
+        let outline = self.outline.as_ref();
+        let found = outline.zip(*at).and_then(|(o, at)| o.set_operator(at));
+        let all = *set_quantifier == ast::SetQuantifier::All;
+        *at = found.filter(|f| f.0 == all).map(|f| f.1);
+        let right = Box::new(self.body(right, query, at, end));
+        self.block = outer_block;
+        Body::Set {
+            operator: *op,
+            all,
+            left,
+            right,
+        }
+    }
+
+    /// Analyzes the clauses after a query's body: ORDER BY, LIMIT and FETCH.
+    fn tail(&mut self, id: QueryId, q: &'a ast::Query) {
+        let clauses = self.out.queries[id].clauses;
+        if let Some(order) = &q.order_by {
+            match &order.kind {
+                OrderByKind::Expressions(list) if order.interpolate.is_none() => {
+                    let content = clauses.order_by.map(|c| c.content);
+                    self.out.queries[id].order_by = self.order(list, content);
+                }
+                _ => self.unsupported("this kind of ORDER BY"),
+            }
+        }
+        let (mut limit, mut offset) = (None, None);
+        match &q.limit_clause {
+            None => {}
+            Some(LimitClause::OffsetCommaLimit {
+                offset: o,
+                limit: l,
+            }) => {
+                (limit, offset) = (Some(l), Some(o));
+            }
+            Some(LimitClause::LimitOffset {
+                limit: l,
+                offset: o,
+                limit_by,
+            }) => {
+                (limit, offset) = (l.as_ref(), o.as_ref().map(|o| &o.value));
+                if !limit_by.is_empty() {
+                    self.unsupported("LIMIT BY");
+                }
+            }
+        }
+        if let Some(fetch) = &q.fetch {
+            if fetch.with_ties || fetch.percent || limit.is_some() {
+                self.unsupported("this kind of FETCH");
+            }
+            limit = fetch.quantity.as_ref();
+        }
+        self.out.queries[id].limit = limit.map(|e| self.literal(e));
+        self.out.queries[id].offset = offset.map(|e| self.literal(e));
+        let more = q.for_clause.is_some()
+            || q.settings.is_some()
+            || q.format_clause.is_some()
+            || !q.pipe_operators.is_empty();
+        if more {
+            self.unsupported("this clause at the end of a query");
+        }
+    }
+
+    /// Analyzes a single-token expression, such as the row count of LIMIT.
+    pub(super) fn literal(&mut self, e: &'a Expr) -> AnalyzedExpr<'a> {
+        let at = match e {
+            Expr::Value(v) => token_at(self.tokens, v.span),
+            _ => None,
+        };
+        self.expression(e, at.map(|at| TokenRange::new(at, at + 1)))
+    }
+
+    /// Adds a block and makes it the current one.
+    pub(super) fn open(&mut self, kind: BlockKind<'a>, query: Option<QueryId>) -> BlockId {
+        let id = self.out.blocks.len();
+        self.out.blocks.push(Block::new(kind, query, self.block));
+        self.block = Some(id);
+        id
+    }
+
+    fn select(
+        &mut self,
+        s: &'a ast::Select,
+        query: QueryId,
+        clauses: Option<SelectClauses>,
+    ) -> BlockId {
+        let id = self.open(BlockKind::Select(s), Some(query));
+        self.depth += 1;
+        let content = |c: Option<Clause>| c.map(|c| c.content);
+        let c = clauses.unwrap_or_default();
+        let derived = self.from(id, &s.from, content(c.from));
+        self.collect_where(s.selection.as_ref());
+        self.items(id, &s.projection, content(c.items));
+        self.analyze_from_queries(id, &derived);
+        let conditions = self.condition(s.selection.as_ref(), content(c.conditions));
+        let (group_by, has_rollup) = self.group_by(&s.group_by, content(c.group_by));
+        let having = self.condition(s.having.as_ref(), content(c.having));
+        let windows = self.windows(s);
+        self.check_select(s);
+        let block = &mut self.out.blocks[id];
+        block.clauses = clauses;
+        block.conditions = conditions;
+        (block.group_by, block.has_rollup) = (group_by, has_rollup);
+        block.having = having;
+        block.windows = windows;
+        self.depth -= 1;
+        id
+    }
+
+    fn group_by(
+        &mut self,
+        g: &'a GroupByExpr,
+        content: Option<TokenRange>,
+    ) -> (Vec<AnalyzedExpr<'a>>, bool) {
+        match g {
+            GroupByExpr::Expressions(list, modifiers) => {
+                let sets =
+                    |e: &Expr| matches!(e, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_));
+                let has_rollup = !modifiers.is_empty() || list.iter().any(sets);
+                (self.list(list, content), has_rollup)
+            }
+            GroupByExpr::All(_) => {
+                self.unsupported("GROUP BY ALL");
+                (Vec::new(), false)
+            }
+        }
+    }
+
+    fn windows(&mut self, s: &'a ast::Select) -> Vec<AnalyzedExpr<'a>> {
+        let mut parts = Vec::new();
+        for definition in &s.named_window {
+            if let ast::NamedWindowExpr::WindowSpec(w) = &definition.1 {
+                window_parts(w, &mut parts);
+            }
+        }
+        let mut out = Vec::new();
+        for part in parts {
+            if let Part::Expr(e) = part {
+                out.push(self.expression(e, None));
+            }
+        }
+        out
+    }
+
+    /// Refuses clauses of other SQL dialects.
+    fn check_select(&mut self, s: &ast::Select) {
+        let foreign = s.qualify.is_some()
+            || s.prewhere.is_some()
+            || s.top.is_some()
+            || s.exclude.is_some()
+            || s.value_table_mode.is_some()
+            || !s.lateral_views.is_empty()
+            || !s.connect_by.is_empty()
+            || !s.cluster_by.is_empty()
+            || !s.distribute_by.is_empty()
+            || !s.sort_by.is_empty()
+            || s.flavor != ast::SelectFlavor::Standard;
+        if foreign {
+            self.unsupported("a clause of this SELECT");
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Resolves column names against the tables of a block and its outer blocks, once all columns are known.
+
+use crate::analyze::Analysis;
+use crate::analyze::block::*;
+use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
+use crate::analyze::name_resolution::columns::{Columns, ColumnCache};
+use catalog::SameName;
+use sqlparser::ast::{Expr, Ident, Value};
+
+/// The clause that contains a name, which decides whether the name may refer to a select list item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Clause {
+    /// Select list items are not visible.
+    Other,
+    /// GROUP BY: a table column takes precedence.
+    Group,
+    /// HAVING: precedence differs between servers.
+    Having,
+    /// ORDER BY: the item takes precedence if the name is the whole expression.
+    Order,
+}
+
+/// The tables, columns and aliases that names can refer to.
+pub(super) struct Names {
+    /// For each block: its outer block, its instances and the aliases of its items.
+    blocks: Vec<(Option<BlockId>, Vec<TableInstanceId>, Columns)>,
+    instances: Vec<Named>,
+    /// The blocks that have an item named by a string literal.
+    literal_named_blocks: Vec<BlockId>,
+}
+
+struct Named {
+    alias: String,
+    database: Option<String>,
+    /// `None` if not all columns are known.
+    columns: Option<Columns>,
+}
+
+/// True for an item that takes its name from a string literal in any form: `'a'`, `('a')`, `_latin1'a'`,
+/// `NAME_CONST('a', 1)`.
+fn is_named_by_literal(item: &SelectedItem<'_>) -> bool {
+    let ItemKind::Value(expression) = &item.kind else {
+        return false;
+    };
+    let number =
+        matches!(expression.expr, Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Null));
+    let is_name_const = |name: String| name.trim_matches('`').eq_ignore_ascii_case("NAME_CONST");
+    let names_itself = matches!(expression.expr, Expr::Function(f) if is_name_const(f.name.to_string()));
+    let is_text = expression.columns.is_empty() && expression.calls.is_empty() && !number;
+    item.alias.is_none() && (is_text || names_itself)
+}
+
+impl Names {
+    pub(super) fn of(a: &Analysis<'_>) -> Self {
+        let mut known = ColumnCache::of(a);
+        let block = |b: &Block<'_>| {
+            let alias = |i: &SelectedItem<'_>| i.alias.map(|a| a.value.clone());
+            let aliases = b.items.iter().map(alias);
+            (b.outer_block, b.instances.clone(), aliases.collect())
+        };
+        let instance = |(id, i): (usize, &TableInstance)| Named {
+            alias: i.alias.clone(),
+            database: i.database.clone(),
+            columns: match i.table().filter(|t| t.definition.has_column_types()) {
+                // `*` omits invisible columns, but they can be referenced by name.
+                Some(t) => Some(
+                    t.definition
+                        .columns
+                        .iter()
+                        .map(|c| Some(c.name.clone()))
+                        .collect(),
+                ),
+                None => known.of_instance(id),
+            },
+        };
+        Self {
+            blocks: a.blocks.iter().map(block).collect(),
+            instances: a.instances.iter().enumerate().map(instance).collect(),
+            literal_named_blocks: (0..a.blocks.len())
+                .filter(|b| a.blocks[*b].items.iter().any(is_named_by_literal))
+                .collect(),
+        }
+    }
+
+    /// Resolves the column names of an expression. `only` lists the block's visible tables, if not all are
+    /// visible.
+    pub(super) fn resolve(
+        &self,
+        block: Option<BlockId>,
+        clause: Clause,
+        only: Option<&[TableInstanceId]>,
+        expression: &mut AnalyzedExpr<'_>,
+    ) {
+        let alone = expression.plain_column().is_some();
+        for column in &mut expression.columns {
+            let mut used = Vec::new();
+            let items = match column.name.as_slice() {
+                [name] if clause != Clause::Other => self.items(block, &name.value),
+                _ => Vec::new(),
+            };
+            let item = items.first().copied();
+            // The name may refer to an item named by a string literal, whose value a cached plan does not
+            // know.
+            let named = clause != Clause::Other && column.name.len() == 1;
+            let is_hidden = named && block.is_some_and(|b| self.literal_named_blocks.contains(&b));
+            let table = self.column(block, &column.name, only, &mut used);
+            column.binding = match (item, table) {
+                // The server's choice among several items depends on their expressions.
+                _ if items.len() > 1 || is_hidden => Binding::Unknown,
+                (Some(item), _) if clause == Clause::Order && alone => Binding::Item(item),
+                (Some(item), None) if used.is_empty() => Binding::Item(item),
+                (None, Some(i)) => Binding::Instance(i),
+                (Some(_), Some(i)) if clause == Clause::Group => Binding::Instance(i),
+                _ => Binding::Unknown,
+            };
+            match column.binding {
+                Binding::Instance(i) => expression.instances.push(i),
+                Binding::Item(_) => {}
+                Binding::Unknown => {
+                    expression.has_unresolved = true;
+                    match used.is_empty() {
+                        true => expression.instances.extend(self.visible(block)),
+                        false => expression.instances.append(&mut used),
+                    }
+                }
+            }
+        }
+        expression.instances.sort_unstable();
+        expression.instances.dedup();
+    }
+
+    /// All instances of a block and of its outer blocks.
+    fn visible(&self, block: Option<BlockId>) -> Vec<TableInstanceId> {
+        let (mut out, mut next) = (Vec::new(), block);
+        while let Some((outer_block, instances, _)) = next.and_then(|b| self.blocks.get(b)) {
+            out.extend(instances);
+            next = *outer_block;
+        }
+        out
+    }
+
+    /// The indexes of a block's items that have this alias.
+    fn items(&self, block: Option<BlockId>, name: &str) -> Vec<usize> {
+        let names = block.and_then(|b| self.blocks.get(b)).map(|b| b.2.iter());
+        let is = |a: &Option<String>| a.as_ref().is_some_and(|a| a.is_name(name));
+        let all = names.into_iter().flatten().enumerate();
+        all.filter(|(_, a)| is(a)).map(|(n, _)| n).collect()
+    }
+
+    /// The instance that a column name refers to. If that is uncertain, `used` holds the candidates.
+    fn column(
+        &self,
+        block: Option<BlockId>,
+        name: &[&Ident],
+        only: Option<&[TableInstanceId]>,
+        used: &mut Vec<TableInstanceId>,
+    ) -> Option<TableInstanceId> {
+        let (table, column) = match name {
+            [column] => (None, *column),
+            [table, column] => (Some((None, *table)), *column),
+            [database, table, column] => (Some((Some(*database), *table)), *column),
+            _ => return None,
+        };
+        let found = |list: &[TableInstanceId], wanted: HasColumn| {
+            let has = |i: &TableInstanceId| match table {
+                Some((database, table)) => self.instances[*i].has(database, table, &column.value),
+                None => self.instances[*i].has_column(&column.value),
+            };
+            let all = list.iter().copied().filter(|i| has(i) == wanted);
+            all.collect::<Vec<_>>()
+        };
+        let mut next = block;
+        // An ON condition sees the joined tables, then the tables of outer queries.
+        let mut nearest = only;
+        while let Some((outer_block, instances, _)) = next.and_then(|b| self.blocks.get(b)) {
+            next = *outer_block;
+            let list = nearest.take().unwrap_or(instances);
+            let (yes, maybe) = (found(list, HasColumn::Yes), found(list, HasColumn::Maybe));
+            match (yes.as_slice(), maybe.is_empty()) {
+                ([one], _) => {
+                    // A table in an inner scope may also have matched.
+                    let is_certain = used.iter().all(|u| u == one);
+                    used.push(*one);
+                    return is_certain.then_some(*one);
+                }
+                ([], true) => {}
+                ([], false) => used.extend(maybe),
+                _ => {
+                    used.extend(yes);
+                    return None;
+                }
+            }
+        }
+        // If only one table can have the column, the name refers to it.
+        match used.as_slice() {
+            [one, rest @ ..] if rest.iter().all(|r| r == one) => Some(*one),
+            _ => None,
+        }
+    }
+}
+
+impl Named {
+    fn has_column(&self, name: &str) -> HasColumn {
+        let Some(columns) = &self.columns else {
+            return HasColumn::Maybe;
+        };
+        let is = |c: &Option<String>| c.as_ref().is_some_and(|c| c.is_name(name));
+        match columns.iter().any(is) {
+            true => HasColumn::Yes,
+            false if columns.iter().any(Option::is_none) => HasColumn::Maybe,
+            false => HasColumn::No,
+        }
+    }
+
+    /// Whether the instance matches the qualifier and has the column. A table without the column does not
+    /// hide a table of the same name in an outer query.
+    fn has(&self, database: Option<&Ident>, table: &Ident, column: &str) -> HasColumn {
+        match self.matches_qualifier(database, table) {
+            HasColumn::Yes => self.has_column(column),
+            called => called,
+        }
+    }
+
+    fn matches_qualifier(&self, database: Option<&Ident>, table: &Ident) -> HasColumn {
+        let fits = match (database, &self.database) {
+            (None, _) => true,
+            (Some(wanted), Some(own)) => wanted.value.is_name(own),
+            (Some(_), None) => false,
+        };
+        match fits {
+            true if self.alias == table.value => HasColumn::Yes,
+            // Case sensitivity depends on the server.
+            true if self.alias.is_name(&table.value) => HasColumn::Maybe,
+            _ => HasColumn::No,
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Detects shard-local statements: those whose subqueries, derived tables, groups and windows only combine
+//! rows with the same sharding key value. A shard has all rows of its keys, so each shard can execute such a
+//! statement independently.
+
+mod key_equalities;
+mod joins;
+mod distribution;
+mod windows;
+
+use crate::analyze::Analysis;
+use crate::analyze::block::{Block, BlockId, Body, QueryPosition, Query};
+use crate::analyze::calls::Call;
+use errors::Obstacle;
+use joins::ShardedSources;
+use distribution::{DistributionCache, Distribution};
+use sqlparser::ast::SetOperator;
+
+/// Marks a statement whose rows each shard can compute independently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardLocal {
+    /// Groups are shard-local too: no group has rows on two shards.
+    pub has_whole_groups: bool,
+}
+
+/// Checks a finished analysis for shard locality.
+struct LocalityChecker<'s, 'a> {
+    a: &'s Analysis<'a>,
+    /// The memoized row distribution of each query.
+    known: DistributionCache<'s>,
+}
+
+impl Analysis<'_> {
+    /// Clears the obstacle if the statement only combines rows of the same key. Only the top-level order,
+    /// limit and groups then remain to be merged.
+    pub(crate) fn check_shard_local(&mut self) {
+        let is_certain = self.doubt.is_none() && self.is_understood && !self.has_unknown_syntax;
+        let calls_are_local = self.calls.iter().all(Call::is_shard_independent);
+        if self.obstacle.is_none() || !is_certain || !calls_are_local || self.sharded().is_empty() {
+            return;
+        }
+        if let Some((shard_local, obstacle)) = LocalityChecker::new(self).statement() {
+            self.shard_local = Some(shard_local);
+            self.obstacle = obstacle;
+            self.needs_gather = false;
+        }
+    }
+}
+
+impl<'s, 'a> LocalityChecker<'s, 'a> {
+    fn new(a: &'s Analysis<'a>) -> Self {
+        let known = DistributionCache::new(a.queries.len());
+        let out = Self { a, known };
+        // A CTE references earlier ones; visiting them in order keeps the recursion shallow.
+        for (id, query) in a.queries.iter().enumerate() {
+            if matches!(query.position, QueryPosition::With(_)) {
+                out.query(id);
+            }
+        }
+        out
+    }
+
+    /// Returns the locality and what remains to be merged; `None` if the statement is not shard-local.
+    fn statement(&self) -> Option<(ShardLocal, Option<Obstacle>)> {
+        let first = self.a.blocks.first()?;
+        if first.query.is_none() {
+            return self.dml(first);
+        }
+        let query = self.a.queries.first()?;
+        match &query.body {
+            Body::Block(b) => self.select(query, *b),
+            Body::Set {
+                operator: SetOperator::Union,
+                all: true,
+                ..
+            } => {
+                let clause = match () {
+                    () if query.expressions().iter().any(|p| !p.queries.is_empty()) => return None,
+                    () if !query.order_by.is_empty() => Some("ORDER BY"),
+                    () => has_limit(query).then_some("LIMIT"),
+                };
+                let obstacle = clause.map(|clause| Obstacle::Clause { clause });
+                let rows = self.body(&query.body)?;
+                let shard_local = ShardLocal {
+                    has_whole_groups: true,
+                };
+                matches!(rows, Distribution::Sharded(_)).then_some((shard_local, obstacle))
+            }
+            _ => None,
+        }
+    }
+
+    /// Checks an UPDATE or DELETE, in which each shard must change only its own rows.
+    fn dml(&self, block: &Block<'a>) -> Option<(ShardLocal, Option<Obstacle>)> {
+        let is_plain = block.order_by.is_empty() && block.limit.is_none() && block.items.is_empty();
+        let sources = self.sharded_sources(0).filter(|_| is_plain)?;
+        let shard_local = ShardLocal {
+            has_whole_groups: false,
+        };
+        (!sources.is_replicated()).then_some((shard_local, None))
+    }
+
+    fn select(&self, query: &Query<'a>, id: BlockId) -> Option<(ShardLocal, Option<Obstacle>)> {
+        let block = &self.a.blocks[id];
+        let sources = self.sharded_sources(id).filter(|j| !j.is_replicated())?;
+        let aggregates = self.has_aggregates(id);
+        let shard_local = ShardLocal {
+            has_whole_groups: self.has_local_groups(id, &sources),
+        };
+        let clause = match () {
+            () if !query.order_by.is_empty() => Some("ORDER BY"),
+            () if has_limit(query) => Some("LIMIT"),
+            () if block.is_distinct() => Some("DISTINCT"),
+            () if !block.group_by.is_empty() => Some("GROUP BY"),
+            () if !block.having.is_empty() => Some("HAVING"),
+            () => None,
+        };
+        let obstacle = match clause {
+            Some(clause) => Some(Obstacle::Clause { clause }),
+            None => aggregates.then_some(Obstacle::Aggregate),
+        };
+        Some((shard_local, obstacle))
+    }
+
+    /// True if all rows that grouping or DISTINCT combines have the same key.
+    fn has_local_groups(&self, id: BlockId, sources: &ShardedSources<'s>) -> bool {
+        let block = &self.a.blocks[id];
+        let groups = !self.has_groups(id) || self.is_grouped_by_key(block, sources);
+        groups && (!block.is_distinct() || self.selects_key(block, sources))
+    }
+
+    /// True if a block aggregates rows.
+    fn has_groups(&self, id: BlockId) -> bool {
+        let block = &self.a.blocks[id];
+        !block.group_by.is_empty() || !block.having.is_empty() || self.has_aggregates(id)
+    }
+
+    fn has_aggregates(&self, id: BlockId) -> bool {
+        let expressions = self.expressions(id);
+        let mut calls = expressions.iter().flat_map(|p| &p.calls);
+        calls.any(|c| self.a.calls[*c].is_aggregate())
+    }
+
+    /// True if all rows of a group have the same key.
+    fn is_grouped_by_key(&self, block: &Block<'a>, sources: &ShardedSources<'s>) -> bool {
+        let groups = block.group_by.iter().filter_map(|p| self.group_column(block, p));
+        !block.has_rollup && self.has_key(groups, sources)
+    }
+
+    /// True if equal rows of a select list have the same key.
+    fn selects_key(&self, block: &Block<'a>, sources: &ShardedSources<'s>) -> bool {
+        let items = (0..block.items.len()).filter_map(|n| block.value(n)?.plain_column());
+        self.has_key(items, sources)
+    }
+}
+
+fn has_limit(query: &Query<'_>) -> bool {
+    query.limit.is_some() || query.offset.is_some() || query.ast.fetch.is_some()
+}

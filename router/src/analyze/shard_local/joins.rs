@@ -1,0 +1,215 @@
+//! Checks that the sharded row sources of a block are joined on the sharding key, so that joined rows are on
+//! the same shard.
+
+use super::LocalityChecker;
+use super::distribution::{ShardedRows, Distribution};
+use crate::analyze::block::{
+    Block, BlockId, Body, FromItem, JoinKind, Binding, ColumnRef, AnalyzedExpr, QueryId,
+};
+use crate::analyze::expr_children::is_name;
+use crate::analyze::instance::TableInstanceId;
+use sqlparser::ast::Expr;
+use std::rc::Rc;
+
+/// The sharded row sources of a block. Rows that are joined have the same key.
+#[derive(Default)]
+pub(super) struct ShardedSources<'s> {
+    tables: Vec<(TableInstanceId, Rc<ShardedRows<'s>>)>,
+    /// The tables on the nullable side of an outer join.
+    nullable_tables: Vec<TableInstanceId>,
+}
+
+impl<'s> ShardedSources<'s> {
+    /// True if the block has no sharded source, so that every shard has the same rows.
+    pub(super) fn is_replicated(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    pub(super) fn first(&self) -> Option<&ShardedRows<'s>> {
+        self.tables.first().map(|(_, sharded)| &**sharded)
+    }
+
+    /// The sources that contribute a row to every row of the block.
+    pub(super) fn non_nullable(&self) -> impl Iterator<Item = &(TableInstanceId, Rc<ShardedRows<'s>>)> {
+        let all = self.tables.iter();
+        all.filter(|(i, _)| !self.nullable_tables.contains(i))
+    }
+}
+
+impl<'s, 'a> LocalityChecker<'s, 'a> {
+    /// The sharded sources of an uncorrelated block; `None` if the block is not shard-local.
+    pub(super) fn sharded_sources(&self, id: BlockId) -> Option<ShardedSources<'s>> {
+        let block = &self.a.blocks[id];
+        if block.has_outer_aggregate {
+            return None;
+        }
+        let tables = self.tables(block)?;
+        let all: Vec<_> = tables.iter().map(|(i, _)| *i).collect();
+        let edges = self.edges(block);
+        let reaches_all =
+            |start: &TableInstanceId| self.reached(vec![*start], &all, &edges).len() == all.len();
+        if !all.is_empty() && !all.iter().any(reaches_all) || preserves_replicated_rows(&block.from, &all) {
+            return None;
+        }
+        let mut nullable_tables = Vec::new();
+        block.from.iter().for_each(|f| f.nullable_tables(&mut nullable_tables));
+        let sources = ShardedSources { tables, nullable_tables };
+        let fits = |expression: &&AnalyzedExpr<'a>| {
+            let mut queries = expression.queries.iter();
+            queries.all(|q| self.is_colocated_subquery(*q, &all) || self.is_key_in(block, expression, &sources))
+        };
+        let expressions = self.expressions(id);
+        let all_fit = expressions.iter().all(fits) && self.has_windows_by_key(id, &expressions, &sources);
+        all_fit.then_some(sources)
+    }
+
+    /// All expressions of a block, including its query's ORDER BY and LIMIT.
+    pub(super) fn expressions(&self, id: BlockId) -> Vec<&'s AnalyzedExpr<'a>> {
+        let block = &self.a.blocks[id];
+        let mut out = block.expressions();
+        let query = block.query.map(|q| &self.a.queries[q]);
+        if let Some(query) = query.filter(|q| matches!(q.body, Body::Block(b) if b == id)) {
+            out.extend(query.expressions());
+        }
+        out
+    }
+
+    fn tables(&self, block: &Block<'a>) -> Option<Vec<(TableInstanceId, Rc<ShardedRows<'s>>)>> {
+        let mut out = Vec::new();
+        for &i in &block.instances {
+            if let Distribution::Sharded(sharded) = self.instance(i)? {
+                out.push((i, sharded));
+            }
+        }
+        Some(out)
+    }
+
+    /// True if all rows that a subquery can use for an outer row are on that row's shard. `outer_tables` lists the
+    /// outer tables whose keys determine the shard.
+    fn is_colocated_subquery(&self, q: QueryId, outer_tables: &[TableInstanceId]) -> bool {
+        let query = &self.a.queries[q];
+        let mut tail = query.expressions().into_iter().flat_map(|p| &p.queries);
+        let is_block = matches!(query.body, Body::Block(_));
+        let tail_belongs = is_block || tail.all(|q| self.is_colocated_subquery(*q, outer_tables));
+        tail_belongs && self.is_colocated_body(&query.body, outer_tables)
+    }
+
+    fn is_colocated_body(&self, body: &Body<'a>, outer_tables: &[TableInstanceId]) -> bool {
+        match body {
+            Body::Block(b) => self.is_colocated_block(*b, outer_tables),
+            Body::Query(q) => self.is_colocated_subquery(*q, outer_tables),
+            Body::Set { left, right, .. } => {
+                self.is_colocated_body(left, outer_tables) && self.is_colocated_body(right, outer_tables)
+            }
+            Body::Rows(expressions) => expressions.iter().all(|p| p.queries.is_empty()),
+            Body::Unknown => false,
+        }
+    }
+
+    fn is_colocated_block(&self, id: BlockId, outer_tables: &[TableInstanceId]) -> bool {
+        let block = &self.a.blocks[id];
+        let Some(tables) = self.tables(block).filter(|_| !block.has_outer_aggregate) else {
+            return false;
+        };
+        let own: Vec<_> = tables.iter().map(|(i, _)| *i).collect();
+        let reached = self.reached(outer_tables.to_vec(), &own, &self.edges(block));
+        let expressions = self.expressions(id);
+        let mut queries = expressions.iter().flat_map(|p| &p.queries);
+        own.iter().all(|i| reached.contains(i)) && queries.all(|q| self.is_colocated_subquery(*q, &reached))
+    }
+
+    /// True for a condition `key IN (SELECT key ...)`: rows with an equal key are on the same shard.
+    fn is_key_in(&self, block: &Block<'a>, expression: &AnalyzedExpr<'a>, sources: &ShardedSources<'s>) -> bool {
+        let Expr::InSubquery {
+            expr,
+            negated: false,
+            ..
+        } = expression.expr
+        else {
+            return false;
+        };
+        let is_condition = block.conditions.iter().any(|c| std::ptr::eq(c, expression));
+        let ([column], [q]) = (&expression.columns[..], &expression.queries[..]) else {
+            return false;
+        };
+        let Some(Distribution::Sharded(rows)) = self.query(*q).filter(|_| is_condition && is_name(expr))
+        else {
+            return false;
+        };
+        let Body::Block(b) = self.a.queries[*q].body else {
+            return false;
+        };
+        let has_same_key = |own: &ShardedRows<'_>| {
+            let one = own.group == rows.group && own.key.len() == 1;
+            one && own.key[0].is_compatible(rows.key[0])
+        };
+        let selects_key = self.a.blocks[b].items.len() == 1 && rows.columns.len() == 1;
+        let is_key = self.part_of(column, sources) == Some(0);
+        selects_key && is_key && sources.first().is_some_and(has_same_key)
+    }
+
+    /// The index of the key column that a column reference equals in every row of the block.
+    pub(super) fn part_of(&self, column: &ColumnRef<'a>, sources: &ShardedSources<'s>) -> Option<usize> {
+        let (i, part) = self.key_column(column)?;
+        let mut non_nullable = sources.non_nullable();
+        non_nullable.any(|(own, _)| *own == i).then_some(part)
+    }
+
+    /// True if `columns` include the whole sharding key.
+    pub(super) fn has_key<'c>(
+        &self,
+        columns: impl Iterator<Item = &'c ColumnRef<'a>>,
+        sources: &ShardedSources<'s>,
+    ) -> bool
+    where
+        'a: 'c,
+    {
+        let parts: Vec<_> = columns.filter_map(|c| self.part_of(c, sources)).collect();
+        let width = sources.first().map_or(0, |sharded| sharded.key.len());
+        width > 0 && (0..width).all(|part| parts.contains(&part))
+    }
+
+    /// The column that a GROUP BY expression refers to, directly or through an alias.
+    pub(super) fn group_column<'p>(
+        &self,
+        block: &'p Block<'a>,
+        expression: &'p AnalyzedExpr<'a>,
+    ) -> Option<&'p ColumnRef<'a>> {
+        let column = expression.plain_column()?;
+        match column.binding {
+            Binding::Item(n) => block.value(n)?.plain_column(),
+            _ => Some(column),
+        }
+    }
+}
+
+/// True if an outer join preserves rows that every shard has while its nullable side is sharded.
+fn preserves_replicated_rows(from: &[FromItem<'_>], sharded: &[TableInstanceId]) -> bool {
+    let has = |item: &FromItem<'_>| item.instances().iter().any(|i| sharded.contains(i));
+    from.iter().any(|item| {
+        let FromItem::Join(join) = item else {
+            return false;
+        };
+        let (preserved, nullable) = match join.kind {
+            JoinKind::Right => (&join.right, &join.left),
+            _ => (&join.left, &join.right),
+        };
+        let is_outer = matches!(join.kind, JoinKind::Left | JoinKind::Right);
+        is_outer && has(nullable) && !has(preserved)
+            || preserves_replicated_rows(std::slice::from_ref(&join.left), sharded)
+            || preserves_replicated_rows(std::slice::from_ref(&join.right), sharded)
+    })
+}
+
+impl FromItem<'_> {
+    /// Appends the tables on the nullable side of an outer join to `out`.
+    fn nullable_tables(&self, out: &mut Vec<TableInstanceId>) {
+        if let FromItem::Join(join) = self {
+            if matches!(join.kind, JoinKind::Left | JoinKind::Right) {
+                out.extend(join.filtered_tables());
+            }
+            join.left.nullable_tables(out);
+            join.right.nullable_tables(out);
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! Plans INSERT and REPLACE into sharded and reference tables: the shard of each row, and the ids to
+//! generate.
+
+mod on_duplicate;
+mod existing_rows;
+mod explicit_ids;
+mod not_null;
+mod source_columns;
+mod implicit_defaults;
+mod route;
+mod row_alias;
+mod last_insert_id;
+mod split;
+mod subqueries;
+
+use crate::Refusal;
+use crate::analyze::unknown_call::unknown_call;
+use crate::table_references::CommonPlacement;
+use crate::plan::{Access, QueryPlan, Plan, Planner, Target};
+use crate::statement_flags::StatementFlags;
+use crate::views;
+use catalog::SameName;
+use catalog::{Placement, ShardId, Table, TableName};
+use errors::{InsertError, WriteError};
+use smallvec::SmallVec;
+use sql::ident::name_of;
+use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
+use sql::lexer::Token;
+use std::sync::Arc;
+
+pub(in crate::plan) use on_duplicate::check_on_duplicate;
+pub use existing_rows::{ExistingRows, explicit_id_refusal};
+pub use explicit_ids::ExplicitIds;
+pub(in crate::plan) use explicit_ids::gives_id;
+pub(in crate::plan) use source_columns::source_column_rewrites;
+pub use route::{InsertRoute, RowId, RowIds};
+pub use last_insert_id::sets_id_row_by_row;
+pub use split::{Param, InsertPart, PartSql};
+
+/// The plan of an INSERT or REPLACE.
+#[derive(Debug, Clone)]
+pub struct InsertPlan {
+    /// The target table.
+    pub table: Arc<Table>,
+    /// The parsed statement.
+    pub insert: Insert,
+    /// The statement's requirements on the connection.
+    pub flags: StatementFlags,
+    /// The position of each sharding key column in a row; `None` if a generated id or a default fills it.
+    key: SmallVec<[Option<usize>; 2]>,
+    /// The position of the AUTO_INCREMENT column in a row; `Some(None)` if the statement omits it.
+    auto: Option<Option<usize>>,
+    /// The number of values that each row must have.
+    width: usize,
+    nulls: Option<Box<not_null::NullFallback>>,
+    /// ON DUPLICATE KEY UPDATE copies the id or sharding key from a new row whose id may be explicit.
+    assigns_given: bool,
+}
+
+/// Plans an INSERT or REPLACE.
+pub(crate) fn plan(planner: Planner<'_>, insert: &Insert) -> Result<Plan, Refusal> {
+    let ctx = planner.ctx;
+    let Some(db) = insert.table.database.as_deref().or(ctx.database) else {
+        return Err(Refusal::no_database());
+    };
+    let Some(table) = ctx.catalog.table(db, &insert.table.name) else {
+        return unknown_table(planner, db, insert);
+    };
+    if let Placement::Single(s) | Placement::View(s) = table.placement {
+        return single(planner, s, table, insert);
+    }
+    plan_distributed(planner, table, insert)
+}
+
+/// Plans an INSERT or REPLACE into a sharded or reference table.
+pub(crate) fn plan_distributed(
+    planner: Planner<'_>,
+    table: &Arc<Table>,
+    insert: &Insert,
+) -> Result<Plan, Refusal> {
+    if planner.moves_duplicates(insert, table) {
+        let why = "ON DUPLICATE KEY UPDATE may move rows to other shards";
+        return planner.staged_upsert(insert, table, why);
+    }
+    let has_query = matches!(insert.source, Rows::Select(_))
+        || reads_rows(planner.text, planner.tokens) && !subqueries::run_on_any_shard(planner, table, insert);
+    let differs = planner.flags.non_deterministic && table.sharding().is_none();
+    // A result set does not report the values that the statement assigned.
+    let assigns = planner.flags.sets_last_insert_id || planner.flags.writes_user_variables;
+    let is_unreported = insert.returning && assigns;
+    // Each shard would number its own rows.
+    let counts_rows = planner.ctx.flavor.mariadb && planner.has_call(b"ROWNUM");
+    if has_query || differs || is_unreported || counts_rows {
+        return planner.staged_insert(insert, table);
+    }
+    let mut planned = sharded(planner, table, insert)?;
+    if (planned.is_computed() || planner.uses_remote_sequence(insert, table))
+        && let Ok(staged) = planner.staged_insert(insert, table)
+    {
+        return Ok(staged);
+    }
+    planned.check_reads_no_id(planner)?;
+    planned.nulls = planned.nulls(planner);
+    Ok(Plan::Insert(Box::new(planned)))
+}
+
+/// Plans an INSERT into a table that is not in the catalog. It may be a temporary table or a system table:
+/// the default shard knows, and reports the error if not. Tables on other shards cannot be read.
+fn unknown_table(planner: Planner<'_>, db: &str, insert: &Insert) -> Result<Plan, Refusal> {
+    let default_shard = planner.ctx.catalog.default_shard(Some(db));
+    match planner.names.common_placement() {
+        CommonPlacement::NoTables | CommonPlacement::Reference => {}
+        CommonPlacement::OneShard(s) if Some(s) == default_shard => {}
+        _ => return Err(Refusal::no_such_table(db, &insert.table.name)),
+    }
+    let shard = default_shard.ok_or_else(crate::plan::no_shards)?;
+    Ok(on_one_shard(planner, shard, SmallVec::new()))
+}
+
+fn single(
+    planner: Planner<'_>,
+    shard: ShardId,
+    table: &Arc<Table>,
+    insert: &Insert,
+) -> Result<Plan, Refusal> {
+    if planner.uses_remote_sequence(insert, table)
+        && let Ok(staged) = planner.staged_insert(insert, table)
+    {
+        return Ok(staged);
+    }
+    for other in &planner.names.tables {
+        match other.placement {
+            // Each shard would see only its own part of such a view.
+            _ if views::needs_gather(planner.ctx.catalog, other) => {
+                return planner.staged_insert(insert, table);
+            }
+            Placement::Single(s) | Placement::View(s) if s == shard => {}
+            Placement::Reference if planner.locked_reference(None).is_none() => {}
+            _ => {
+                return planner.staged_insert(insert, table);
+            }
+        }
+    }
+    let tables = planner.names.tables.iter().map(|t| t.name.clone()).collect();
+    Ok(on_one_shard(planner, shard, tables))
+}
+
+fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableName; 2]>) -> Plan {
+    Plan::Query(QueryPlan {
+        access: Access::Write,
+        target: Target::Fixed(shard),
+        flags: planner.flags,
+        tables,
+        pin: None,
+        lookup: None,
+        cross_shard: None,
+    })
+}
+
+/// True if a subquery reads a table, even the target: each shard would read only its own rows.
+fn reads_rows(text: &[u8], tokens: &[Token]) -> bool {
+    let has = |w: &[u8]| tokens.iter().any(|t| crate::statement_flags::is_word(text, *t, w));
+    has(b"SELECT") && has(b"FROM") || has(b"TABLE")
+}
+
+/// The name of a function, in or after the rows, that may return a different value on each shard.
+fn unknown_in_rows(planner: Planner<'_>, insert: &Insert) -> Option<String> {
+    let is = |t: &Token, w: &[u8]| crate::statement_flags::is_word(planner.text, *t, w);
+    let words: [&[u8]; 3] = [b"VALUES", b"VALUE", b"SET"];
+    let after = insert.columns_close.map_or(0, |at| at as usize);
+    let tokens = planner.tokens.get(after..)?;
+    let start = tokens.iter().position(|t| words.iter().any(|w| is(t, w)))?;
+    unknown_call(planner.text, &tokens[start..], planner.ctx.flavor)
+}
+
+fn sharded(planner: Planner<'_>, table: &Arc<Table>, insert: &Insert) -> Result<InsertPlan, Refusal> {
+    let flags = planner.flags;
+    let listed = insert.columns.as_ref().filter(|c| !c.is_empty());
+    let columns: Vec<&str> = match listed {
+        Some(names) => names.iter().map(String::as_str).collect(),
+        None => table.definition.visible().map(|c| &*c.name).collect(),
+    };
+    let place = |name: &str| columns.iter().position(|c| c.is_name(name));
+    let auto = table.auto_increment.as_ref().map(|a| place(&a.column));
+    let (mut key, mut assigns_given) = (SmallVec::new(), false);
+    if let Some(s) = table.sharding() {
+        for k in &s.key {
+            let at = place(&k.name);
+            let is_auto = table
+                .auto_increment
+                .as_ref()
+                .is_some_and(|a| a.column.is_name(&k.name));
+            if at.is_none() && !is_auto && !has_default(table, &k.name) {
+                let (column, table) = (k.name.clone(), table.name.to_string());
+                return Err(InsertError::KeyMissing { column, table }.into());
+            }
+            key.push(at);
+        }
+        assigns_given = on_duplicate::assigns_given(planner, table, insert)?;
+    } else if let Some(function) = unknown_in_rows(planner, insert) {
+        return Err(WriteError::ReferenceFunction { function }.into());
+    }
+    let width = columns.len();
+    Ok(InsertPlan {
+        table: table.clone(),
+        insert: insert.clone(),
+        flags,
+        key,
+        auto,
+        width,
+        nulls: None,
+        assigns_given,
+    })
+}
+
+/// True if a row specifies DEFAULT for the AUTO_INCREMENT column.
+pub(crate) fn has_default_id(insert: &Insert, table: &Table) -> bool {
+    let definition = &table.definition;
+    let is_id = |name: &String| definition.column(name).is_some_and(|c| c.auto_increment);
+    let at = match insert.columns.as_deref() {
+        None | Some([]) => definition.visible().position(|c| c.auto_increment),
+        Some(names) => names.iter().position(is_id),
+    };
+    let has = |values: &[Value]| {
+        let value = at.and_then(|at| values.get(at));
+        value.is_some_and(|v| v.kind == ValueKind::Default)
+    };
+    match &insert.source {
+        Rows::Values(rows) => rows.iter().any(|row| has(&row.values)),
+        Rows::Set(values) => has(values),
+        Rows::Select(_) => false,
+    }
+}
+
+/// True if `column` has a default, which may be NULL.
+fn has_default(table: &Table, column: &str) -> bool {
+    let column = table.definition.column(column);
+    column.is_some_and(|c| !c.data_type.is_empty() && (c.nullable || c.default.is_some()))
+}
+
+impl InsertPlan {
+    /// True if the rows follow the table's column order: `INSERT INTO t VALUES (1, 2)`.
+    pub(crate) fn lists_no_columns(&self) -> bool {
+        self.insert.columns.is_none() && !self.rows().is_empty() && !self.is_empty_row(0)
+    }
+
+    /// Refuses values that read the AUTO_INCREMENT column: a single server yields 0, but a shard would see
+    /// the id.
+    fn check_reads_no_id(&self, planner: Planner<'_>) -> Result<(), Refusal> {
+        let Some(auto) = &self.table.auto_increment else {
+            return Ok(());
+        };
+        let values = (0..self.row_count()).flat_map(|row| self.values(row));
+        let computed = values.filter(|v| v.kind == ValueKind::Expression);
+        let tokens = computed.flat_map(|v| v.tokens.clone());
+        let mut names = tokens.filter_map(|at| name_of(planner.text, *planner.tokens.get(at as usize)?));
+        match names.any(|name| auto.column.is_name(&name)) {
+            true => Err(InsertError::AutoIncrementRead {
+                column: auto.column.clone(),
+            }
+            .into()),
+            false => Ok(()),
+        }
+    }
+
+    /// True if only a server can determine a row's shard, because a deciding value or default is an
+    /// expression.
+    fn is_computed(&self) -> bool {
+        let keys = self.key.iter().copied().chain([self.auto.flatten()]);
+        let places: SmallVec<[usize; 3]> = keys.flatten().collect();
+        (0..self.row_count()).any(|row| {
+            let mut values = places.iter().filter_map(|at| self.values(row).get(*at));
+            values.any(|v| v.kind == ValueKind::Expression)
+        }) || self.takes_computed_default()
+    }
+
+    /// True if a sharding key column takes a default such as `UUID()` or CURRENT_TIMESTAMP in some row.
+    fn takes_computed_default(&self) -> bool {
+        let key = self.table.sharding().map_or(&[][..], |s| &s.key);
+        key.iter().zip(&self.key).any(|(column, at)| {
+            let is_default = |row| {
+                let value = at.and_then(|at| self.values(row).get(at));
+                value.is_none_or(|v| v.kind == ValueKind::Default)
+            };
+            let default = self.table.definition.column(&column.name);
+            let default = default.and_then(|c| c.default.as_deref());
+            default.is_some_and(|d| route::constant(d).is_none())
+                && (0..self.row_count()).any(is_default)
+        })
+    }
+
+    /// True if the rows are sent to the shards as written, whatever their values.
+    pub(crate) fn needs_no_staging(&self) -> bool {
+        self.nulls.is_none()
+    }
+
+    /// The number of rows.
+    pub fn row_count(&self) -> usize {
+        match &self.insert.source {
+            Rows::Values(rows) => rows.len(),
+            _ => 1,
+        }
+    }
+
+    /// The rows of VALUES; empty for SET.
+    pub fn rows(&self) -> &[Row] {
+        match &self.insert.source {
+            Rows::Values(rows) => rows,
+            _ => &[],
+        }
+    }
+
+    /// The values of row `row`.
+    pub fn values(&self, row: usize) -> &[Value] {
+        match &self.insert.source {
+            Rows::Values(rows) => rows.get(row).map_or(&[], |r| &r.values),
+            Rows::Set(values) => values,
+            Rows::Select(_) => &[],
+        }
+    }
+
+    /// True if a row is `()` and every column takes its default.
+    pub(crate) fn is_empty_row(&self, row: usize) -> bool {
+        self.values(row).is_empty()
+    }
+
+    /// The value for the AUTO_INCREMENT column in `row`, if the row has one.
+    pub(crate) fn auto_value(&self, row: usize) -> Option<&Value> {
+        self.values(row).get(self.auto.flatten()?)
+    }
+}

@@ -1,0 +1,90 @@
+//! Without STRICT_TRANS_TABLES, NULL for a NOT NULL column is an error in a single-row INSERT, but becomes
+//! the implicit default in a multi-row INSERT. A shard may receive just one of several rows, so such
+//! statements are staged.
+
+use super::{InsertPlan, RowIds};
+use crate::args::ParamRef;
+use crate::plan::{QueryPlan, Plan, Planner, RouteContext};
+use crate::statement_flags::is_word;
+use catalog::definition::Column;
+use sql::TokenKind;
+use sql::insert::{Value, ValueKind};
+
+/// The fallback plan for NULL values in NOT NULL columns.
+#[derive(Debug, Clone)]
+pub(super) struct NullFallback {
+    /// The parameters that supply those values; `None` if the text itself has a NULL.
+    params: Option<Vec<u16>>,
+    staged: QueryPlan,
+}
+
+impl InsertPlan {
+    /// Plans the fallback; `None` if no value can be NULL, or if that would make no difference.
+    pub(super) fn nulls(&self, planner: Planner<'_>) -> Option<Box<NullFallback>> {
+        let differs = planner.ctx.mode.non_strict && !self.insert.ignore && self.row_count() > 1;
+        // A trigger may replace the NULL.
+        if !differs || self.table.sharding().is_none() || self.table.definition.has_before_insert_trigger() {
+            return None;
+        }
+        let definition = &self.table.definition;
+        let columns: Vec<Option<&Column>> = match self.insert.columns.as_deref() {
+            None | Some([]) => definition.visible().map(Some).collect(),
+            Some(names) => names.iter().map(|n| definition.column(n)).collect(),
+        };
+        let refuses = |c: &Column| !c.nullable && !c.auto_increment;
+        let rows = self
+            .rows()
+            .iter()
+            .flat_map(|row| row.values.iter().zip(&columns));
+        let values = rows.filter(|(_, c)| c.is_some_and(refuses)).map(|(v, _)| v);
+        let param = |v: &Value| match v.kind {
+            ValueKind::Param(n) => Some(n),
+            _ => None,
+        };
+        let params: Vec<u16> = values.clone().filter_map(param).collect();
+        let says_null = values.clone().any(|v| says_null(planner, v));
+        if !says_null && params.is_empty() {
+            return None;
+        }
+        let Ok(Plan::Query(staged)) = planner.staged_insert(&self.insert, &self.table) else {
+            return None;
+        };
+        let params = (!says_null).then_some(params);
+        Some(Box::new(NullFallback { params, staged }))
+    }
+
+    /// The staged plan that replaces this one, if the values of this execution require it.
+    pub fn staged_for_nulls(&self, cx: &RouteContext<'_>, ids: &RowIds) -> Option<&QueryPlan> {
+        let nulls = self.nulls.as_ref()?;
+        let is_null = |n: &u16| matches!(cx.args.params.get(usize::from(*n)), Some(ParamRef::Null));
+        let has_some = nulls.params.as_ref().is_none_or(|p| p.iter().any(is_null));
+        (has_some && self.may_isolate_row(cx, ids)).then_some(&nulls.staged)
+    }
+
+    /// True if a shard may receive exactly one row. No ids are generated to find out, because that would
+    /// leave a gap before the ids of the staged rows.
+    fn may_isolate_row(&self, cx: &RouteContext<'_>, ids: &RowIds) -> bool {
+        let id = self
+            .table
+            .auto_increment
+            .as_ref()
+            .zip(self.table.sharding());
+        if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
+            return true;
+        }
+        // An unroutable value may be a NULL that becomes a sharding key.
+        let placed = self.place(cx, ids, &[]).ok();
+        placed.is_none_or(|parts| parts.iter().any(|(_, rows)| rows.len() == 1))
+    }
+}
+
+/// True for NULL, and for an expression that contains NULL or a user variable.
+fn says_null(planner: Planner<'_>, value: &Value) -> bool {
+    let tokens = planner
+        .tokens
+        .get(value.tokens.start as usize..value.tokens.end as usize);
+    tokens.unwrap_or_default().iter().any(|t| {
+        let is = |word| is_word(planner.text, *t, word);
+        t.kind == TokenKind::UserVar || is(b"NULL") || is(b"NULLIF")
+    }) || value.kind == ValueKind::Null
+}

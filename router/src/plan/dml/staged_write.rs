@@ -1,0 +1,586 @@
+//! Plans staged writes, for DML that no shard can run on its own rows alone: the statement runs on gathered
+//! temporary tables, and its changes are then applied to the shards.
+
+mod staging_table;
+mod foreign_key_actions;
+mod reference_search;
+mod apply_order;
+mod per_row_update;
+mod row_statement;
+mod triggers;
+mod upsert;
+mod delete_returning;
+
+pub use staging_table::{StagingTable, ROW_COLUMN, StagingDefinition};
+pub(in crate::plan) use reference_search::searched_write_refusal;
+pub use apply_order::{CascadeHandling, ChangeOrder};
+pub use per_row_update::{RowByRow, UPDATE_ORDER_COLUMN};
+pub use row_statement::RowStatement;
+pub use upsert::Upsert;
+pub use delete_returning::without_condition;
+
+use crate::Refusal;
+use crate::analyze::Analysis;
+use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
+use crate::analyze::dml::{may_change, updates_key};
+use crate::analyze::instance::TableInstance;
+use crate::table_references::{ReferencedTables, referenced_tables};
+use crate::plan::query_plan::CrossShardPlan;
+use crate::plan::select::gather::reopen::subquery_reads_target;
+use crate::plan::select::gather::{GatherRoute, ResultUse};
+use crate::plan::dml::insert::source_column_rewrites;
+use crate::plan::{Access, QueryPlan, KeyedTable, Plan, Planner, Target};
+use crate::statement_flags::{StatementFlags, is_word};
+use catalog::SameName;
+use catalog::definition::Column;
+use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use errors::{Cause, ErrorClass, InsertError, Obstacle, ReadError, WriteError};
+use sql::TokenRange;
+use sql::insert::{Insert, InsertSource};
+use sql::load_data::Load;
+use sqlparser::ast::Expr;
+use std::sync::Arc;
+
+/// The first MySQL version with INVISIBLE columns, which number the rows of a staging table.
+const INVISIBLE_ON_MYSQL: u32 = 80_023;
+
+/// A staged write: the tables that it changes, and how the changes are applied to the shards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StagedWrite {
+    /// The tables that the statement may change.
+    pub targets: Vec<Arc<Table>>,
+    /// How the rows of the targets change.
+    pub effect: StagedEffect,
+    /// The deleted rows are returned to the client (RETURNING).
+    pub returning: bool,
+    /// The statement is UPDATE IGNORE or DELETE IGNORE.
+    pub ignores: bool,
+    /// The order in which an UPDATE or DELETE is applied.
+    pub order: ChangeOrder,
+    /// Set for an INSERT that updates existing rows as well as adding new ones.
+    pub upsert: Option<Upsert>,
+    /// Set for an UPDATE of a table with triggers.
+    pub row_by_row: Option<RowByRow>,
+}
+
+/// How a staged write changes the rows of a target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StagedEffect {
+    /// Rows are updated or deleted.
+    Changed,
+    /// Rows are inserted.
+    Added(Added),
+}
+
+/// How staged rows are inserted into their table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Added {
+    /// The statement is a REPLACE.
+    pub replace: bool,
+    /// The statement has IGNORE.
+    pub ignore: bool,
+    /// The tokens from ON DUPLICATE KEY UPDATE to the end.
+    pub on_duplicate: Option<TokenRange>,
+    /// References to the SELECT's columns in that clause, each with its replacement for the shards.
+    pub of_query: Vec<(TokenRange, String)>,
+    /// The tokens from RETURNING to the end; never set together with `ignore` or `on_duplicate`.
+    pub returning: Option<TokenRange>,
+    /// The number of parameters before these clauses.
+    pub params_before: u16,
+    /// A row specifies DEFAULT for the AUTO_INCREMENT column.
+    pub has_default_id: bool,
+}
+
+impl StagedWrite {
+    /// True if the write may change `table`.
+    pub fn changes(&self, table: &TableName) -> bool {
+        self.targets.iter().any(|t| t.name == *table)
+    }
+
+    fn changes_rows_of(&self, table: &TableName) -> bool {
+        self.changes(table) && self.effect == StagedEffect::Changed
+    }
+
+    /// The locking clause for fetching `table`, which takes the same locks as a single server would.
+    pub fn lock_of(&self, table: &TableName) -> &'static [u8] {
+        match self.changes_rows_of(table) {
+            true => b"FOR UPDATE",
+            false => b"LOCK IN SHARE MODE",
+        }
+    }
+}
+
+/// A staged write with the values of one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StageRoute {
+    /// The gather that fills the temporary tables.
+    pub gather: GatherRoute,
+    /// How the changes are applied.
+    pub staged: StagedWrite,
+}
+
+impl StageRoute {
+    /// This route, fetching all rows of the target tables: any row may conflict with a changed one.
+    pub fn with_whole_targets(&self) -> Self {
+        let mut whole = self.clone();
+        whole.gather.leading = None;
+        for copied in &mut whole.gather.tables {
+            let mut targets = self.staged.targets.iter();
+            let Some(table) = targets.find(|t| t.name == copied.table.name) else {
+                continue;
+            };
+            copied.fetch_all_rows();
+            if let Some(sharding) = table.sharding() {
+                copied.shards = sharding.shards().into();
+            }
+        }
+        whole
+    }
+
+    /// A shard that has all the statement's tables, so that it can be prepared there.
+    pub(crate) fn shard_to_prepare_on(&self, catalog: &Catalog) -> Option<ShardId> {
+        let copied = self.gather.tables.iter().map(|c| &c.table.name);
+        let names: Vec<&TableName> = copied
+            .chain(self.staged.targets.iter().map(|t| &t.name))
+            .collect();
+        let has = |shard: &ShardId, name: &TableName| {
+            let table = catalog.tables.get(name);
+            table.is_some_and(|t| match &t.placement {
+                Placement::Single(s) | Placement::View(s) => s == shard,
+                Placement::Reference => true,
+                Placement::Sharded(s) => s.shards().contains(shard),
+            })
+        };
+        // The statement's sequences are on the gather shard.
+        let mut shards = [&self.gather.gather_shard]
+            .into_iter()
+            .chain(catalog.shards.keys());
+        shards
+            .find(|s| names.iter().all(|n| has(s, n)))
+            .copied()
+            .or(Some(self.gather.gather_shard))
+    }
+}
+
+impl Planner<'_> {
+    /// Adds a staged write to the plan of an UPDATE or DELETE that the shards cannot always run locally.
+    pub(crate) fn or_staged(
+        self,
+        analysis: Option<&Analysis<'_>>,
+        planned: Result<Plan, Refusal>,
+    ) -> Result<Plan, Refusal> {
+        let locks_elsewhere = |a| !writes_reference(a) && self.locked_reference(Some(a)).is_some();
+        let moves =
+            analysis.is_some_and(|a| updates_key(a) || changes_reference(a) || locks_elsewhere(a));
+        let (forward, keyed, why) = match planned {
+            Ok(Plan::Query(f)) => {
+                let (keyed, alone) = match &f.target {
+                    Target::Keyed {
+                        tables,
+                        unsharded_on,
+                        obstacle,
+                        ..
+                    } => (tables.clone(), unsharded_on.is_none() && obstacle.is_none()),
+                    _ => (Vec::new(), true),
+                };
+                if alone && !moves {
+                    return Ok(Plan::Query(self.with_staged_search(f, analysis)));
+                }
+                let why = match (&f.target, moves) {
+                    (_, true) => "it may change or lock rows on other shards".to_string(),
+                    (
+                        Target::Keyed {
+                            obstacle: Some(why),
+                            ..
+                        },
+                        _,
+                    ) => why.to_string(),
+                    _ => Obstacle::UnshardedTable.to_string(),
+                };
+                (Ok(f), keyed, why)
+            }
+            Err(refusal) if is_cross_shard_refusal(&refusal) => {
+                let why = refusal.to_string();
+                (Err(refusal), Vec::new(), why)
+            }
+            other => return other,
+        };
+        let checked = self.check_change(analysis, &why);
+        let cross_shard = checked.and_then(|s| self.staged(self, keyed, analysis, why, s));
+        match (cross_shard, forward) {
+            // The row may have to move, whichever shards the conditions select.
+            (Ok(cross_shard), Ok(f)) if moves => Ok(Plan::Query(QueryPlan {
+                cross_shard: Some(Box::new(cross_shard)),
+                target: Target::Gathered,
+                ..f
+            })),
+            (Ok(cross_shard), Ok(f)) => Ok(Plan::Query(QueryPlan {
+                cross_shard: Some(Box::new(cross_shard)),
+                ..f
+            })),
+            (Ok(cross_shard), Err(_)) => Ok(self.only_staged(cross_shard)),
+            (Err(why), Ok(_)) if moves => Err(why),
+            (Err(why), Ok(f)) => Ok(Plan::Query(QueryPlan {
+                cross_shard: Some(Box::new(CrossShardPlan::refused(why))),
+                ..f
+            })),
+            // Such a view can only be gathered, so report what prevents the gather.
+            (Err(why), Err(_)) if self.names.gathered_view.is_some() => Err(why),
+            (Err(_), Err(refusal)) => Err(refusal),
+        }
+    }
+
+    pub(crate) fn has_call(self, word: &[u8]) -> bool {
+        let opens = |t: sql::Token| t.kind == sql::TokenKind::Op(sql::Op::LParen);
+        self.tokens
+            .windows(2)
+            .any(|w| opens(w[1]) && is_word(self.text, w[0], word))
+    }
+
+    pub(crate) fn has_word(self, word: &[u8]) -> bool {
+        self.tokens.iter().any(|t| is_word(self.text, *t, word))
+    }
+
+    /// Plans the changes of an UPDATE or DELETE, or refuses it if staging cannot reproduce them.
+    fn check_change(self, analysis: Option<&Analysis<'_>>, why: &str) -> Result<StagedWrite, Refusal> {
+        let mut targets = self.targets(analysis);
+        let staged = StagedWrite {
+            order: self.change_order(analysis, &mut targets),
+            row_by_row: analysis.and_then(RowByRow::of),
+            targets,
+            upsert: None,
+            effect: StagedEffect::Changed,
+            returning: self.has_word(b"RETURNING"),
+            ignores: self
+                .tokens
+                .iter()
+                .skip(sql::parse::verb_at(self.text, self.tokens))
+                .take(4)
+                .any(|t| is_word(self.text, *t, b"IGNORE")),
+        };
+        let assignments = analysis.and_then(|a| a.blocks.first());
+        let assignments = assignments.map_or(&[][..], |b| &b.assignments);
+        for table in &staged.targets {
+            if table.definition.lacks_primary_key() {
+                let table = table.name.to_string();
+                return Err(WriteError::StagedWithoutKey { table }.into());
+            }
+            check_generated(table, |column| {
+                assignments.iter().any(|a| assigns_value(a, &column.name))
+            })?;
+        }
+        self.check_views(analysis, &staged.targets, why)?;
+        self.check_foreign_actions(analysis, &staged.targets, why)?;
+        if !staged.returning || delete_returning::can_return(self.text, self.tokens) {
+            return self.check_reads(staged, analysis, why);
+        }
+        let table = staged.targets.first().map(|t| t.name.to_string());
+        let table = table.unwrap_or_default();
+        Err(InsertError::Returning { table }.into())
+    }
+
+    /// Refuses statements that MySQL would reject, but that would succeed on temporary tables.
+    fn check_reads(
+        self,
+        staged: StagedWrite,
+        analysis: Option<&Analysis<'_>>,
+        why: &str,
+    ) -> Result<StagedWrite, Refusal> {
+        if self.ctx.flavor.mariadb {
+            return Ok(staged);
+        }
+        let targets: Vec<&TableName> = staged.targets.iter().map(|t| &t.name).collect();
+        if analysis.is_some_and(|a| subquery_reads_target(a, &targets)) {
+            let block = "a subquery reads the target table, which MySQL rejects with error 1093";
+            let (why, block) = (why.to_string(), block.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        self.check_reopen(None, why)?;
+        Ok(staged)
+    }
+
+    /// Plans an INSERT or REPLACE whose rows are known only after it has run.
+    pub(crate) fn staged_insert(
+        self,
+        insert: &Insert,
+        table: &Arc<Table>,
+    ) -> Result<Plan, Refusal> {
+        match self.has_subquery_on_duplicate(insert) && self.can_stage_subqueries(insert, table) {
+            true => self.staged_upsert(insert, table, "ON DUPLICATE KEY UPDATE has a subquery"),
+            false => self.staged_new_rows(insert, table),
+        }
+    }
+
+    /// The staging table yields the new rows, and the shards detect their duplicates.
+    fn staged_new_rows(self, insert: &Insert, table: &Arc<Table>) -> Result<Plan, Refusal> {
+        self.check_returning(insert, table)?;
+        super::insert::check_on_duplicate(self, table, insert)?;
+        self.check_tail(insert, table)?;
+        let has_query = matches!(insert.source, InsertSource::Select(_));
+        if has_query {
+            check_generated(table, |column| match &insert.columns {
+                Some(named) => named.iter().any(|n| n.is_name(&column.name)),
+                None => !column.invisible,
+            })?;
+        }
+        let from = match &insert.source {
+            InsertSource::Select(at) => *at,
+            InsertSource::Values(rows) => rows.first().map_or(0, |r| r.tokens.start),
+            InsertSource::Set(values) => values.first().map_or(0, |v| v.tokens.start),
+        };
+        let source = self.tokens.get(from as usize..insert.tail as usize);
+        let source = source.unwrap_or_default();
+        let names = referenced_tables(self.ctx.catalog, self.ctx.database, self.text, source);
+        let rest = self.tokens.get(from as usize..).unwrap_or_default();
+        let seq_shard = self.insert_sequence_shard(insert);
+        let mut inner = Planner {
+            tokens: rest,
+            names: &names,
+            ..self
+        };
+        inner.flags.sequences &= seq_shard.is_none();
+        let parse = || sql::parse::parse(self.text, self.tokens, self.ctx.mode).ok();
+        let parsed = has_query.then(parse).flatten();
+        let analysis = parsed
+            .as_ref()
+            .map(|p| Analysis::of(self.ctx, self.text, self.tokens, p));
+        let refusal = analysis.as_ref().and_then(|a| a.refusal.as_ref());
+        if let Some(refusal) = refusal.filter(|r| r.class() != ErrorClass::Unsupported) {
+            // The table is unknown, or is a session's temporary table, which a gather cannot see.
+            return Err(refusal.clone());
+        }
+        let analysis = analysis.as_ref().filter(|a| a.refusal.is_none());
+        let of_query = source_column_rewrites(self, (insert, table), (&names, analysis))?;
+        let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
+        let staged = StagedWrite {
+            targets: vec![table.clone()],
+            effect: StagedEffect::Added(Added {
+                replace: insert.replace,
+                ignore: insert.ignore,
+                on_duplicate: insert.on_duplicate.as_ref().map(|_| tail),
+                of_query,
+                returning: insert.returning.then_some(tail),
+                params_before: insert.params_in_rows,
+                has_default_id: super::insert::has_default_id(insert, table),
+            }),
+            returning: false,
+            ignores: false,
+            order: ChangeOrder::default(),
+            upsert: None,
+            row_by_row: None,
+        };
+        let keyed = analysis.map_or_else(Vec::new, crate::plan::routing::query_planner::keyed);
+        let why = match insert.source {
+            InsertSource::Select(_) => "it inserts the result of a query",
+            _ => "a server must evaluate the inserted values",
+        };
+        self.check_reopen(Some(&table.name), why)?;
+        let mut cross_shard = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
+        if let (Some(shard), Ok(gather)) = (seq_shard, &mut cross_shard.gather) {
+            gather.run_on_sequence_shard(shard);
+        }
+        Ok(self.only_staged(cross_shard))
+    }
+
+    /// RETURNING reads the staging table, so all its rows must be stored unchanged, with ids from the proxy.
+    fn check_returning(self, insert: &Insert, table: &Table) -> Result<(), Refusal> {
+        let tail = self.tokens.get(insert.tail as usize..).unwrap_or_default();
+        let has_own_ids = matches!(table.placement, Placement::Single(_))
+            && table.definition.columns.iter().any(|c| c.auto_increment);
+        let is_known = !(insert.ignore || insert.on_duplicate.is_some() || has_own_ids);
+        let is_of_row = !tail.iter().any(|t| is_word(self.text, *t, b"SELECT"))
+            && !StatementFlags::of(self.text, tail).uses_session_values()
+            && !self.flags.sets_last_insert_id;
+        if !insert.returning || is_known && is_of_row {
+            return Ok(());
+        }
+        let table = table.name.to_string();
+        Err(InsertError::Returning { table }.into())
+    }
+
+    /// Plans LOAD DATA LOCAL: a server loads the file into a staging table, whose rows are then distributed.
+    pub(crate) fn staged_load(self, load: &Load) -> Result<Plan, Refusal> {
+        let database = load.table.database.as_deref().or(self.ctx.database);
+        let database = database.ok_or_else(Refusal::no_database)?;
+        let table = self.ctx.catalog.table(database, &load.table.name);
+        let table = table.ok_or_else(|| Refusal::no_such_table(database, &load.table.name))?;
+        let is = |i: usize, word| is_word(self.text, self.tokens[i], word);
+        if !load.local || (0..self.tokens.len()).any(|i| is(i, b"SELECT")) {
+            let table = table.name.to_string();
+            return Err(WriteError::LoadData { table }.into());
+        }
+        // Only the SET clause has expressions; the column list before it calls no functions.
+        let set = (0..self.tokens.len()).rfind(|i| is(*i, b"SET") && !is(i - 1, b"CHARACTER"));
+        let names = ReferencedTables::default();
+        let computed = Planner {
+            tokens: &self.tokens[set.unwrap_or(self.tokens.len())..],
+            names: &names,
+            ..self
+        };
+        let staged = StagedWrite {
+            targets: vec![table.clone()],
+            effect: StagedEffect::Added(Added {
+                replace: load.replace,
+                ignore: !load.replace,
+                on_duplicate: None,
+                of_query: Vec::new(),
+                returning: None,
+                params_before: 0,
+                has_default_id: false,
+            }),
+            returning: false,
+            ignores: false,
+            order: ChangeOrder::default(),
+            upsert: None,
+            row_by_row: None,
+        };
+        let why = "its rows go to multiple shards".to_string();
+        let cross_shard = self.staged(computed, Vec::new(), None, why, staged)?;
+        Ok(self.only_staged(cross_shard))
+    }
+
+    /// ON DUPLICATE KEY UPDATE runs on the shards, where only the row and its new values are available.
+    fn check_tail(self, insert: &Insert, table: &Table) -> Result<(), Refusal> {
+        if insert.on_duplicate.is_none() {
+            return Ok(());
+        }
+        if self.flags.uses_session_values() {
+            return Err(InsertError::InsertSessionFunction.into());
+        }
+        if self.flags.non_deterministic && table.sharding().is_none() {
+            return Err(InsertError::NondeterministicReferenceInsert.into());
+        }
+        if self.has_subquery_on_duplicate(insert) {
+            let table = table.name.to_string();
+            return Err(InsertError::DuplicateSubquery { table }.into());
+        }
+        Ok(())
+    }
+
+    /// Plans the gather of the tables that `source` references, and combines it with `staged`.
+    fn staged(
+        self,
+        source: Planner<'_>,
+        keyed: Vec<KeyedTable>,
+        analysis: Option<&Analysis<'_>>,
+        why: String,
+        staged: StagedWrite,
+    ) -> Result<CrossShardPlan, Refusal> {
+        if self.flags.server_specific {
+            return Err(WriteError::NondeterministicReferenceWrite.into());
+        }
+        let flavor = self.ctx.flavor;
+        if !flavor.mariadb && flavor.version < INVISIBLE_ON_MYSQL {
+            let block = "staged writes require MySQL 8.0.23 or later".to_string();
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        if self.partition_clauses() > source.partition_clauses() {
+            let block =
+                "temporary tables have no partitions, and its target table has a PARTITION clause";
+            let block = block.to_string();
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        self.check_triggers(source, &staged)?;
+        // The analysis refers to the tokens of the whole statement.
+        let names = source.names;
+        Planner { names, ..self }.check_view_values(analysis, ResultUse::Stored, &why)?;
+        let mut gather = source.plan_gather(keyed, analysis, why)?;
+        let changed = gather.tables.iter_mut();
+        changed
+            .filter(|t| staged.changes(&t.name))
+            .for_each(|t| t.fetch_all_columns());
+        let is_changed = |table: &TableName| staged.changes_rows_of(table);
+        if let Err(block) = self.assign_write_locks(&mut gather, analysis, is_changed) {
+            let (why, block) = (gather.why, block.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        Ok(CrossShardPlan {
+            staged: Some(staged),
+            ..CrossShardPlan::by(Ok(gather))
+        })
+    }
+
+    fn only_staged(self, cross_shard: CrossShardPlan) -> Plan {
+        Plan::Query(QueryPlan {
+            access: Access::Write,
+            target: Target::Gathered,
+            flags: self.flags,
+            tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
+            pin: None,
+            lookup: None,
+            cross_shard: Some(Box::new(cross_shard)),
+        })
+    }
+
+    /// The tables that an UPDATE or DELETE may change; all referenced tables if that is uncertain.
+    fn targets(self, analysis: Option<&Analysis<'_>>) -> Vec<Arc<Table>> {
+        let is_change = |b: &&Block<'_>| !matches!(b.kind, BlockKind::Select(_));
+        let block = analysis.and_then(|a| Some((a, a.blocks.first().filter(is_change)?)));
+        let mut out: Vec<Arc<Table>> = Vec::new();
+        if let Some((a, block)) = block {
+            for i in &block.instances {
+                let instance = &a.instances[*i];
+                let Some(table) = instance.table().filter(|_| may_change(block, instance)) else {
+                    continue;
+                };
+                if !out.iter().any(|t| t.id == table.id) {
+                    out.push(table.clone());
+                }
+            }
+        }
+        match out.is_empty() {
+            true => self.names.tables.to_vec(),
+            false => out,
+        }
+    }
+}
+
+/// Refuses explicit values for generated columns, which a staging table would accept.
+fn check_generated(table: &Table, is_given: impl Fn(&Column) -> bool) -> Result<(), Refusal> {
+    let mut computed = table
+        .definition
+        .columns
+        .iter()
+        .filter(|c| c.generated.is_some());
+    match computed.find(|c| is_given(c)) {
+        Some(c) => Err(WriteError::StagedGenerated {
+            column: c.name.clone(),
+            table: table.name.to_string(),
+        }
+        .into()),
+        None => Ok(()),
+    }
+}
+
+/// True if the assignment sets `column` to anything but DEFAULT.
+fn assigns_value(a: &ColumnAssignment<'_>, column: &str) -> bool {
+    let is_it = a.column.last().is_some_and(|n| n.value.is_name(column));
+    is_it && !matches!(a.value.expr, Expr::Identifier(i) if i.value.eq_ignore_ascii_case("DEFAULT"))
+}
+
+/// True for refusals that no longer apply once all rows are on one shard.
+fn is_cross_shard_refusal(refusal: &Refusal) -> bool {
+    let own = matches!(
+        refusal.cause(),
+        Cause::Write(WriteError::IdUpdated { .. } | WriteError::TupleAssignment)
+    );
+    refusal.class() == ErrorClass::Unsupported && !own
+}
+
+/// True if a write may change rows of a reference table.
+pub(crate) fn writes_reference(a: &Analysis<'_>) -> bool {
+    let is_reference = |i: &&TableInstance| i.placement() == Some(&Placement::Reference);
+    let Some(block) = a.blocks.first() else {
+        return false;
+    };
+    if matches!(block.kind, BlockKind::Select(_)) {
+        return a.instances.first().as_ref().is_some_and(is_reference);
+    }
+    let own = block.instances.iter().map(|i| &a.instances[*i]);
+    own.filter(is_reference).any(|i| may_change(block, i))
+}
+
+/// True if a write changes a reference table, whose rows are on all shards, and also uses other tables.
+fn changes_reference(a: &Analysis<'_>) -> bool {
+    writes_reference(a) && a.any_placement(|p| *p != Placement::Reference)
+}

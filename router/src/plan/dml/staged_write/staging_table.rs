@@ -1,0 +1,169 @@
+//! The staging table of a write's target, and the statements that determine how its rows changed.
+
+use super::apply_order::{CascadeHandling, ChangeOrder};
+use crate::plan::select::gather::NO_LIMIT;
+use crate::plan::select::gather::transfer_encoding::TransferEncoding;
+use catalog::{Table, TableName};
+use sql::ident::{quote_name, quote_names};
+use std::sync::Arc;
+
+/// The column that numbers the rows of a staging table in arrival order.
+pub const ROW_COLUMN: &str = "__shardwright_row";
+
+/// The definition of a staging table: the temporary table that replaces the target of a write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StagingDefinition {
+    /// The CREATE TEMPORARY TABLE statement.
+    pub create: String,
+    /// The stored columns, in order, excluding generated columns and [`ROW_COLUMN`].
+    pub columns: Vec<String>,
+    /// The primary key columns.
+    pub primary: Vec<String>,
+    /// The columns of all unique keys, including the primary key.
+    pub unique: Vec<String>,
+    /// The AUTO_INCREMENT column.
+    pub auto_increment: Option<String>,
+    /// The table uses InnoDB, which rolls back the changes of a failed statement.
+    pub is_transactional: bool,
+}
+
+/// A target table and its staging table, which has the same name.
+#[derive(Debug)]
+pub struct StagingTable {
+    /// The table on the shards.
+    pub table: Arc<Table>,
+    /// The staging table.
+    pub target: StagingDefinition,
+    /// Rows up to this number were fetched; later rows are new.
+    pub copied: u64,
+}
+
+impl StagingTable {
+    /// The temporary table that holds the before images.
+    pub fn before(&self) -> TableName {
+        // Use the table id: the table's name may leave no room for a prefix.
+        let table = format!("__shardwright_before_{}", self.table.id.0);
+        TableName::new(&self.table.name.database, table)
+    }
+
+    /// The CREATE TEMPORARY TABLE text for the before images, following the table name.
+    pub fn definition_of_before(&self, order: &ChangeOrder) -> String {
+        let mut columns = Vec::from_iter(&self.target.columns);
+        // Generated columns may be sort keys too.
+        for (column, _) in &order.columns {
+            if !columns.contains(&column) {
+                columns.push(column);
+            }
+        }
+        let (table, columns, row) = (
+            self.table.name.quoted(),
+            quote_names(columns),
+            quote_name(ROW_COLUMN),
+        );
+        format!("(PRIMARY KEY ({row})) ENGINE=InnoDB SELECT {columns}, {row} FROM {table}")
+    }
+
+    /// A query for the last row number; 0 if the table is empty.
+    pub fn last_row(&self) -> String {
+        let (table, row) = (self.table.name.quoted(), quote_name(ROW_COLUMN));
+        format!("SELECT COALESCE(MAX({row}), 0) FROM {table}")
+    }
+
+    /// A query for each row's before image, its row number (NULL if deleted) and its after image.
+    pub fn differences(&self, order: &ChangeOrder) -> String {
+        let (row, encoding) = (quote_name(ROW_COLUMN), TransferEncoding::of(&self.table));
+        let of = |alias: &str| encoding.select_list(alias, &self.target.columns);
+        let mut sorted = self.sorted_by(order, "b.");
+        sorted.push(format!("b.{row}"));
+        format!(
+            "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY {} {NO_LIMIT}",
+            of("b."),
+            of("a."),
+            self.before().quoted(),
+            self.table.name.quoted(),
+            sorted.join(", ")
+        )
+    }
+
+    /// The ORDER BY items on the columns of `alias`; empty if any order will do.
+    pub(super) fn sorted_by(&self, order: &ChangeOrder, alias: &str) -> Vec<String> {
+        if order.columns.is_empty() && order.cascaded != CascadeHandling::Replaced {
+            return Vec::new();
+        }
+        let given = order.columns.iter().map(|(c, is_descending)| (c, *is_descending));
+        let all = given.chain(self.target.primary.iter().map(|c| (c, false)));
+        let item = |(column, is_descending): (&String, bool)| {
+            let direction = if is_descending { " DESC" } else { "" };
+            format!("{alias}{}{direction}", quote_name(column))
+        };
+        all.map(item).collect()
+    }
+
+    /// Statements that, run in order, leave only the deleted rows in the staging table.
+    pub fn retain_deleted_rows(&self) -> [String; 3] {
+        let (table, before) = (self.table.name.quoted(), self.before().quoted());
+        let (columns, row) = (
+            self.target.columns.iter().map(String::as_str),
+            quote_name(ROW_COLUMN),
+        );
+        let columns = quote_names(columns.chain([ROW_COLUMN]));
+        [
+            format!("DELETE b FROM {before} b JOIN {table} a ON a.{row} = b.{row}"),
+            format!("DELETE FROM {table}"),
+            format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {before}"),
+        ]
+    }
+
+    /// The FROM and WHERE clauses that select the new rows.
+    fn new_rows_source(&self) -> String {
+        let (table, row) = (self.table.name.quoted(), quote_name(ROW_COLUMN));
+        format!("FROM {table} WHERE {row} > {}", self.copied)
+    }
+
+    /// A query for the new rows, in insertion order.
+    pub fn new_rows(&self) -> String {
+        let columns = TransferEncoding::of(&self.table).select_list("", &self.target.columns);
+        format!(
+            "SELECT {columns} {} ORDER BY {} {NO_LIMIT}",
+            self.new_rows_source(),
+            quote_name(ROW_COLUMN)
+        )
+    }
+
+    /// A statement that returns the new rows to the client through its RETURNING `clause`.
+    pub fn returning(&self, clause: &[u8]) -> Vec<u8> {
+        let head = format!("DELETE {} ORDER BY {} ", self.new_rows_source(), quote_name(ROW_COLUMN));
+        [head.as_bytes(), clause].concat()
+    }
+
+    /// A query for the number of new rows, how many of them have no value in column `id`, and its maximum.
+    pub fn count_ids(&self, id: &str, zero_is_value: bool) -> String {
+        let (id, new) = (quote_name(id), self.new_rows_source());
+        let missing = is_missing(&id, zero_is_value);
+        format!("SELECT COUNT(*), COALESCE(SUM({missing}), 0), COALESCE(MAX({id}), 0) {new}")
+    }
+
+    /// An UPDATE that assigns the evenly spaced `generated` ids to the rows without one; `None` if there are no
+    /// ids.
+    pub fn assign_ids(&self, generated: &[u64], zero_is_value: bool) -> Option<String> {
+        let (name, first) = (self.target.auto_increment.as_ref()?, generated.first()?);
+        let step = generated.get(1).map_or(1, |second| second - first);
+        let (table, id, row) = (self.table.name.quoted(), quote_name(name), quote_name(ROW_COLUMN));
+        // Self-assignment suppresses ON UPDATE CURRENT_TIMESTAMP.
+        let others = self.target.columns.iter().filter(|c| *c != name);
+        let unchanged = String::from_iter(others.map(|c| format!(", t.{0} = t.{0}", quote_name(c))));
+        let (new, missing) = (self.new_rows_source(), is_missing(&id, zero_is_value));
+        Some(format!(
+            "UPDATE {table} t JOIN (SELECT {row} AS r, ROW_NUMBER() OVER (ORDER BY {row}) - 1 AS n {new} \
+             AND {missing}) d ON d.r = t.{row} SET t.{id} = {first} + d.n * {step}{unchanged}"
+        ))
+    }
+}
+
+/// The condition that a row has no explicit id.
+fn is_missing(id: &str, zero_is_value: bool) -> String {
+    match zero_is_value {
+        true => format!("{id} IS NULL"),
+        false => format!("({id} IS NULL OR {id} = 0)"),
+    }
+}

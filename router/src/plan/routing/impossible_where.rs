@@ -1,0 +1,87 @@
+//! Detects impossible conditions such as `WHERE 1 = 0`, and `LIMIT 0`. One shard can then return the result.
+
+use crate::analyze::Analysis;
+use crate::analyze::block::{Block, Body, QueryPosition};
+use crate::analyze::condition::source;
+use crate::args::{Args, ValueSource};
+use crate::statement_flags::StatementFlags;
+use sql::TokenKind;
+use sqlparser::ast::{BinaryOperator, Expr, Value};
+
+/// A constant condition that may exclude all rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ImpossibleCondition {
+    /// The literal FALSE.
+    Always,
+    /// `1 = 0`: impossible if the two values differ.
+    IfDifferent(ValueSource, ValueSource),
+    /// A bare value: impossible if it is 0.
+    IfZero(ValueSource),
+    /// A LIMIT: impossible if it is 0.
+    IfNoRows(ValueSource),
+}
+
+impl ImpossibleCondition {
+    /// Collects what may exclude all rows of a statement: its LIMIT, and its conditions if all sharded tables
+    /// are in the outermost block.
+    pub(crate) fn of(a: &Analysis<'_>, flags: StatementFlags) -> Vec<ImpossibleCondition> {
+        let whole = a.queries.first().filter(|q| q.position == QueryPosition::Statement);
+        let limit_applies = a.doubt.is_none() && !flags.calc_found_rows && !flags.changes_rows;
+        let limit = whole
+            .filter(|_| limit_applies)
+            .and_then(|q| q.limit.as_ref());
+        let limit = limit.and_then(|rows| source(a.tokens, rows.expr));
+        let outermost = match a.queries.first().map(|q| &q.body) {
+            None => true,
+            Some(body) => matches!(body, Body::Block(0)),
+        };
+        let inside = |i: &usize| a.instances[*i].block == 0;
+        let conditions_apply = outermost && a.doubt.is_none() && a.sharded().iter().all(inside);
+        let block: Option<&Block<'_>> = a.blocks.first().filter(|_| conditions_apply);
+        let conditions = block.map_or(&[][..], |b| &b.conditions);
+        conditions
+            .iter()
+            .filter_map(|expression| condition(a, expression.expr))
+            .chain(limit.map(ImpossibleCondition::IfNoRows))
+            .collect()
+    }
+
+    /// True if no row matches with these values.
+    pub(crate) fn holds(self, args: &Args<'_>) -> bool {
+        let number = |source| match source {
+            ValueSource::Literal {
+                token,
+                negated: false,
+            } => {
+                let token = args.tokens.get(token as usize)?;
+                let raw = args.text.get(token.range())?;
+                let is_int = token.kind == TokenKind::Int;
+                is_int.then(|| std::str::from_utf8(raw).ok()?.parse::<u64>().ok())?
+            }
+            _ => None,
+        };
+        match self {
+            ImpossibleCondition::Always => true,
+            ImpossibleCondition::IfDifferent(a, b) => number(a).zip(number(b)).is_some_and(|(a, b)| a != b),
+            ImpossibleCondition::IfNoRows(rows) => args.count(rows) == Some(0),
+            ImpossibleCondition::IfZero(a) => number(a) == Some(0),
+        }
+    }
+}
+
+fn condition(a: &Analysis<'_>, e: &Expr) -> Option<ImpossibleCondition> {
+    match e {
+        Expr::Nested(e) => condition(a, e),
+        Expr::Value(v) if matches!(v.value, Value::Boolean(false)) => Some(ImpossibleCondition::Always),
+        Expr::Value(_) => source(a.tokens, e).map(ImpossibleCondition::IfZero),
+        Expr::BinaryOp {
+            left,
+            op: BinaryOperator::Eq,
+            right,
+        } => {
+            let (left, right) = (source(a.tokens, left)?, source(a.tokens, right)?);
+            Some(ImpossibleCondition::IfDifferent(left, right))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,546 @@
+//! Plans queries and DML: chooses the target shards from the tables that a statement references.
+
+use crate::Refusal;
+use crate::analyze::block::BlockKind;
+use crate::analyze::calls::Call;
+use crate::analyze::information_schema::SchemaLookup;
+use crate::analyze::instance::{TableInstance, TableInstanceId};
+use crate::analyze::{Analysis, dml};
+use crate::table_references::{CommonPlacement, ReferencedTables};
+use crate::plan::query_plan::{ImpossibleConditions, CrossShardPlan};
+use crate::plan::select::merge::Merge;
+use crate::plan::dml::staged_write::writes_reference;
+use crate::plan::{Access, QueryPlan, KeyedTable, Local, Plan, Planner, Target, no_shards};
+use crate::plan::dml::insert;
+use crate::stored_function::StoredCalls;
+use crate::statement_flags::{StatementFlags, is_word};
+use catalog::{Placement, ShardId, TableName};
+use errors::{Cause, ErrorClass, Obstacle, ReadError};
+use sql::lexer::Token;
+use sql::parse::{ParseHazard, ParseError};
+use sql::{LexMode, Statement, TokenRange};
+
+/// The tokens that the parser can read: the statement without a trailing INTO @variables and locking clause.
+pub(crate) fn body<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
+    let body = without_variables(text, tokens);
+    let body = without_locking_clause(text, body);
+    without_variables(text, body)
+}
+
+/// The token range of the locking clause at the end of a query; empty if there is none.
+pub(crate) fn locking_clause(text: &[u8], tokens: &[Token]) -> TokenRange {
+    let with = without_variables(text, tokens);
+    let is_end = |t: &Token| t.kind == sql::TokenKind::Op(sql::Op::Semicolon);
+    let start = without_locking_clause(text, with).len();
+    let words = with[start..].iter().take_while(|t| !is_end(t)).count();
+    TokenRange::new(start as u32, (start + words) as u32)
+}
+
+impl Planner<'_> {
+    /// Plans a statement that reads or modifies rows, or that can run on any shard.
+    pub(crate) fn rows(self, statement: &Statement) -> Result<Plan, Refusal> {
+        let names = self.names;
+        if let Some(t) = &names.pending {
+            // Some shards may already have the table, but a partly created table must not be visible.
+            return Err(Refusal::no_such_table(&t.database, &t.table));
+        }
+        if let Some(t) = &names.unknown {
+            return Err(match self.ctx.flavor.mariadb {
+                true => Refusal::no_such_table(&t.database, &t.table),
+                false => Refusal::unknown_database(&t.database),
+            });
+        }
+        let view = crate::views::changed_through(self, statement)?;
+        if self.is_compound(statement) {
+            crate::routine::check(self.text, self.tokens)?;
+        }
+        let common = names.common_placement();
+        let body = body(self.text, self.tokens);
+        let tree = self
+            .needs_parse(statement, &common)
+            .then(|| sql::parse::parse(self.text, body, self.grammar(body)));
+        let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
+        let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
+        self.check_bare_rownum(statement, &common)?;
+        if let Some(view) = &view {
+            let plan = self.through_view(view, statement, analysis.as_mut())?;
+            return self.checked(statement, plan, analysis.as_ref());
+        }
+        let plan = match (statement, common) {
+            (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
+            (_, CommonPlacement::OneShard(s)) if self.routes_unparsed(statement) => {
+                self.forward(statement, Target::Fixed(s))
+            }
+            // No catalog table: the database's default shard runs it and reports any error.
+            (_, CommonPlacement::NoTables) => self.forward(statement, Target::Fixed(self.shard_without_tables(statement)?)),
+            (_, CommonPlacement::Reference) if is_read(statement, self.flags) => {
+                self.forward(statement, self.reference_target())
+            }
+            (Statement::Load(load), _) => self.staged_load(load)?,
+            (Statement::Explain(_) | Statement::Do, common @ CommonPlacement::DifferentShards(..)) => {
+                self.other(statement, &common)?
+            }
+            (_, CommonPlacement::DifferentShards(a, b)) if !parseable(statement) => {
+                return Err(different_shards(&a, &b));
+            }
+            (Statement::Query | Statement::Update | Statement::Delete, common) => {
+                let planned = match (&mut analysis, &tree) {
+                    (Some(a), _) => self.analyzed(statement, a),
+                    (None, Some(Err(e))) => Err(self.unparsed(e)),
+                    (None, _) => Err(other_statement(statement, &common)),
+                };
+                let plan = match statement {
+                    Statement::Query => self.with_cross_shard_plan(statement, analysis.as_ref(), planned)?,
+                    _ => self.or_staged(analysis.as_ref(), planned)?,
+                };
+                self.with_lookup(plan, analysis.as_ref())
+            }
+            (_, common) => self.other(statement, &common)?,
+        };
+        self.checked(statement, plan, analysis.as_ref())
+    }
+
+    /// Refuses ROWNUM in cross-shard DML. Under sql_mode ORACLE it looks like a column, and each shard would
+    /// count its own rows.
+    fn check_bare_rownum(self, statement: &Statement, common: &CommonPlacement) -> Result<(), Refusal> {
+        let changes = matches!(
+            statement,
+            Statement::Insert(_) | Statement::Update | Statement::Delete
+        );
+        let is_cross_shard_view = !matches!(common, CommonPlacement::NoTables | CommonPlacement::OneShard(_));
+        match self.ctx.mode.oracle_grammar && changes && is_cross_shard_view && self.has_word(b"ROWNUM") {
+            true => Err(self.unparsed(&ParseError::Syntax("ROWNUM in a DML statement".into()))),
+            false => Ok(()),
+        }
+    }
+
+    /// Adjusts a plan for reference locks, information_schema and named locks, and makes the final checks.
+    fn checked(
+        self,
+        statement: &Statement,
+        plan: Plan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Result<Plan, Refusal> {
+        let plan = self.with_reference_locks(statement, plan, analysis)?;
+        let plan = match self.reads_information_schema(statement) {
+            true => self.with_information_schema(plan, analysis)?,
+            false => plan,
+        };
+        let plan = match self.flags.named_locks {
+            true => self.with_named_locks(plan, analysis)?,
+            false => plan,
+        };
+        match &plan {
+            Plan::Query(f) if f.flags.quoted_session_value => {
+                Err(ReadError::QuotedFunction.into())
+            }
+            Plan::Query(f) if f.flags.into_file => Err(ReadError::IntoFile.into()),
+            _ => Ok(plan),
+        }
+    }
+
+    /// Plans a cross-shard statement that is neither a query nor DML. Only EXPLAIN and DO are supported.
+    fn other(self, statement: &Statement, common: &CommonPlacement) -> Result<Plan, Refusal> {
+        match (statement, common) {
+            (Statement::Explain(at), CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..))
+                if !self.flags.analyzes_dml =>
+            {
+                Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at))))
+            }
+            (Statement::Do, _) => {
+                let plan = self.do_statement();
+                plan.ok_or_else(|| other_statement(statement, common))
+            }
+            _ => Err(other_statement(statement, common)),
+        }
+    }
+
+    /// The shard for a statement without tables. A procedure or sequence is on the default shard of its own
+    /// database, which may differ from the session's.
+    fn shard_without_tables(self, statement: &Statement) -> Result<ShardId, Refusal> {
+        if *statement != Statement::Call {
+            return self
+                .shard_of_sequences()
+                .map_or_else(|| self.default_shard(), Ok);
+        }
+        let called = crate::routine::called(self.text, self.tokens);
+        let database = called.first().and_then(|(database, _)| database.as_deref());
+        let shard = self
+            .ctx
+            .catalog
+            .default_shard(database.or(self.ctx.database));
+        shard.ok_or_else(no_shards)
+    }
+
+    /// The target for reading reference tables. Locking reads go to the shard on which writers lock first.
+    fn reference_target(self) -> Target {
+        let keeper = self.ctx.catalog.named_lock_shard();
+        keeper
+            .filter(|_| self.flags.locking)
+            .map_or(Target::Any, Target::Fixed)
+    }
+
+    fn is_compound(self, statement: &Statement) -> bool {
+        *statement == Statement::Other && crate::stored_code::is_compound(self.text, self.tokens)
+    }
+
+    fn forward(self, statement: &Statement, target: Target) -> Plan {
+        Plan::Query(QueryPlan {
+            access: access_of(statement, self.flags),
+            target,
+            flags: self.flags,
+            tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
+            pin: None,
+            lookup: None,
+            cross_shard: None,
+        })
+    }
+
+    /// Adds the cross-shard strategies to a query's plan: merge, partial aggregation, scalar subqueries,
+    /// gather.
+    fn with_cross_shard_plan(
+        self,
+        statement: &Statement,
+        analysis: Option<&Analysis<'_>>,
+        planned: Result<Plan, Refusal>,
+    ) -> Result<Plan, Refusal> {
+        match planned {
+            Ok(Plan::Query(f)) => {
+                let (keyed, why) = match &f.target {
+                    Target::Keyed {
+                        tables,
+                        obstacle: Some(why),
+                        ..
+                    } => (tables.clone(), why.to_string()),
+                    Target::Keyed {
+                        tables,
+                        unsharded_on: Some(_),
+                        ..
+                    } => (tables.clone(), Obstacle::UnshardedTable.to_string()),
+                    _ => return Ok(Plan::Query(f)),
+                };
+                let is_sharded_only = matches!(&f.target, Target::Keyed { unsharded_on: None, .. });
+                let merge = analysis.filter(|_| is_sharded_only).and_then(|a| self.merge(a));
+                let reduced = analysis.filter(|_| merge.as_ref().is_none_or(Merge::has_formats));
+                let gather = self.gather(keyed, analysis, why);
+                let partial = reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), is_sharded_only));
+                let cross_shard = Some(Box::new(CrossShardPlan {
+                    gather,
+                    merge,
+                    partial,
+                    resolve: reduced.and_then(|a| self.resolve(a)),
+                    staged: None,
+                    direct_locks: None,
+                }));
+                Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
+            }
+            // Errors that a server would raise are passed on. Statements that only our parser rejects, or
+            // that combine tables of different shards, can run as a gather.
+            Err(refusal) if refusal.class() == ErrorClass::Unsupported => {
+                let gather = self.gather(Vec::new(), analysis, refusal.to_string());
+                // Such a view can only be gathered, so report why the gather is impossible.
+                let of_view = matches!(refusal.cause(), Cause::Read(ReadError::CrossShardView { .. }));
+                let gather = gather.map_err(|own| if of_view { own } else { refusal })?;
+                let Plan::Query(f) = self.forward(statement, Target::Gathered) else {
+                    return Err(no_shards());
+                };
+                Ok(Plan::Query(f.gathered(gather)))
+            }
+            other => other,
+        }
+    }
+
+    /// Routes statements with GET_LOCK and related functions. Named locks exclude other sessions only if all
+    /// sessions use the same server, regardless of their database.
+    fn with_named_locks(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+        if crate::is_used_lock::compared_ids(self.text, self.tokens).is_none() {
+            return Err(ReadError::IsUsedLock.into());
+        }
+        let keeper = self.ctx.catalog.named_lock_shard();
+        let keeper = keeper.ok_or_else(no_shards)?;
+        match plan {
+            Plan::Query(f) if matches!(f.target, Target::Fixed(s) if s == keeper) => {
+                Ok(Plan::Query(f))
+            }
+            Plan::Query(f)
+                if matches!(f.target, Target::Any)
+                    || f.tables.is_empty() && matches!(f.target, Target::Fixed(_)) =>
+            {
+                let target = Target::Fixed(keeper);
+                Ok(Plan::Query(QueryPlan { target, ..f }))
+            }
+            // Gather the rows on the connection that holds the session's locks.
+            Plan::Query(f) if f.access == Access::Read => {
+                let flags = StatementFlags {
+                    named_locks: false,
+                    ..self.flags
+                };
+                let why = "all named locks are held on one shard".to_string();
+                let mut gather = Planner { flags, ..self }.gather(Vec::new(), analysis, why)?;
+                gather.place = Some(keeper);
+                Ok(Plan::Query(f.gathered(gather)))
+            }
+            _ => Err(ReadError::NamedLock.into()),
+        }
+    }
+
+    /// Adjusts the plan of a statement that also reads information_schema.
+    fn with_information_schema(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+        let Some(need) = SchemaLookup::of(self.ctx.database, analysis) else {
+            return Ok(plan);
+        };
+        match plan {
+            Plan::Query(f) => {
+                let target = match f.target {
+                    Target::Fixed(s) => {
+                        let fixed = !f.tables.is_empty() || f.access == Access::Write;
+                        Target::Schema(need.within(fixed.then_some(s)))
+                    }
+                    Target::Any => Target::Schema(need),
+                    _ => return Err(ReadError::InformationSchemaJoin.into()),
+                };
+                Ok(Plan::Query(QueryPlan { target, ..f }))
+            }
+            _ => Err(ReadError::InformationSchemaJoin.into()),
+        }
+    }
+}
+
+/// The key conditions of all sharded tables.
+pub(crate) fn keyed(a: &Analysis<'_>) -> Vec<KeyedTable> {
+    a.sharded()
+        .into_iter()
+        .filter_map(|i| KeyedTable::of(a, i))
+        .collect()
+}
+
+fn different_shards(left: &TableName, right: &TableName) -> Refusal {
+    let (left, right) = (left.to_string(), right.to_string());
+    ReadError::DifferentShards { left, right }.into()
+}
+
+fn is_read(s: &Statement, flags: StatementFlags) -> bool {
+    let reads = matches!(s, Statement::Query | Statement::Explain(_) | Statement::Do);
+    reads && !flags.analyzes_dml
+}
+
+fn parseable(s: &Statement) -> bool {
+    matches!(s, Statement::Query | Statement::Update | Statement::Delete)
+}
+
+fn access_of(statement: &Statement, flags: StatementFlags) -> Access {
+    match statement {
+        Statement::Query if flags.locking => Access::LockingRead,
+        s if is_read(s, flags) => Access::Read,
+        _ => Access::Write,
+    }
+}
+
+fn other_statement(statement: &Statement, common: &CommonPlacement) -> Refusal {
+    let table = match common {
+        CommonPlacement::Sharded(t) | CommonPlacement::DifferentShards(t, _) => format!("table {t}"),
+        _ => "a reference table".to_string(),
+    };
+    let what = match statement {
+        Statement::Call => "CALL",
+        Statement::Explain(_) => {
+            return ReadError::CrossShardExplain { table }.into();
+        }
+        Statement::LockTables => "LOCK TABLES",
+        Statement::Handler => "HANDLER",
+        Statement::Do => "this form of DO",
+        Statement::Insert(None) => "this form of INSERT",
+        _ => "this statement",
+    };
+    ReadError::RequiresSingleShard { what, table }.into()
+}
+
+impl ReferencedTables {
+    fn has_reference(&self) -> bool {
+        self.tables
+            .iter()
+            .any(|t| t.placement == Placement::Reference)
+    }
+}
+
+/// Strips a trailing locking clause, which the parser does not support.
+fn without_locking_clause<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
+    let at = tokens
+        .iter()
+        .rposition(|t| is_word(text, *t, b"FOR") || is_word(text, *t, b"LOCK"));
+    let Some(i) = at else { return tokens };
+    let next = |w: &[u8]| tokens.get(i + 1).is_some_and(|t| is_word(text, *t, w));
+    // The clause must be at the very end of the statement.
+    let closed = !tokens[i..]
+        .iter()
+        .any(|t| t.kind == sql::TokenKind::Op(sql::Op::RParen));
+    match closed && (next(b"UPDATE") || next(b"SHARE") || next(b"IN")) {
+        true => &tokens[..i],
+        false => tokens,
+    }
+}
+
+/// Strips a trailing `INTO @a, @b`, which the parser does not support.
+fn without_variables<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
+    let op = |t: &Token, op| t.kind == sql::TokenKind::Op(op);
+    let end = tokens
+        .iter()
+        .rposition(|t| !op(t, sql::Op::Semicolon))
+        .map_or(0, |i| i + 1);
+    let is_listed = |t: &Token| t.kind == sql::TokenKind::UserVar || op(t, sql::Op::Comma);
+    let Some(into) = tokens[..end].iter().rposition(|t| !is_listed(t)) else {
+        return tokens;
+    };
+    match into + 1 < end && is_word(text, tokens[into], b"INTO") {
+        true => &tokens[..into],
+        false => tokens,
+    }
+}
+
+impl Planner<'_> {
+    /// True if a statement whose tables are all on one shard can be sent there unparsed.
+    fn routes_unparsed(self, statement: &Statement) -> bool {
+        !self.names.has_reference() || is_read(statement, self.flags)
+    }
+
+    /// The mode to parse with. The analysis infers nothing under sql_mode ORACLE, which would leave a locking
+    /// read unroutable, so a plain SELECT is parsed as in any other mode.
+    fn grammar(self, body: &[Token]) -> LexMode {
+        let mut mode = self.ctx.mode;
+        if mode.oracle_grammar && self.flags.locking {
+            mode.oracle_grammar = !sql::parse::is_plain_select(self.text, body);
+        }
+        mode
+    }
+
+    /// True if the table names alone do not determine the target, so that the statement must be parsed.
+    fn needs_parse(self, statement: &Statement, common: &CommonPlacement) -> bool {
+        let by_names = match common {
+            CommonPlacement::OneShard(_) => self.routes_unparsed(statement),
+            CommonPlacement::Reference => is_read(statement, self.flags),
+            CommonPlacement::NoTables => true,
+            CommonPlacement::DifferentShards(..) | CommonPlacement::Sharded(_) => false,
+        };
+        let may_gather = self.flags.named_locks && !self.names.tables.is_empty()
+            || self.locked_reference(None).is_some();
+        self.reads_information_schema(statement) || parseable(statement) && (!by_names || may_gather)
+    }
+
+    /// True if the statement may read information_schema. A DO can only do so in a subquery.
+    fn reads_information_schema(self, statement: &Statement) -> bool {
+        let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
+        self.names.information_schema
+            && match statement {
+                Statement::Explain(_) => false,
+                Statement::Do => has(b"SELECT") || has(b"TABLE"),
+                _ => true,
+            }
+    }
+
+    /// True for SQL_CALC_FOUND_ROWS on MySQL, where each shard would warn that it is deprecated.
+    fn counts_on_one_server(self) -> bool {
+        self.flags.calc_found_rows && !self.ctx.flavor.mariadb
+    }
+
+    /// The refusal for a statement that the parser cannot read.
+    fn unparsed(self, e: &ParseError) -> Refusal {
+        let first = self.names.tables.first();
+        let table = first.map_or_else(String::new, |t| t.name.to_string());
+        match e {
+            ParseError::TooLarge { what, max } => ReadError::TooComplex { what, max: *max },
+            ParseError::Syntax(detail) => ReadError::UnknownSyntax {
+                table,
+                detail: detail.clone(),
+            },
+        }
+        .into()
+    }
+
+    pub(crate) fn analyzed(
+        self,
+        statement: &Statement,
+        a: &mut Analysis<'_>,
+    ) -> Result<Plan, Refusal> {
+        if let Some(r) = a.refusal.take() {
+            return Err(r);
+        }
+        if self.flags.stored_calls == StoredCalls::PerRow {
+            a.calls.iter_mut().for_each(Call::assume_scalar_function);
+        }
+        if let Some(view) = &self.names.gathered_view {
+            let view = view.to_string();
+            return Err(ReadError::CrossShardView { view }.into());
+        }
+        if a.system && !a.sharded().is_empty() {
+            return Err(ReadError::SystemSchema.into());
+        }
+        let ranks = a.calls.iter().any(|c| c.is_full_text());
+        if ranks && !a.sharded().is_empty() {
+            return Err(ReadError::FullTextRelevance.into());
+        }
+        match a.blocks.first().map(|b| b.kind) {
+            Some(BlockKind::Update(u)) => dml::check_update(a, u)?,
+            Some(BlockKind::Delete(d)) => dml::check_delete(a, d)?,
+            _ => {
+                a.check_shape();
+                if self.flags.writes_user_variables || self.counts_on_one_server() {
+                    a.record_obstacle(Obstacle::SessionState);
+                }
+                if matches!(a.doubt, Some(ParseHazard::Assignment | ParseHazard::Grammar)) {
+                    a.record_obstacle(Obstacle::AmbiguousSyntax);
+                }
+            }
+        }
+        if self.flags.server_specific {
+            a.record_obstacle(Obstacle::ServerValue);
+        }
+        a.check_colocation();
+        let flags = self.flags;
+        let uses_session = flags.uses_session_values()
+            || flags.server_specific
+            || self.counts_on_one_server()
+            || flags.writes_user_variables
+            || flags.sets_last_insert_id
+            || flags.into_file;
+        if !uses_session {
+            a.check_shard_local();
+        }
+        self.finish(statement, a)
+    }
+
+    fn finish(self, statement: &Statement, a: &Analysis<'_>) -> Result<Plan, Refusal> {
+        let flags = self.flags;
+        let mut unsharded_on: Option<(ShardId, TableName)> = None;
+        for table in a.instances.iter().filter_map(TableInstance::table) {
+            if let Placement::Single(s) | Placement::View(s) = &table.placement {
+                match &unsharded_on {
+                    Some((other, name)) if other != s => {
+                        return Err(different_shards(name, &table.name));
+                    }
+                    _ => unsharded_on = Some((*s, table.name.clone())),
+                }
+            }
+        }
+        let unsharded_on = unsharded_on.map(|h| h.0);
+        let sharded: Vec<TableInstanceId> = a.sharded();
+        let write_reference = access_of(statement, flags) == Access::Write && writes_reference(a);
+        let target = if sharded.is_empty() {
+            match unsharded_on {
+                _ if write_reference => Target::AllShards,
+                Some(s) => Target::Fixed(s),
+                None => self.reference_target(),
+            }
+        } else {
+            Target::Keyed {
+                tables: keyed(a),
+                unsharded_on,
+                obstacle: a.obstacle.clone(),
+                impossible: ImpossibleConditions::of(a, flags),
+            }
+        };
+        if write_reference {
+            dml::check_reference_write(a, flags)?;
+        }
+        Ok(self.forward(statement, target))
+    }
+}

@@ -1,0 +1,69 @@
+//! Plans cross-shard statements that reference a table which is not in the catalog. Sessions share plans, and
+//! only a session's connection knows whether it has a temporary table of that name.
+
+use crate::plan::{Plan, Planner};
+use crate::Refusal;
+use crate::statement_flags::is_word;
+use catalog::TableName;
+use errors::{Cause, NameError};
+use sql::Statement;
+use sql::insert::InsertSource;
+
+/// How to run the statement if the unknown table is a temporary table.
+#[derive(Debug, Clone)]
+pub struct TemporaryPlan {
+    /// The unknown table.
+    pub table: TableName,
+    /// The error for a session that has no such temporary table.
+    pub refusal: Refusal,
+    /// An `IN (SELECT ...)` on the table may be replaced by a value list without changing the meaning of the
+    /// rest.
+    pub takes_values: bool,
+    /// True for an UPDATE or DELETE without RETURNING.
+    pub returns_no_rows: bool,
+    /// The token index from which the statement only reads, so that rows can be gathered on the session's
+    /// connection. `None` if it locks or modifies other tables.
+    pub query: Option<usize>,
+}
+
+impl Planner<'_> {
+    /// The plan for a refused statement: `Plan::Temporary` if the cause is an unknown table, else the
+    /// refusal.
+    pub(crate) fn refused(self, refusal: Refusal, statement: &Statement) -> Plan {
+        let Cause::Names(NameError::NoSuchTable { database, table }) = refusal.cause() else {
+            return Plan::Refuse(refusal);
+        };
+        if matches!(statement, Statement::Show(_)) {
+            return Plan::Refuse(refusal);
+        }
+        let has = |w: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, w));
+        let uses_session = self.flags.uses_session_values() || self.flags.last_insert_id;
+        Plan::Temporary(Box::new(TemporaryPlan {
+            table: TableName::new(database, table),
+            // With a WITH clause, the name may refer to a CTE.
+            takes_values: !uses_session && !has(b"WITH"),
+            returns_no_rows: matches!(statement, Statement::Update | Statement::Delete)
+                && !has(b"RETURNING"),
+            query: self.only_reads_from(statement),
+            refusal,
+        }))
+    }
+
+    fn only_reads_from(self, statement: &Statement) -> Option<usize> {
+        match statement {
+            Statement::Query => (!self.flags.locking).then_some(0),
+            Statement::Insert(Some(insert)) => {
+                let database = insert.table.database.as_deref().or(self.ctx.database);
+                let known = self
+                    .ctx
+                    .catalog
+                    .table(database.unwrap_or_default(), &insert.table.name);
+                known.is_none().then_some(match insert.source {
+                    InsertSource::Select(at) => at as usize,
+                    _ => 0,
+                })
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,261 @@
+//! Plans streaming merges: each shard sorts, groups and limits its own rows, and the proxy merges the streams
+//! row by row.
+
+mod derived_values;
+mod distinct;
+mod sort_expressions;
+mod planner;
+mod lock_probe;
+mod fold;
+mod group;
+mod having;
+mod locking_read;
+mod partial_aggregation;
+mod scalar_subquery;
+mod route;
+mod union;
+mod local_groups;
+
+use crate::analyze::Analysis;
+use crate::analyze::comparison::Comparison;
+use crate::args::ValueSource;
+use crate::plan::Planner;
+use sql::TokenRange;
+
+pub use lock_probe::LockProbe;
+pub use fold::{FoldRoute, FoldedDouble, FoldedConcat, Statistic};
+pub use locking_read::{LockingRead, SortedColumn};
+pub use partial_aggregation::partial_select::PartRoute;
+pub use partial_aggregation::{Partial, PartialRoute};
+pub use scalar_subquery::{ResolveRoute, ScalarSubqueries, SubqueryRoute};
+pub use route::{ColumnAt, HavingCondition, MergeRoute, SortKey};
+
+/// A merge plan: how to rewrite a query for the shards and combine their results.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Merge {
+    /// The last token of the select list; hidden columns are added after it.
+    last_item: u32,
+    /// The hidden columns.
+    hidden: Vec<Hidden>,
+    /// `last_item` and `hidden` for each further branch of a UNION ALL.
+    other_parts: Vec<(u32, Vec<Hidden>)>,
+    /// The sort key of each select item, in case ORDER BY refers to it; empty if the list has a `*`.
+    items: Vec<Option<Key>>,
+    /// The order in which each shard returns rows and the merge emits them; true for DESC.
+    keys: Vec<(Key, bool)>,
+    /// The rewrite of the client's ORDER BY and LIMIT.
+    tail: Tail,
+    /// The LIMIT clause.
+    limit: Option<Limit>,
+    /// Set if rows with equal leading keys are combined into groups.
+    groups: Option<GroupMerge>,
+    /// Set if the shards send the rows of each group individually.
+    fold: Option<Box<fold::Fold>>,
+    /// Pairs of literal tokens that must be equal: the plan is reused for texts with other values.
+    equal: Vec<(u32, u32)>,
+    /// The query is a locking read, and a non-locking probe may locate its rows first.
+    probes_first: bool,
+    /// The query's clauses, if it may be probed and reads a single table.
+    locked: Option<Box<locking_read::LockedClauses>>,
+}
+
+/// A column that is added to the select list and not returned to the client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Hidden {
+    /// The sort value of one of the statement's expressions.
+    Of(Comparison, TokenRange),
+    /// A column or value that does not appear in the statement.
+    Column(String),
+    /// `SUM` or `COUNT` of the arguments in this token range.
+    Call(&'static str, TokenRange),
+    /// A token range with a prefix and a suffix.
+    Around(&'static str, TokenRange, &'static str),
+}
+
+/// A planned sort key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Key {
+    /// A hidden column.
+    Hidden(usize, Comparison),
+    /// A select item.
+    Item(usize, Comparison),
+    /// `ORDER BY 2`: the select item whose position is given by this token.
+    Position(u32),
+}
+
+/// The rewrite of the query's trailing clauses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Tail {
+    /// The last token of the clause that precedes ORDER BY.
+    after_token: u32,
+    /// The client's ORDER BY, if the shards get a different one.
+    order_by: Option<TokenRange>,
+    /// The shards' sort order, which replaces it.
+    sort: Vec<(TokenRange, bool)>,
+    /// Expressions appended to `sort`. They do not change the order, but make the column metadata match that
+    /// of a statement sorted by them.
+    sort_also: Option<TokenRange>,
+    /// The client's HAVING, which the shards cannot evaluate: the whole clause, and its condition.
+    having: Option<(TokenRange, TokenRange)>,
+    /// The client's LIMIT clause.
+    limit: Option<TokenRange>,
+    /// An extra GROUP BY expression for the shards, and the token after which it is inserted.
+    group_also: Option<(u32, TokenRange)>,
+}
+
+/// The operands of LIMIT.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Limit {
+    rows: ValueSource,
+    offset: Option<ValueSource>,
+    /// The limit is pushed down: no shard needs to return more rows.
+    is_pushed: bool,
+}
+
+/// How the rows of one group are combined.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupMerge {
+    /// The number of leading sort keys that identify a group.
+    pub keys: usize,
+    /// How each select item is combined.
+    pub columns: Vec<Combine>,
+    /// How hidden columns are combined, by index.
+    pub added: Vec<(usize, Combine)>,
+    /// The HAVING conditions.
+    having: Vec<Having>,
+    /// The groups must be re-sorted, because the output order differs from the input order.
+    pub needs_resort: bool,
+    /// The sort keys of the output order.
+    output_order: Vec<(Key, bool)>,
+}
+
+/// A HAVING condition that compares a numeric aggregate with a literal or parameter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Having {
+    at: ColumnAt,
+    operator: Comparator,
+    value: ValueSource,
+}
+
+/// A numeric comparison operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Comparator {
+    /// `=`
+    Equal,
+    /// `<>`
+    NotEqual,
+    /// `<`
+    Less,
+    /// `<=`
+    LessOrEqual,
+    /// `>`
+    Greater,
+    /// `>=`
+    GreaterOrEqual,
+}
+
+impl Comparator {
+    /// True if the comparison holds for operands with the given ordering.
+    pub fn holds(self, order: std::cmp::Ordering) -> bool {
+        match self {
+            Comparator::Equal => order.is_eq(),
+            Comparator::NotEqual => order.is_ne(),
+            Comparator::Less => order.is_lt(),
+            Comparator::LessOrEqual => order.is_le(),
+            Comparator::Greater => order.is_gt(),
+            Comparator::GreaterOrEqual => order.is_ge(),
+        }
+    }
+}
+
+/// How the values of one column are combined across the rows of a group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Combine {
+    /// The first value: all are equal, or any will do.
+    First,
+    /// The sum.
+    Sum,
+    /// The sum, counting only one row per value of the last sort key.
+    SumDistinct,
+    /// The minimum, determined by comparing the given column.
+    Min(ColumnAt, Comparison),
+    /// The maximum, determined by comparing the given column.
+    Max(ColumnAt, Comparison),
+    /// Bitwise AND.
+    BitAnd,
+    /// Bitwise OR.
+    BitOr,
+    /// Bitwise XOR.
+    BitXor,
+    /// The quotient of the sums of two hidden columns.
+    Average {
+        /// The index of the hidden column with the sums.
+        sum: usize,
+        /// The index of the hidden column with the counts.
+        count: usize,
+        /// Only one row counts per value of the last sort key.
+        is_distinct: bool,
+    },
+    /// A floating-point aggregate, computed row by row.
+    Double(FoldedDouble),
+    /// The concatenation of the strings of all rows.
+    Concat(FoldedConcat),
+}
+
+impl Merge {
+    /// Adapts the plan to SQL_CALC_FOUND_ROWS. A group that spans shards counts once, so all groups must be
+    /// read.
+    fn counting_all(mut self) -> Option<Self> {
+        if let Some(groups) = &self.groups {
+            // How a server counts the single row of an aggregate query depends on its plan.
+            (groups.keys > 0).then_some(())?;
+            self.limit.as_mut()?.is_pushed = false;
+        }
+        Some(self)
+    }
+
+    /// True if a sort key is a DATE_FORMAT, whose format decides per execution whether the merge is usable.
+    pub(crate) fn has_formats(&self) -> bool {
+        self.keys.iter().any(|(key, _)| match key {
+            Key::Hidden(_, by) | Key::Item(_, by) => matches!(by, Comparison::Formatted(_)),
+            Key::Position(_) => false,
+        })
+    }
+}
+
+impl Planner<'_> {
+    /// Plans a merge for this query, if its result would match that of a single server.
+    pub(crate) fn merge(self, a: &Analysis<'_>) -> Option<Merge> {
+        let flags = self.flags;
+        let of_session = flags.uses_session_values()
+            || flags.writes_user_variables
+            || flags.sets_last_insert_id
+            || flags.into_file;
+        // If there are no rows, a second read is needed to produce the result.
+        let locks_distinct = flags.locking && a.calls.iter().any(|c| c.is_distinct);
+        if of_session || a.needs_gather || locks_distinct {
+            return None;
+        }
+        if a.block_of(0).is_none() {
+            return union::merge(a).filter(|_| !flags.locking && !flags.calc_found_rows);
+        }
+        let find = || planner::MergePlanner::new(a);
+        let folds = |m: &Merge| m.fold.is_some();
+        let merge = find()?.merge().filter(|m| !(flags.locking && folds(m)));
+        let merge = match flags.calc_found_rows {
+            // Shards can count their complete groups and send only the first ones.
+            true => find()?.whole_groups().or(merge)?.counting_all(),
+            false if merge.as_ref().is_some_and(folds) => find()?.whole_groups().or(merge),
+            false => merge.or_else(|| find()?.whole_groups()),
+        };
+        let (merge, can_probe) = (merge?, self.can_probe_first(a));
+        let locked = can_probe.then(|| self.locked_clauses(a)).flatten();
+        // Only locking shows whether a row is available, so rows must be tried in order, unless any will do.
+        let can_skip = locked.is_some() || merge.keys.is_empty();
+        Some(Merge {
+            probes_first: can_probe && (can_skip || !flags.skips_locked),
+            locked: locked.map(Box::new),
+            ..merge
+        })
+    }
+}

@@ -1,0 +1,141 @@
+//! Determines how to compare values that a shard computes from several rows with one sharding key: window
+//! functions, shard-local groups, subqueries and derived tables.
+
+use super::planner::MergePlanner;
+use crate::analyze::block::{Body, Binding, ColumnRef, AnalyzedExpr};
+use crate::analyze::calls::Call;
+use crate::analyze::comparison::Comparison;
+use crate::analyze::instance::TableInstance;
+use crate::analyze::column_origin::Origin;
+use sql::{Op, TokenKind};
+use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
+
+/// Aggregate and window functions that return numbers.
+const NUMERIC_FUNCTIONS: [&str; 19] = [
+    "COUNT",
+    "SUM",
+    "AVG",
+    "STD",
+    "STDDEV",
+    "STDDEV_POP",
+    "STDDEV_SAMP",
+    "VARIANCE",
+    "VAR_POP",
+    "VAR_SAMP",
+    "BIT_AND",
+    "BIT_OR",
+    "BIT_XOR",
+    "ROW_NUMBER",
+    "RANK",
+    "DENSE_RANK",
+    "NTILE",
+    "PERCENT_RANK",
+    "CUME_DIST",
+];
+
+/// Aggregate and window functions that return the value of one input row.
+const ROW_VALUE_FUNCTIONS: [&str; 6] = ["MIN", "MAX", "LAG", "LEAD", "FIRST_VALUE", "LAST_VALUE"];
+
+/// True for values that can be compared as received.
+fn compares_directly(by: &Comparison) -> bool {
+    matches!(by, Comparison::Value | Comparison::Bytes)
+}
+
+impl<'s, 'a> MergePlanner<'s, 'a> {
+    /// How the values of a multi-row expression compare; `None` for other expressions, or if uncertain.
+    pub(super) fn computed(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<Comparison> {
+        self.a.shard_local?;
+        match e {
+            Expr::Nested(e) => self.computed(expression, e),
+            Expr::Function(f) if f.over.is_some() || self.has_whole_groups => {
+                self.of_rows(expression, f)
+            }
+            Expr::Subquery(q) => {
+                let all = expression.queries.iter().map(|id| &self.a.queries[*id]);
+                let query = all.into_iter().find(|own| std::ptr::eq(own.ast, &**q))?;
+                let Body::Block(b) = query.body else {
+                    return None;
+                };
+                let block = &self.a.blocks[b];
+                let only = block.value(0).filter(|_| block.items.len() == 1)?;
+                self.of_inner(only).filter(compares_directly)
+            }
+            Expr::Identifier(_) | Expr::CompoundIdentifier(_) => {
+                self.of_inner(self.inner(expression, e)?)
+            }
+            _ => None,
+        }
+    }
+
+    /// How the values of an inner query's expression compare; the outer query sees them unchanged.
+    fn of_inner(&self, expression: &AnalyzedExpr<'a>) -> Option<Comparison> {
+        let mut e = expression.expr;
+        while let Expr::Nested(inner) = e {
+            e = inner;
+        }
+        match e {
+            Expr::Function(f) if expression.calls.iter().any(|c| self.a.calls[*c].combines_rows()) => {
+                self.of_rows(expression, f)
+            }
+            _ if !self.a.properties(expression).is_row_local() || !expression.queries.is_empty() => None,
+            _ => self.compares(expression, e),
+        }
+    }
+
+    /// True for a derived table's expression that is numeric or temporal.
+    pub(super) fn is_number(&self, inner: &AnalyzedExpr<'a>) -> bool {
+        self.of_inner(inner) == Some(Comparison::Value)
+    }
+
+    fn of_rows(&self, expression: &AnalyzedExpr<'a>, f: &Function) -> Option<Comparison> {
+        let name = f.name.to_string();
+        let is = |list: &[&str]| list.iter().any(|n| name.eq_ignore_ascii_case(n));
+        if is(&NUMERIC_FUNCTIONS) {
+            return Some(Comparison::Value);
+        }
+        let FunctionArguments::List(list) = &f.args else {
+            return None;
+        };
+        match list.args.as_slice() {
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] if is(&ROW_VALUE_FUNCTIONS) => {
+                self.compares(expression, e).filter(compares_directly)
+            }
+            _ => None,
+        }
+    }
+
+    /// The derived table's expression that `name` in `expression` refers to.
+    pub(super) fn inner(&self, expression: &AnalyzedExpr<'a>, name: &Expr) -> Option<&'s AnalyzedExpr<'a>> {
+        match self.origin(self.named(expression, name)?)? {
+            Origin::Value(inner) => Some(inner),
+            Origin::Column(_) => None,
+        }
+    }
+
+    /// Resolves a column through derived tables to its origin.
+    pub(super) fn origin(&self, column: &ColumnRef<'a>) -> Option<Origin<'s, 'a>> {
+        match column.binding {
+            Binding::Instance(i) => self.a.origin(i, &column.name.last()?.value),
+            _ => None,
+        }
+    }
+
+    /// True if a derived table's column may have more digits than it displays, because the statement or one
+    /// of its views divides.
+    pub(super) fn is_divided(&self, column: &ColumnRef<'a>) -> bool {
+        let Binding::Instance(i) = column.binding else {
+            return false;
+        };
+        if self.a.instances[i].table().is_some() {
+            return false;
+        }
+        let divides = |t: &sql::Token| t.kind == TokenKind::Op(Op::Slash);
+        let quotient = |c: &Call| {
+            let whole = ["COUNT", "SUM", "MIN", "MAX"];
+            c.combines_rows() && !whole.iter().any(|w| c.name.eq_ignore_ascii_case(w))
+        };
+        self.a.tokens.iter().any(divides)
+            || self.a.calls.iter().any(quotient)
+            || self.a.instances.iter().any(TableInstance::is_view_with_division)
+    }
+}

@@ -1,0 +1,134 @@
+//! Sort and grouping expressions other than columns and simple computations on them.
+
+use super::planner::MergePlanner;
+use super::{Hidden, Key};
+use crate::analyze::block::AnalyzedExpr;
+use crate::analyze::comparison::Comparison;
+use crate::analyze::condition::source;
+use crate::args::{Args, ValueSource};
+use sql::TokenKind;
+use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
+
+/// DATE_FORMAT specifiers that produce the same number of digits for every date.
+const FIXED_DIGITS: &[u8] = b"YymdHhIisSfTjUuVv";
+/// A longer format could produce more bytes than servers sort by.
+const FORMAT_BYTES_MAX: usize = 40;
+
+/// The arguments of `f`, if it calls one of the functions in `names`.
+pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
+    let name = f.name.to_string();
+    let is_it = names.iter().any(|n| name.eq_ignore_ascii_case(n));
+    let (FunctionArguments::List(list), true) = (&f.args, is_it) else {
+        return None;
+    };
+    let plain = |argument: &'e FunctionArg| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) => Some(e),
+        _ => None,
+    };
+    list.args.iter().map(plain).collect()
+}
+
+/// The alternatives of a conditional expression such as CASE, IF or COALESCE.
+pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
+    match e {
+        Expr::Nested(e) => Some(vec![e]),
+        Expr::Case {
+            conditions,
+            else_result,
+            ..
+        } => {
+            let results = conditions.iter().map(|when| &when.result);
+            Some(results.chain(else_result.as_deref()).collect())
+        }
+        Expr::Function(f) => match arguments(f, &["IF"]) {
+            Some(all) => Some(all.get(1..)?.to_vec()),
+            None => arguments(f, &["COALESCE", "IFNULL", "NULLIF", "GREATEST", "LEAST"]),
+        },
+        _ => None,
+    }
+}
+
+/// True if strings in this format differ only in their digits, so that every collation sorts them as bytes.
+pub(super) fn has_fixed_digits(token: u32, args: &Args<'_>) -> bool {
+    let raw = args
+        .tokens
+        .get(token as usize)
+        .and_then(|t| args.text.get(t.range()));
+    let Some([b'\'' | b'"', format @ .., _]) = raw else {
+        return false;
+    };
+    let mut rest = format.iter();
+    while let Some(byte) = rest.next() {
+        let is_fixed = match byte {
+            b'%' => rest.next().is_some_and(|b| FIXED_DIGITS.contains(b)),
+            other => other.is_ascii_alphanumeric() || b" -/:._".contains(other),
+        };
+        if !is_fixed {
+            return false;
+        }
+    }
+    format.len() <= FORMAT_BYTES_MAX
+}
+
+impl<'a> MergePlanner<'_, 'a> {
+    /// Adds a hidden column for a numeric or temporal ORDER BY item. If it raises a warning, which the shards
+    /// would report twice, the statement falls back to a gather.
+    pub(super) fn computed_key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<Key> {
+        let properties = self.a.properties(expression);
+        let certain = expression.queries.is_empty() && !expression.has_unresolved;
+        let repeats = properties.is_row_local() && !properties.effects.waits;
+        if !certain || !repeats || expression.columns.is_empty() || !self.is_value(expression, expression.expr) {
+            return None;
+        }
+        let tokens = expression.tokens.filter(|t| !t.is_empty())?;
+        let by = Comparison::Computed;
+        Some(self.add(Hidden::Of(by.clone(), tokens), by))
+    }
+
+    /// True if `e` should be numeric or temporal; the result metadata confirms it at execution.
+    fn is_value(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> bool {
+        match (e, choices(e)) {
+            (Expr::Value(v), _) => {
+                matches!(
+                    v.value,
+                    Value::Number(..) | Value::Null | Value::Placeholder(_)
+                )
+            }
+            (_, Some(all)) => all.into_iter().all(|e| self.is_value(expression, e)),
+            (_, None) => self.compares(expression, e) == Some(Comparison::Value),
+        }
+    }
+
+    /// The token of the format, if `e` is DATE_FORMAT of a date column.
+    pub(super) fn date_format(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<u32> {
+        let Expr::Function(f) = e else { return None };
+        let [date, format] = arguments(f, &["DATE_FORMAT"])?[..] else {
+            return None;
+        };
+        let name = &self.named(expression, date)?.name.last()?.value;
+        let definition = self.definition(expression, date)?;
+        let is_date =
+            ["date", "datetime", "timestamp"].contains(&definition.column(name)?.base_type());
+        let ValueSource::Literal { token, .. } = source(self.a.tokens, format)? else {
+            return None;
+        };
+        let is_text = self.a.tokens.get(token as usize)?.kind == TokenKind::Str;
+        (is_date && is_text).then_some(token)
+    }
+
+    /// True if `a` and `b` are the same expression on the same columns; their literals are compared at each
+    /// execution.
+    pub(super) fn is_written_alike(&mut self, a: &AnalyzedExpr<'a>, b: &AnalyzedExpr<'a>) -> bool {
+        let (Some(x), Some(y)) = (self.copied(a), self.copied(b)) else {
+            return false;
+        };
+        let mut columns = a.columns.iter().zip(&b.columns);
+        let is_alike = a.expr == b.expr
+            && x.end - x.start == y.end - y.start
+            && columns.all(|(a, b)| a.binding == b.binding);
+        if is_alike {
+            self.equal.extend((x.start..x.end).zip(y.start..y.end));
+        }
+        is_alike
+    }
+}

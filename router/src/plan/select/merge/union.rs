@@ -1,0 +1,113 @@
+//! Merges a UNION ALL whose branches each shard can evaluate locally: a shard sorts and limits the rows of
+//! all branches.
+
+use super::planner::MergePlanner;
+use super::{Hidden, Key, Merge};
+use crate::analyze::Analysis;
+use crate::analyze::block::{BlockId, Body, OrderItem};
+use crate::analyze::comparison::Comparison;
+use crate::analyze::condition::source;
+use crate::args::ValueSource;
+use catalog::SameName;
+use sql::TokenKind;
+
+/// Plans the merge of a UNION ALL.
+pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
+    let query = a.queries.first()?;
+    let is_union = matches!(query.body, Body::Set { .. }) && a.shard_local.is_some();
+    if !is_union || query.ast.fetch.is_some() || !MergePlanner::are_blocks_supported(a) {
+        return None;
+    }
+    let mut blocks = Vec::new();
+    add_blocks(a, &query.body, &mut blocks)?;
+    let parts = blocks.into_iter().map(|b| MergePlanner::of_block(a, b));
+    let mut parts: Vec<MergePlanner<'_, '_>> = parts.collect::<Option<_>>()?;
+    let last_items = parts.iter_mut().map(MergePlanner::read_items);
+    let last_items: Vec<u32> = last_items.collect::<Option<_>>()?;
+    let mut keys = Vec::new();
+    for item in &query.order_by {
+        keys.push((key(&mut parts, item)?, item.is_descending));
+    }
+    // A position may refer to any item that compares the same way in all branches.
+    let mut items = parts.first()?.items.clone();
+    for (n, item) in items.iter_mut().enumerate() {
+        if parts.iter().any(|p| p.items.get(n) != Some(item)) {
+            *item = None;
+        }
+    }
+    let mut parts = parts.into_iter().zip(last_items);
+    let (first, last_item) = parts.next()?;
+    let other_parts = parts.map(|(p, last_item)| (last_item, p.hidden)).collect();
+    let whole = MergePlanner {
+        query,
+        items,
+        ..first
+    };
+    Some(Merge {
+        other_parts,
+        ..whole.rows(last_item, keys, Vec::new())?
+    })
+}
+
+fn add_blocks(a: &Analysis<'_>, body: &Body<'_>, out: &mut Vec<BlockId>) -> Option<()> {
+    match body {
+        Body::Block(b) => out.push(*b),
+        Body::Query(q) => add_blocks(a, &a.queries[*q].body, out)?,
+        Body::Set { left, right, .. } => {
+            add_blocks(a, left, out)?;
+            add_blocks(a, right, out)?;
+        }
+        Body::Rows(_) | Body::Unknown => return None,
+    }
+    Some(())
+}
+
+/// The sort key of an ORDER BY item: a column that compares the same way in all branches.
+fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
+    let first = parts.first()?;
+    if let Some(ValueSource::Literal {
+        token,
+        negated: false,
+    }) = source(first.a.tokens, item.value.expr)
+    {
+        let is_number = first.a.tokens.get(token as usize)?.kind == TokenKind::Int;
+        return is_number.then_some(Key::Position(token));
+    }
+    let [name] = item.value.plain_column()?.name[..] else {
+        return None;
+    };
+    let has_name = |n: &usize| {
+        let column = first
+            .item(*n)
+            .and_then(|p| p.plain_column()?.name.last().copied());
+        let own = first.block.items[*n].alias.or(column);
+        own.is_some_and(|own| own.value.is_name(&name.value))
+    };
+    let [n] = (0..first.items.len()).filter(has_name).collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let by = first.comparison(first.item(n)?)?;
+    let is_alike = |p: &MergePlanner<'_, '_>| {
+        let own = p.item(n).and_then(|expression| p.comparison(expression));
+        !p.items.is_empty() && own.as_ref() == Some(&by)
+    };
+    if !parts.iter().all(is_alike) {
+        return None;
+    }
+    match by {
+        Comparison::Value | Comparison::Bytes => return Some(Key::Item(n, by)),
+        Comparison::Text(_) | Comparison::Timestamp => {}
+        // A UNION converts the other types.
+        _ => return None,
+    }
+    let added = first.hidden.len();
+    for part in parts {
+        // Rows that differ only in a hidden column would both be returned.
+        let expression = part.item(n).filter(|_| !part.block.is_distinct())?;
+        let tokens = part
+            .copied(expression)
+            .filter(|_| part.is_quiet(expression, expression.expr))?;
+        part.hidden.push(Hidden::Of(by.clone(), tokens));
+    }
+    Some(Key::Hidden(added, by))
+}

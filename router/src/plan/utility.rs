@@ -1,0 +1,6 @@
+//! Plans utility statements: SET, SHOW, transaction control and server administration.
+
+pub(crate) mod local;
+pub(crate) mod server_admin;
+pub(crate) mod set;
+pub(crate) mod show;

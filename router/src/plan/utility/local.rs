@@ -1,0 +1,297 @@
+//! Statements that the proxy handles itself: session state, transaction control, and statements that wrap
+//! other statements.
+
+use crate::account_tables::AccountTable;
+use crate::plan::Plan;
+use crate::virtual_tables::{VirtualListing, VirtualName};
+use errors::{AdminError, ReadError};
+use sql::Statement;
+use sql::account::AccountStatement;
+use sql::diagnostics::GetDiagnostics;
+use sql::kill::KillTarget;
+use sql::lock_tables::LockTables;
+use sql::resolve_transaction::Resolve;
+use sql::set::Assignment;
+use sql::shard_by::RuleStatement;
+use sql::show::{Diagnostics, Show};
+use sql::transaction::Transaction;
+
+/// A statement that the proxy handles instead of forwarding it verbatim.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Local {
+    /// A statement that consists only of comments.
+    Comment,
+    /// FLUSH of something that is always up to date. It causes an implicit commit, as on a server.
+    Flush,
+    /// Transaction control, applied to all branches.
+    Transaction(Transaction),
+    /// SET of session and user variables.
+    Set(Vec<Assignment>),
+    /// SET GLOBAL, applied to the servers of all shards.
+    SetGlobal(Vec<Assignment>),
+    /// SET STATEMENT ... FOR; holds the token index of the inner statement.
+    SetStatement(usize),
+    /// USE.
+    Use(String),
+    /// KILL of a proxy session.
+    Kill {
+        /// KILL QUERY: only the running statement.
+        query: bool,
+        /// The session to kill.
+        target: KillTarget,
+    },
+    /// RESOLVE TRANSACTION.
+    Resolve(Resolve),
+    /// EXPLAIN of a statement whose shards depend on its values; holds its token index.
+    ExplainOnShard(usize),
+    /// EXPLAIN SHARD; holds the token index of the inner statement.
+    ExplainShard(usize),
+    /// LOCK TABLES, on every shard that has one of the tables.
+    LockTables(LockTables),
+    /// UNLOCK TABLES, on the connection that holds the locks.
+    UnlockTables,
+    /// CREATE / DROP SHARDING RULE, CANCEL DDL JOB.
+    Rule(RuleStatement),
+    /// CREATE USER, GRANT and other account management statements.
+    Account(AccountStatement),
+    /// PREPARE; holds the text if it is a literal.
+    Prepare(Option<String>),
+    /// EXECUTE or DEALLOCATE PREPARE, handled by the connection or session that holds the statement.
+    ExecutePrepared,
+    /// EXECUTE IMMEDIATE; holds the text if it is a literal.
+    ExecuteImmediate(Option<String>),
+    /// SHOW SHARDS.
+    ShowShards,
+    /// SHOW SHARDED TABLES.
+    ShowShardedTables,
+    /// SHOW PROXY SESSIONS.
+    ShowProxySessions,
+    /// SHOW PROXY STATUS.
+    ShowProxyStatus,
+    /// SHOW DDL JOBS.
+    ShowDdlJobs,
+    /// SHOW RESHARD JOBS.
+    ShowReshardJobs,
+    /// SHOW UNSUPPORTED.
+    ShowUnsupported,
+    /// SHOW TRANSACTION STATUS; holds the transaction id.
+    ShowTransactionStatus(String),
+    /// SHOW GLOBAL TRANSACTIONS.
+    ShowGlobalTransactions,
+    /// SHOW PROCESSLIST.
+    ShowProcessList {
+        /// FULL: statement texts are not truncated.
+        full: bool,
+    },
+    /// SHOW STATUS.
+    ShowStatus {
+        /// GLOBAL: the status of the servers instead of the session.
+        global: bool,
+        /// Token index of LIKE or WHERE.
+        condition: usize,
+    },
+    /// SHOW GRANTS.
+    ShowGrants {
+        /// The user named by FOR, if any; otherwise the session's user.
+        of: Option<String>,
+    },
+    /// SHOW ... FROM SHARD: the state of one server.
+    ShowOfShard {
+        /// The keywords after SHOW.
+        what: &'static str,
+        /// The shard name.
+        shard: String,
+    },
+    /// A query on `mysql.user` or `mysql.db`, served from the catalog's users.
+    AccountTables(Vec<AccountTable>),
+    /// A query on the virtual tables of `shardwright`, served from the proxies' state.
+    VirtualTables(Vec<VirtualName>),
+    /// SHOW TABLES and similar in the virtual database `shardwright`.
+    VirtualListing(VirtualListing),
+    /// SHOW WARNINGS, SHOW ERRORS and their counts.
+    ShowDiagnostics(Diagnostics),
+    /// GET DIAGNOSTICS.
+    GetDiagnostics(GetDiagnostics),
+}
+
+impl Local {
+    /// True if the proxy only inspects the statement, and a shard then runs the client's text.
+    pub fn runs_on_shards(&self) -> bool {
+        matches!(
+            self,
+            Local::SetStatement(_) | Local::ExplainOnShard(_) | Local::ExecutePrepared
+        )
+    }
+
+    /// A short description for EXPLAIN SHARD.
+    pub fn describe(&self) -> String {
+        use Transaction::*;
+        match self {
+            Local::Comment => "nothing; the statement has only comments".into(),
+            Local::Flush => "commit implicitly; there is nothing to flush".into(),
+            Local::Transaction(Begin { .. }) => {
+                "begin a transaction; each branch starts with its first statement".into()
+            }
+            Local::Transaction(Commit(_)) => "commit every branch of the transaction".into(),
+            Local::Transaction(Rollback(_)) => "roll back every branch of the transaction".into(),
+            Local::Transaction(Savepoint(name)) => format!("set savepoint {name} on every branch"),
+            Local::Transaction(RollbackTo(name)) => {
+                format!("roll back to savepoint {name} on every branch")
+            }
+            Local::Transaction(Release(name)) => {
+                format!("release savepoint {name} on every branch")
+            }
+            Local::Transaction(Xa) => "XA".into(),
+            Local::Set(list) => format!("set {} for the session", assigned(list)),
+            Local::SetGlobal(list) => format!("set {} on every shard", assigned(list)),
+            Local::SetStatement(_) => {
+                "set variables for one statement, on the shard that runs it".into()
+            }
+            Local::ExplainOnShard(_) => "run EXPLAIN on the shards that the statement is routed to".into(),
+            Local::Use(database) => format!("change the current database to {database}"),
+            Local::Kill { query, target } => match query {
+                true => format!("kill the running statement of session {target}"),
+                false => format!("kill session {target}"),
+            },
+            Local::Resolve(_) => "resolve a transaction whose coordinator shard is lost".into(),
+            Local::ExplainShard(_) => "show the plan of a statement".into(),
+            Local::LockTables(lock) => {
+                let names = lock.tables.iter().map(|t| t.table.to_string());
+                let names = names.collect::<Vec<_>>().join(", ");
+                format!("lock {names} on their shards until UNLOCK TABLES")
+            }
+            Local::UnlockTables => {
+                "unlock the tables, on the connection that holds the locks".into()
+            }
+            Local::Rule(rule) => describe_rule(rule),
+            Local::Account(_) => "update the users in the catalog".into(),
+            Local::Prepare(_) => "prepare a statement, on its single shard or in the session".into(),
+            Local::ExecutePrepared => "execute or deallocate a prepared statement".into(),
+            Local::ExecuteImmediate(_) => "plan and execute a statement given as a string".into(),
+            Local::ShowUnsupported => "read from the error catalog".to_string(),
+            Local::ShowShards
+            | Local::ShowShardedTables
+            | Local::ShowDdlJobs
+            | Local::ShowReshardJobs => "read from the catalog".into(),
+            Local::AccountTables(_) => "read the users from the catalog; a shard evaluates the query".into(),
+            Local::VirtualListing(_) => "list virtual tables or their columns; a shard evaluates the \
+                query".into(),
+            Local::VirtualTables(_) => "read virtual tables; a shard evaluates the query".into(),
+            Local::ShowGrants { .. } => "read the grants from the catalog".into(),
+            Local::ShowProxySessions | Local::ShowProcessList { .. } => {
+                "list the sessions of all proxies".into()
+            }
+            Local::ShowTransactionStatus(_) => "query the coordinator shard of the transaction".into(),
+            Local::ShowGlobalTransactions => "list the prepared branches of every shard".into(),
+            Local::ShowOfShard { what, shard } => format!("query {shard} for its {what}"),
+            Local::ShowStatus { global: true, .. } => "sum the status counters of all shards".into(),
+            Local::ShowStatus { .. } => "sum the status counters of the session".into(),
+            Local::ShowProxyStatus => "read the counters of the proxy".into(),
+            Local::ShowDiagnostics(_) | Local::GetDiagnostics(_) => {
+                "read the diagnostics area of the session".into()
+            }
+        }
+    }
+}
+
+fn describe_rule(rule: &RuleStatement) -> String {
+    match rule {
+        RuleStatement::Create { table, .. } => {
+            format!("add the sharding rule of {table} to the catalog")
+        }
+        RuleStatement::Drop { table } => {
+            format!("remove the sharding rule of {table} from the catalog")
+        }
+        RuleStatement::Reshard { table, rule } => {
+            format!("reshard {table} with the rule {rule}")
+        }
+        RuleStatement::CancelJob { id } => format!("cancel DDL job {id}"),
+    }
+}
+
+fn assigned(list: &[Assignment]) -> String {
+    use sql::set::SetTarget;
+    let names = list.iter().map(|a| match &a.target {
+        SetTarget::UserVariable(name) => format!("@{name}"),
+        SetTarget::Session(name) => name.clone(),
+        SetTarget::Names { .. } => "NAMES".into(),
+        SetTarget::CharacterSet(_) => "CHARACTER SET".into(),
+        SetTarget::Transaction { session: true, .. } => "TRANSACTION".into(),
+        SetTarget::Transaction { session: false, .. } => "the next TRANSACTION".into(),
+    });
+    names.collect::<Vec<_>>().join(", ")
+}
+
+pub(crate) fn account_tables(names: Vec<AccountTable>) -> Plan {
+    plan(Local::AccountTables(names))
+}
+
+pub(crate) fn virtual_tables(names: Vec<VirtualName>) -> Plan {
+    plan(Local::VirtualTables(names))
+}
+
+pub(crate) fn virtual_listing(listing: VirtualListing) -> Plan {
+    plan(Local::VirtualListing(listing))
+}
+
+pub(crate) fn lock_tables(lock: LockTables) -> Plan {
+    plan(Local::LockTables(lock))
+}
+
+/// Plans the statements whose kind alone makes them local.
+pub(crate) fn of(statement: &Statement) -> Plan {
+    match statement {
+        Statement::Empty => plan(Local::Comment),
+        Statement::Flush => plan(Local::Flush),
+        Statement::Transaction(t) if *t == Transaction::Xa => Plan::Refuse(super::server_admin::xa()),
+        Statement::Transaction(t) => plan(Local::Transaction(t.clone())),
+        Statement::Use(database) => plan(Local::Use(database.clone())),
+        &Statement::Kill { query, ref target } => match target.clone() {
+            Some(target) => plan(Local::Kill { query, target }),
+            None => Plan::Refuse(AdminError::UnsupportedKill.into()),
+        },
+        Statement::Resolve(resolve) => plan(Local::Resolve(resolve.clone())),
+        Statement::ExplainShard(at) => plan(Local::ExplainShard(*at)),
+        Statement::UnlockTables => plan(Local::UnlockTables),
+        Statement::Account(account) => plan(Local::Account((**account).clone())),
+        Statement::Rule(rule) => plan(Local::Rule((**rule).clone())),
+        // A server would report on its connection's last statement, which may be another session's.
+        Statement::GetDiagnostics(None) => Plan::Refuse(ReadError::GetDiagnostics.into()),
+        Statement::GetDiagnostics(Some(asked)) => plan(Local::GetDiagnostics((**asked).clone())),
+        Statement::SqlPrepare(text) => plan(Local::Prepare(text.clone())),
+        Statement::SqlExecute => plan(Local::ExecutePrepared),
+        Statement::ExecuteImmediate(text) => plan(Local::ExecuteImmediate(text.clone())),
+        _ => Plan::Refuse(AdminError::UnsupportedStatement.into()),
+    }
+}
+
+/// Plans the SHOW statements that the proxy serves itself; `None` for others.
+pub(crate) fn show(show: &Show) -> Option<Plan> {
+    Some(plan(match show {
+        Show::Shards => Local::ShowShards,
+        Show::ShardedTables => Local::ShowShardedTables,
+        Show::ProxySessions => Local::ShowProxySessions,
+        Show::ProxyStatus => Local::ShowProxyStatus,
+        Show::DdlJobs => Local::ShowDdlJobs,
+        Show::ReshardJobs => Local::ShowReshardJobs,
+        Show::Unsupported => Local::ShowUnsupported,
+        Show::TransactionStatus(gid) => Local::ShowTransactionStatus(gid.clone()),
+        Show::GlobalTransactions => Local::ShowGlobalTransactions,
+        Show::ProcessList { full } => Local::ShowProcessList { full: *full },
+        Show::Status { global, condition } => Local::ShowStatus {
+            global: *global,
+            condition: *condition,
+        },
+        Show::Grants { of } => Local::ShowGrants { of: of.clone() },
+        Show::Diagnostics(asked) => Local::ShowDiagnostics(*asked),
+        Show::FromShard { what, shard } => Local::ShowOfShard {
+            what,
+            shard: shard.clone(),
+        },
+        _ => return None,
+    }))
+}
+
+fn plan(local: Local) -> Plan {
+    Plan::Local(Box::new(local))
+}

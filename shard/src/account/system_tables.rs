@@ -1,0 +1,206 @@
+//! `shardwright_sys`: the proxy's system tables on each shard, hidden from clients.
+
+use super::{ManagementConn, account};
+use crate::account::AccountName;
+use crate::error::ShardError;
+use crate::login::Login;
+use crate::commands::xa::COMMIT_ROLE;
+use sql::ident::quote_string;
+
+/// Schema migrations, one per version. All are idempotent, because two proxies may start at once.
+const VERSIONS: [&[&str]; 5] = [
+    &[
+        // The coordinator's decision on a distributed transaction; the first insert wins.
+        "CREATE TABLE IF NOT EXISTS shardwright_sys.branch (
+        gid BINARY(16) NOT NULL PRIMARY KEY,
+        state ENUM('committed', 'aborted') NOT NULL,
+        decided TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP
+     ) ENGINE=InnoDB",
+        // Always empty; reading it starts a snapshot.
+        "CREATE TABLE IF NOT EXISTS shardwright_sys.snapshot (n INT NOT NULL PRIMARY KEY) ENGINE=InnoDB",
+    ],
+    // Checkpoints of resharding jobs that read rows from this shard.
+    &["CREATE TABLE IF NOT EXISTS shardwright_sys.reshard (
+        job BIGINT UNSIGNED NOT NULL,
+        direction ENUM('there', 'back') NOT NULL,
+        table_id BIGINT UNSIGNED NOT NULL,
+        place MEDIUMTEXT NOT NULL,
+        copied_rows BIGINT UNSIGNED NOT NULL,
+        PRIMARY KEY (job, direction, table_id)
+     ) ENGINE=InnoDB"],
+    &[
+        // Provisional commits: branches that are compensated if the coordinator did not commit.
+        "CREATE TABLE IF NOT EXISTS shardwright_sys.provisional (
+        gid BINARY(16) NOT NULL PRIMARY KEY,
+        obstacle VARCHAR(500) NULL
+     ) ENGINE=InnoDB",
+        // Undo tables, and the time until which each is needed.
+        "CREATE TABLE IF NOT EXISTS shardwright_sys.imaged (
+        images VARCHAR(64) NOT NULL PRIMARY KEY,
+        needed_until TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP
+     ) ENGINE=InnoDB",
+    ],
+    // The cluster that owns the server.
+    &["CREATE TABLE IF NOT EXISTS shardwright_sys.owner (
+        one TINYINT NOT NULL PRIMARY KEY DEFAULT 1,
+        cluster VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL
+     ) ENGINE=InnoDB"],
+    // The server's shard number in that cluster; replicas and clones carry the same value.
+    &["CREATE TABLE IF NOT EXISTS shardwright_sys.place (
+        one TINYINT NOT NULL PRIMARY KEY DEFAULT 1,
+        shard INT UNSIGNED NOT NULL
+     ) ENGINE=InnoDB"],
+];
+/// ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR.
+const MISSING: [u16; 2] = [1146, 1049];
+
+/// Returns an SQL expression for the name of an internal named lock. Clients can take named locks too and
+/// must not guess it, so it includes the cluster name, which is random and unreadable to clients.
+pub fn lock_name(what: &str) -> String {
+    let cluster = "COALESCE((SELECT MAX(cluster) FROM shardwright_sys.owner), '')";
+    // Lock names are limited to 64 characters, and MySQL has removed MD5().
+    format!("LEFT(SHA2(CONCAT('shardwright_{what}_', {cluster}), 256), 60)")
+}
+
+/// Creates the system tables, for setups with a single shard account.
+pub async fn prepare_system(login: &Login) -> Result<(), ShardError> {
+    ManagementConn::connect(login).await?.prepare_system().await
+}
+
+impl ManagementConn {
+    /// Creates the system tables or upgrades them to this version. Tables of a newer version are left
+    /// unchanged.
+    pub async fn prepare_system(&mut self) -> Result<(), ShardError> {
+        let sql = "SELECT COALESCE(MAX(version), 0) FROM shardwright_sys.version";
+        let version = match self.column(sql).await {
+            Ok(rows) => rows.first().and_then(|v| v.parse().ok()).unwrap_or(0),
+            Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => 0,
+            Err(e) => return Err(e),
+        };
+        if version >= VERSIONS.len() {
+            return Ok(());
+        }
+        let database = "CREATE DATABASE IF NOT EXISTS shardwright_sys CHARACTER SET utf8mb4";
+        self.conn.run(database).await?;
+        let versions = "CREATE TABLE IF NOT EXISTS shardwright_sys.version \
+                        (version INT UNSIGNED NOT NULL PRIMARY KEY) ENGINE=InnoDB";
+        self.conn.run(versions).await?;
+        for (n, statements) in VERSIONS.iter().enumerate().skip(version) {
+            for sql in *statements {
+                self.conn.run(sql).await?;
+            }
+            let sql = format!(
+                "INSERT IGNORE INTO shardwright_sys.version VALUES ({})",
+                n + 1
+            );
+            self.conn.run(&sql).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the name of the cluster that owns the server, or `None` if it is unclaimed.
+    pub async fn owner(&mut self) -> Result<Option<String>, ShardError> {
+        let sql = "SELECT cluster FROM shardwright_sys.owner";
+        match self.column(sql).await {
+            Ok(rows) => Ok(rows.into_iter().next()),
+            Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Returns true if `cluster` owns the server, claiming the server first if it is unclaimed. A cluster
+    /// that has no name yet may use any server.
+    pub async fn belongs_to(&mut self, cluster: &str) -> Result<bool, ShardError> {
+        if cluster.is_empty() {
+            return Ok(true);
+        }
+        if let Some(owner) = self.owner().await? {
+            return Ok(owner == cluster);
+        }
+        let name = quote_string(cluster, false);
+        let sql = format!("INSERT IGNORE INTO shardwright_sys.owner (cluster) VALUES ({name})");
+        self.conn.run(&sql).await?;
+        // Another cluster may have claimed it first.
+        Ok(self.owner().await?.as_deref() == Some(cluster))
+    }
+
+    /// Returns the shard number recorded on the server, or `None` if there is none yet.
+    pub async fn shard_number(&mut self) -> Result<Option<u32>, ShardError> {
+        match self.column("SELECT shard FROM shardwright_sys.place").await {
+            Ok(rows) => Ok(rows.first().and_then(|n| n.parse().ok())),
+            Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Returns true if the server is recorded as `shard`, recording that first if it has no shard number.
+    pub async fn claim_shard_number(&mut self, shard: u32) -> Result<bool, ShardError> {
+        if let Some(known) = self.shard_number().await? {
+            return Ok(known == shard);
+        }
+        let sql = format!("INSERT IGNORE INTO shardwright_sys.place (shard) VALUES ({shard})");
+        self.conn.run(&sql).await?;
+        Ok(self.shard_number().await? == Some(shard))
+    }
+
+    /// Assigns the server to `cluster`, regardless of its previous owner.
+    pub async fn force_owner(&mut self, cluster: &str) -> Result<(), ShardError> {
+        self.conn.run("DELETE FROM shardwright_sys.place").await?;
+        if cluster.is_empty() {
+            // The cluster has no name yet; it claims the server once it has one.
+            return self
+                .conn
+                .run("DELETE FROM shardwright_sys.owner")
+                .await
+                .map(drop);
+        }
+        let name = quote_string(cluster, false);
+        let sql = format!("REPLACE INTO shardwright_sys.owner (cluster) VALUES ({name})");
+        self.conn.run(&sql).await.map(drop)
+    }
+
+    /// Releases `cluster`'s ownership of the server, so that another cluster can claim it.
+    pub async fn release_ownership(&mut self, cluster: &str) -> Result<(), ShardError> {
+        let name = quote_string(cluster, false);
+        if self.owner().await?.as_deref() == Some(cluster) {
+            self.conn.run("DELETE FROM shardwright_sys.place").await?;
+        }
+        let sql = format!("DELETE FROM shardwright_sys.owner WHERE cluster = {name}");
+        self.conn.run(&sql).await.map(drop)
+    }
+
+    /// Creates the role through which client accounts write commit decisions.
+    pub async fn prepare_commit_role(&mut self) -> Result<(), ShardError> {
+        for sql in [
+            format!("CREATE ROLE IF NOT EXISTS {COMMIT_ROLE}"),
+            format!("GRANT INSERT ON shardwright_sys.branch TO {COMMIT_ROLE}"),
+            format!("GRANT INSERT ON shardwright_sys.provisional TO {COMMIT_ROLE}"),
+            format!("GRANT SELECT ON shardwright_sys.snapshot TO {COMMIT_ROLE}"),
+        ] {
+            self.conn.run(&sql).await?;
+        }
+        self.create_user_variables_view().await
+    }
+
+    /// Lets an account commit distributed transactions. The internal account may also recover those of
+    /// others.
+    pub(super) async fn grant_commit_privileges(&mut self, name: AccountName) -> Result<(), ShardError> {
+        let account = account(name);
+        if name.id != super::AccountId::OWN {
+            let sql = format!("GRANT {COMMIT_ROLE} TO {account}");
+            return self.conn.run(&sql).await.map(drop);
+        }
+        for (privileges, table) in [
+            ("SELECT, INSERT, DELETE", "branch"),
+            ("SELECT", "provisional"),
+        ] {
+            let sql = format!("GRANT {privileges} ON shardwright_sys.{table} TO {account}");
+            self.conn.run(&sql).await?;
+        }
+        if !self.mariadb {
+            let sql = format!("GRANT XA_RECOVER_ADMIN ON *.* TO {account}");
+            self.conn.run(&sql).await?;
+        }
+        Ok(())
+    }
+}

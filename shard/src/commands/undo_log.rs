@@ -1,0 +1,109 @@
+//! Undo-logged branches, which can be compensated after they commit. The shard records before images of
+//! changed rows while the transaction id is set on the connection (`txn::undo`).
+
+use super::transaction::TransactionKind;
+use crate::conn::{Effect, Section, ServerConn};
+use crate::error::ShardError;
+use crate::commands::transaction::{Begin, NextTransaction};
+use std::rc::Rc;
+
+/// The assignment that stops undo logging.
+const STOP_UNDO_LOGGING: &str = "@shardwright_gid = NULL";
+
+/// The id of a participant branch, and the mechanism by which it awaits the commit decision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BranchName {
+    /// The branch is prepared with XA; holds the xid in the syntax of XA statements.
+    Xa(Rc<str>),
+    /// The branch commits provisionally and can be compensated; holds the hexadecimal transaction id.
+    UndoLogged(Rc<str>),
+}
+
+impl ServerConn {
+    /// Plans the start of a participant branch, either XA or undo-logged.
+    pub fn plan_named_branch(
+        &mut self,
+        name: &BranchName,
+        next: Option<&NextTransaction>,
+        begin: Begin,
+        savepoints: &[String],
+    ) {
+        match name {
+            BranchName::Xa(xid) => self.plan_branch(xid, next, begin, savepoints),
+            BranchName::UndoLogged(gid) => self.plan_undo_logged_branch(gid, next, begin, savepoints),
+        }
+    }
+
+    /// Plans the start of a branch whose changes are undo-logged under `gid` (hexadecimal).
+    fn plan_undo_logged_branch(
+        &mut self,
+        gid: &Rc<str>,
+        next: Option<&NextTransaction>,
+        begin: Begin,
+        savepoints: &[String],
+    ) {
+        self.plan_transaction(next, Some(begin), savepoints);
+        self.plan_undo_logging(gid.clone(), false);
+    }
+
+    fn plan_undo_logging(&mut self, gid: Rc<str>, relative_updates: bool) {
+        // Overrides the value of the previous transaction; later prefixes are planned against this one.
+        self.relative_updates = relative_updates;
+        let relative = u8::from(relative_updates);
+        let keep = format!("SET @shardwright_gid = X'{gid}', @shardwright_relative = {relative}");
+        self.plan(Section::Transaction, &keep, Effect::UndoLogged(gid));
+    }
+
+    /// Plans whether the undo log records the next changes as relative updates (deltas).
+    pub fn plan_relative_updates(&mut self, relative_updates: bool) {
+        if self.relative_updates == relative_updates {
+            return;
+        }
+        // Merge with the previous SET: each statement in a packet costs the server a separate send.
+        match self.unplan_undo_logging(Section::Transaction) {
+            Some(gid) => self.plan_undo_logging(gid, relative_updates),
+            None => {
+                let sql = format!("SET @shardwright_relative = {}", u8::from(relative_updates));
+                self.plan(Section::Request, &sql, Effect::RelativeUpdates(relative_updates));
+            }
+        }
+    }
+
+    /// Lists the hexadecimal ids of transactions with a provisional commit on this shard.
+    pub async fn provisional_branches(&mut self) -> Result<Vec<String>, ShardError> {
+        let sql = "SELECT LOWER(HEX(gid)) FROM shardwright_sys.provisional";
+        let rows = self.run(sql).await?.text_rows();
+        let rows = rows.map_err(|e| self.broken(e))?;
+        Ok(rows.into_iter().flatten().collect())
+    }
+
+    /// Returns true if the connection's changes are undo-logged.
+    pub fn is_undo_logged(&self) -> bool {
+        matches!(self.begun, TransactionKind::UndoLogged(_))
+    }
+
+    /// Returns true if the branch has committed provisionally, and is compensated if the transaction aborts.
+    pub(crate) fn is_provisional(&self) -> bool {
+        matches!(self.begun, TransactionKind::Provisional)
+    }
+
+    /// Detaches the connection from its provisional commit once the outcome is decided.
+    pub fn leave_provisional(&mut self) {
+        if self.is_provisional() {
+            self.begun = TransactionKind::Local;
+        }
+    }
+
+    /// Queues a COMMIT together with the record that marks it as provisional.
+    pub(super) async fn put_provisional_commit(&mut self, gid: &str) -> Result<(), ShardError> {
+        let note = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{gid}')");
+        self.plan_as_committer(Section::Request, &note, Some(STOP_UNDO_LOGGING));
+        self.put_query(b"COMMIT").await
+    }
+
+    /// Plans the end of undo logging, so that the connection can serve another session.
+    pub(super) fn plan_stop_undo_logging(&mut self) {
+        let sql = format!("SET {STOP_UNDO_LOGGING}");
+        self.plan(Section::Request, &sql, Effect::Done);
+    }
+}

@@ -1,0 +1,215 @@
+//! Branches of distributed transactions: XA statements and the coordinator's commit decision.
+
+use super::transaction::TransactionKind;
+use crate::conn::{Effect, Section, ServerConn};
+use crate::error::ShardError;
+use crate::commands::transaction::{Begin, NextTransaction};
+use std::rc::Rc;
+use wire::framer::Expect;
+use wire::reply::ErrPacket;
+
+/// The role that writes commit decisions. Client accounts hold it but leave it inactive, so they cannot see
+/// `shardwright_sys` outside a commit.
+pub(crate) const COMMIT_ROLE: &str = "shardwright_commit";
+/// ER_DUP_ENTRY.
+const DUPLICATE: u16 = 1062;
+/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
+const NO_PRIVILEGE: u16 = 1227;
+/// XAER_NOTA.
+const UNKNOWN_XID: u16 = 1397;
+/// XA_RBROLLBACK: the branch was rolled back because it changed nothing.
+const ROLLED_BACK: u16 = 1402;
+
+/// A row of XA RECOVER: formatID, gtrid length, and the concatenated gtrid and bqual.
+pub type PreparedBranch = [String; 3];
+
+impl ServerConn {
+    /// Returns true if the transaction was started as a branch that can be prepared.
+    pub fn is_branch(&self) -> bool {
+        self.begun.is_distributed()
+    }
+
+    /// Plans the start of an XA branch. `xid` is in the syntax of XA statements.
+    pub(super) fn plan_branch(
+        &mut self,
+        xid: &Rc<str>,
+        next: Option<&NextTransaction>,
+        begin: Begin,
+        savepoints: &[String],
+    ) {
+        let mut next = next.cloned().unwrap_or_default();
+        next.read_only = begin.read_only.or(next.read_only);
+        let next = Some(next).filter(|n| *n != NextTransaction::default());
+        self.plan_transaction(next.as_ref(), None, &[]);
+        let start = format!("XA START {xid}");
+        self.plan(Section::Transaction, &start, Effect::Branch(xid.clone()));
+        if begin.snapshot {
+            // The first plain SELECT creates the snapshot; DO and SET would lock what they read. The
+            // session's max_join_size and sql_select_limit must not prevent the read.
+            let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
+                        SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
+                        LIMIT 1 INTO @shardwright_snapshot";
+            self.plan_as_committer(Section::Transaction, read, None);
+            self.plan_use_after_role();
+        }
+        for name in savepoints {
+            self.plan_transaction_savepoint(name);
+        }
+    }
+
+    /// Plans a statement on the system tables under the commit role, followed by the optional assignment
+    /// `then`, which only MariaDB accepts in that position.
+    pub(super) fn plan_as_committer(&mut self, section: Section, sql: &str, then: Option<&str>) {
+        if self.has_roles {
+            self.plan(section, &format!("SET ROLE {COMMIT_ROLE}"), Effect::Done);
+        }
+        self.plan(section, sql, Effect::Done);
+        let off = self.has_roles.then_some("ROLE NONE");
+        let trailing: Vec<&str> = off.into_iter().chain(then).collect();
+        if !trailing.is_empty() {
+            let effect = if self.has_roles && self.loses_privileges_with_role() {
+                Effect::PrivilegesLost
+            } else {
+                Effect::Done
+            };
+            self.plan(section, &format!("SET {}", trailing.join(", ")), effect);
+        }
+    }
+
+    /// Sends the statements that prepare the branch, without waiting for the response.
+    pub async fn send_prepare(&mut self) -> Result<(), ShardError> {
+        self.unplan_all();
+        match self.begun.clone() {
+            TransactionKind::Xa(xid) => {
+                self.plan(Section::Transaction, &format!("XA END {xid}"), Effect::Done);
+                let prepare = format!("XA PREPARE {xid}");
+                self.put_query(prepare.as_bytes()).await?;
+            }
+            TransactionKind::UndoLogged(gid) => self.put_provisional_commit(&gid).await?,
+            // This transaction cannot be prepared, so the commit must not rely on it.
+            _ if self.in_transaction => return Err(self.broken("cannot prepare a transaction branch that \
+                has no id")),
+            // Nothing has been sent to this shard yet.
+            _ => self.put_query(b"DO 0").await?,
+        }
+        self.flush().await
+    }
+
+    /// Waits for the response to [`Self::send_prepare`].
+    pub async fn prepared(&mut self) -> Result<(), ShardError> {
+        let limit = self.timeouts().commit();
+        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        self.check_response(response)?;
+        self.begun = match std::mem::take(&mut self.begun) {
+            TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),
+            TransactionKind::UndoLogged(_) => TransactionKind::Provisional,
+            other => other,
+        };
+        Ok(())
+    }
+
+    /// Sends COMMIT together with the commit decision for `gid` (hexadecimal), so that both take effect
+    /// atomically. If a decision already exists, nothing commits.
+    pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
+        self.unplan_all();
+        let decision = decision(gid, "committed");
+        self.plan_as_committer(Section::Request, &decision, None);
+        self.put_commit().await?;
+        self.flush().await
+    }
+
+    /// Records an abort decision unless the coordinator has already decided. Returns true if the transaction
+    /// committed. Waits for an in-flight COMMIT.
+    pub async fn abort_unless_committed(&mut self, gid: &str) -> Result<bool, ShardError> {
+        match self.run_internal(&decision(gid, "aborted")).await {
+            Ok(_) => Ok(false),
+            Err(ShardError::Server { err, .. }) if err.code == DUPLICATE => {
+                let decided = self.decision(gid).await?;
+                decided.ok_or_else(|| self.broken("a commit decision record disappeared"))
+            }
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Reads the recorded decision on a transaction: true if committed, `None` if there is none.
+    pub async fn decision(&mut self, gid: &str) -> Result<Option<bool>, ShardError> {
+        let sql =
+            format!("SELECT state = 'committed' FROM shardwright_sys.branch WHERE gid = X'{gid}'");
+        Ok(self.run_internal(&sql).await?.number().map(|n| n == 1))
+    }
+
+    /// Lists all prepared XA branches on the server.
+    pub async fn prepared_branches(&mut self) -> Result<Vec<PreparedBranch>, ShardError> {
+        let rows = self.run_internal("XA RECOVER").await?.text_rows();
+        let rows = rows.map_err(|e| self.broken(e))?;
+        let read = |row: Vec<String>| {
+            let [format, first, _, data] = <[String; 4]>::try_from(row).ok()?;
+            Some([format, first, data])
+        };
+        Ok(rows.into_iter().filter_map(read).collect())
+    }
+
+    /// Commits or rolls back a prepared branch whose connection is gone. Returns false if its connection is
+    /// still open or the branch has already been resolved.
+    pub async fn end_prepared(&mut self, xid: &str, commit: bool) -> Result<bool, ShardError> {
+        let verb = if commit { "COMMIT" } else { "ROLLBACK" };
+        let ended = |err: &ErrPacket| match err.code {
+            UNKNOWN_XID => Some(false),
+            ROLLED_BACK => Some(true),
+            _ => None,
+        };
+        match self.run_internal(&format!("XA {verb} {xid}")).await {
+            Ok(_) => Ok(true),
+            Err(ShardError::Server { shard, err }) => {
+                ended(&err).ok_or(ShardError::Server { shard, err })
+            }
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Returns true if InnoDB has a transaction without a connection that is older than `age_s` seconds,
+    /// whether or not XA RECOVER lists it. Returns false if the account lacks PROCESS.
+    pub async fn has_detached_transaction(&mut self, age_s: u64) -> Result<bool, ShardError> {
+        // The table uses the server's system time zone, regardless of the session's.
+        let sql = format!(
+            "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = 0 \
+             AND trx_started < CONVERT_TZ(UTC_TIMESTAMP() - INTERVAL {age_s} SECOND, '+00:00', 'SYSTEM')"
+        );
+        match self.run_internal(&sql).await {
+            Err(ShardError::Server { err, .. }) if err.code == NO_PRIVILEGE => Ok(false),
+            response => Ok(response?.number() != Some(0)),
+        }
+    }
+
+    /// Returns the server's Unix time in seconds, the clock that timestamps decisions.
+    pub async fn clock_s(&mut self) -> Result<u64, ShardError> {
+        let now = self.run_internal("SELECT UNIX_TIMESTAMP()").await?.number();
+        now.ok_or_else(|| self.broken("UNIX_TIMESTAMP() is not a number"))
+    }
+
+    /// Deletes up to `max` decisions with a gid below `before` that were made before server time `decided_s`,
+    /// and returns the count. A gid encodes when the transaction became distributed, which can be long before
+    /// its decision.
+    pub async fn forget_decisions(
+        &mut self,
+        before: &str,
+        (committed, decided_s): (bool, u64),
+        max: u32,
+    ) -> Result<u64, ShardError> {
+        let state = if committed { "committed" } else { "aborted" };
+        let sql = format!(
+            "DELETE FROM shardwright_sys.branch WHERE gid < X'{before}' AND state = '{state}' \
+             AND UNIX_TIMESTAMP(decided) < {decided_s} ORDER BY gid LIMIT {max}"
+        );
+        let response = self.run_internal(&sql).await?;
+        Ok(response.ok.map_or(0, |ok| ok.affected_rows))
+    }
+}
+
+fn decision(gid: &str, state: &str) -> String {
+    // Use SYSDATE(), because the client can override NOW().
+    format!(
+        "INSERT INTO shardwright_sys.branch (gid, state, decided) \
+         VALUES (X'{gid}', '{state}', SYSDATE())"
+    )
+}

@@ -1,0 +1,11 @@
+//! Distributed transactions: atomicity, isolation and compensation.
+
+pub mod atomic;
+pub mod basics;
+pub mod compensating;
+pub mod coordinator_abort;
+pub mod isolation;
+pub mod lost_commit;
+pub mod manual_resolution;
+pub mod undo;
+pub mod undo_triggers;

@@ -1,0 +1,272 @@
+//! Decision records and undo logs are purged, but never while recovery may still need them. A branch whose
+//! decision is gone would be undone even though its coordinator has committed.
+
+use super::testbed::{FAST_RECOVERY, log_in};
+use super::commit_faults::transaction;
+use super::{FaultAction, Testbed, RECOVERY_TIMEOUT, FaultRule, wait_for};
+use crate::harness::cluster::connect;
+use crate::schema_change::stored_objects::run;
+use crate::distributed_txn::undo::fixture::Account;
+use crate::harness::wait::eventually;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::time::{Duration, Instant};
+
+/// The minimum retention time of decisions.
+const RETENTION: Duration = Duration::from_secs(2);
+
+fn short_retention() -> String {
+    format!("{FAST_RECOVERY}decision_retention_s = {}\n", RETENTION.as_secs())
+}
+
+/// Builds the id of a transaction from 1970 whose coordinator is the first shard. Ids ascend with `n`.
+fn gid(n: u32) -> String {
+    format!("{n:012x}00000001{:012x}", 0)
+}
+
+async fn insert_decision(coordinator: &mut Conn, n: u32, state: &str, days_ago: u32) {
+    let row = format!("X'{}', '{state}', NOW() - INTERVAL {days_ago} DAY", gid(n));
+    run(
+        coordinator,
+        &[&format!(
+            "INSERT INTO shardwright_sys.branch VALUES ({row})"
+        )],
+    )
+    .await;
+}
+
+fn decisions(n: u32) -> String {
+    format!(
+        "SELECT COUNT(*) FROM shardwright_sys.branch WHERE gid = X'{}'",
+        gid(n)
+    )
+}
+
+async fn has_decision(coordinator: &mut Conn, n: u32) -> bool {
+    coordinator.query_first(decisions(n)).await.unwrap() == Some(1)
+}
+
+/// Prepares a branch on the second shard. It cannot be resolved while the returned connection is open.
+async fn prepared(bed: &Testbed, n: u32) -> Conn {
+    let mut c = connect(bed.ports[1]).await;
+    let xid = txn::Xid {
+        gid: gid(n).parse().unwrap(),
+        shard: catalog::ShardId(2),
+    };
+    let insert = format!("INSERT INTO bank.moves VALUES ({}, {n})", bed.keys[1]);
+    let [start, end, prepare] = ["START", "END", "PREPARE"].map(|verb| format!("XA {verb} {xid}"));
+    run(&mut c, &[&start, &insert, &end, &prepare]).await;
+    c
+}
+
+async fn has_committed(bed: &mut Testbed, n: u32) -> bool {
+    bed.settled().await[1].contains(&u64::from(n))
+}
+
+/// A server that has lost the XID of a branch shows it only as a transaction without a connection.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn decisions_are_retained_while_a_shard_may_hide_a_branch() {
+    let mut bed = Testbed::new("retention-hidden", "xa").await;
+    let (mut coordinator, mut c) = (connect(bed.ports[0]).await, connect(bed.ports[1]).await);
+    let insert = format!("INSERT INTO bank.moves VALUES ({}, 1)", bed.keys[1]);
+    let steps = ["XA START 'x'", &insert, "XA END 'x'", "XA PREPARE 'x'"];
+    run(&mut c, &steps).await;
+    c.disconnect().await.unwrap();
+    insert_decision(&mut coordinator, 1, "committed", 1).await;
+    tokio::time::sleep(RETENTION).await;
+    let _proxy = bed.proxy_with(&short_retention());
+    tokio::time::sleep(3 * RETENTION).await;
+    assert!(has_decision(&mut coordinator, 1).await);
+    run(&mut bed.direct[1], &["XA ROLLBACK 'x'"]).await;
+    wait_for(&mut coordinator, &decisions(1), 0).await;
+    bed.cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn decisions_are_purged_when_no_branch_needs_them() {
+    let mut bed = Testbed::new("retention", "xa").await;
+    let (proxy, mut coordinator) = (bed.proxy_with(&short_retention()), connect(bed.ports[0]).await);
+    insert_decision(&mut coordinator, 5, "committed", 0).await;
+    let branch = prepared(&bed, 5).await;
+    // Decisions 1 and 2 are purged, which proves that the purge has run. Abort records are retained for a
+    // week.
+    tokio::time::sleep(2 * RETENTION).await;
+    insert_decision(&mut coordinator, 3, "aborted", 6).await;
+    insert_decision(&mut coordinator, 2, "aborted", 8).await;
+    insert_decision(&mut coordinator, 1, "committed", 1).await;
+    for n in [1, 2] {
+        wait_for(&mut coordinator, &decisions(n), 0).await;
+    }
+    assert!(has_decision(&mut coordinator, 3).await && has_decision(&mut coordinator, 5).await);
+
+    // An unreachable shard may hold any branch.
+    bed.lose_second_shard(branch, 2 * RETENTION).await;
+    assert!(has_committed(&mut bed, 5).await);
+    wait_for(&mut coordinator, &decisions(5), 0).await;
+
+    frozen_proxy_purges_no_new_decision(&mut bed, &mut coordinator, proxy.pid()).await;
+    drop(proxy);
+    bed.cluster.stop();
+}
+
+impl Testbed {
+    /// Kills the second shard while it has a prepared branch, and restarts it after `time`.
+    async fn lose_second_shard(&mut self, branch: Conn, time: Duration) {
+        self.cluster.kill_shard("s2");
+        drop(branch);
+        tokio::time::sleep(time).await;
+        self.start_dead_servers().await;
+    }
+}
+
+/// The branches that a proxy listed before it was frozen say nothing about branches prepared since.
+async fn frozen_proxy_purges_no_new_decision(bed: &mut Testbed, coordinator: &mut Conn, proxy: i32) {
+    let (text, after, action) = (
+        "DELETE FROM shardwright_sys.branch",
+        0,
+        FaultAction::Freeze(proxy, 3 * RETENTION),
+    );
+    bed.faults.arm([FaultRule { text, after, action }]);
+    assert!(bed.faults.fired(RECOVERY_TIMEOUT).await);
+    insert_decision(coordinator, 7, "committed", 0).await;
+    let branch = prepared(bed, 7).await;
+    insert_decision(coordinator, 6, "committed", 1).await;
+    wait_for(coordinator, &decisions(6), 0).await;
+    assert!(has_decision(coordinator, 7).await);
+    drop(branch);
+    assert!(has_committed(bed, 7).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn undo_logs_and_decisions_are_purged_without_xa() {
+    let mut bed = Testbed::new("forgetting", "compensating").await;
+    let (other, proxy) = (bed.proxy_with(&short_retention()), bed.proxy_with(&short_retention()));
+    let mut c = log_in(proxy.port).await.unwrap();
+    transaction(&mut c, &bed.keys, 1).await.unwrap();
+    abandoned_undo_records_are_purged(&mut bed).await;
+    blocked_branch_retains_no_other_decision(&mut bed).await;
+
+    // The coordinator commits, but its response is lost. The proxy's follow-up query arrives after the other
+    // proxy has completed the transaction and purged its decision, so a missing decision must not be read as
+    // "rolled back".
+    let rule = |text, action| FaultRule {
+        text,
+        after: 0,
+        action,
+    };
+    bed.faults.arm([
+        rule("'committed', SYSDATE", FaultAction::LoseResponse),
+        rule("'aborted', SYSDATE", FaultAction::Freeze(proxy.pid(), 4 * RETENTION)),
+    ]);
+    match transaction(&mut c, &bed.keys, 2).await {
+        Ok(()) => {}
+        Err(mysql_async::Error::Server(e)) => assert!(e.message.contains("Check the data"), "{e}"),
+        Err(e) => panic!("{e}"),
+    }
+    assert!(bed.settled().await.iter().all(|there| there.contains(&2)));
+    drop((c, proxy, other));
+    bed.cluster.stop();
+}
+
+/// A blocked branch may wait for days, and its own decision already exists.
+async fn blocked_branch_retains_no_other_decision(bed: &mut Testbed) {
+    let blocked = gid(21);
+    let all = [
+        &format!("SET @shardwright_gid = X'{blocked}'"),
+        "BEGIN",
+        &format!("INSERT INTO bank.moves VALUES ({}, 21)", bed.keys[1]),
+        &format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{blocked}')"),
+        "SET @shardwright_gid = NULL, @shardwright_undoing = 1",
+        // This delete is neither undo-logged nor lock-checked, so the undo sees it as another transaction's
+        // change.
+        "DELETE FROM bank.moves WHERE tx = 21",
+        "SET @shardwright_undoing = NULL",
+        "COMMIT",
+    ];
+    run(&mut bed.direct[1], &all).await;
+    bed.settled_or_blocked().await;
+    insert_decision(&mut bed.direct[0], 22, "committed", 1).await;
+    wait_for(&mut bed.direct[0], &decisions(22), 0).await;
+    let mut dba = connect(bed.cluster.port).await;
+    run(
+        &mut dba,
+        &[&format!("RESOLVE TRANSACTION '{blocked}' UNDO")],
+    )
+    .await;
+}
+
+/// The undo records of a transaction that committed on only one shard are left behind if its proxy dies.
+async fn abandoned_undo_records_are_purged(bed: &mut Testbed) {
+    let (key, port) = (bed.keys[1], bed.ports[1]);
+    let (mut open, second) = (connect(port).await, &mut bed.direct[1]);
+    let change = async |c: &mut Conn, gid: &str, tx: u32| {
+        let set = format!("SET @shardwright_gid = X'{gid}'");
+        let insert = format!("INSERT INTO bank.moves VALUES ({key}, {tx})");
+        run(c, &[&set, "BEGIN", &insert, "SET @shardwright_gid = NULL"]).await;
+    };
+    // The coordinator in this id is not a shard, so the branch stays in doubt.
+    let in_doubt = format!("{:012x}{:08x}{:012x}", 11, 99, 0);
+    let provisional =
+        format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{in_doubt}')");
+    change(second, &in_doubt, 11).await;
+    run(second, &[&provisional, "COMMIT"]).await;
+    for n in [12, 15] {
+        change(second, &gid(n), n).await;
+        run(second, &["COMMIT"]).await;
+    }
+    change(&mut open, &gid(13), 13).await;
+    let mut manager = Account {
+        port,
+        user: "root",
+        password: "",
+    }
+    .manager()
+    .await;
+    let before: txn::Gid = gid(14).parse().unwrap();
+    txn::undo::driver::purge_abandoned(&mut manager, before.bytes())
+        .await
+        .unwrap();
+    run(&mut open, &["COMMIT"]).await;
+    let undo_table =
+        "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_COMMENT LIKE '% bank.moves'";
+    let undo_table: String = second.query_first(undo_table).await.unwrap().unwrap();
+    let left = format!("SELECT tx FROM shardwright_sys.{undo_table} WHERE tx > 10 ORDER BY tx");
+    // Remaining: 11 is in doubt, 13 was uncommitted during the purge, and 15 is too recent.
+    assert_eq!(second.query::<u32, _>(left).await.unwrap(), [11, 13, 15]);
+    let mut dba = connect(bed.cluster.port).await;
+    run(
+        &mut dba,
+        &[&format!("RESOLVE TRANSACTION '{in_doubt}' UNDO")],
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unused_triggers_are_dropped_and_recreated_on_demand() {
+    let mut bed = Testbed::without_relays("unneeded", "compensating", 2, &[]).await;
+    // The minimum allowed retention.
+    let proxy = bed.proxy_with("undo_log_retention_s = 20\n");
+    let mut c = log_in(proxy.port).await.unwrap();
+    let made = "SELECT (SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'bank') + \
+                (SELECT COUNT(*) FROM information_schema.TABLES \
+                WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_NAME REGEXP '^(undo|guard)_')";
+    let has_any = async |shard: &mut Conn| shard.query_first(made).await.unwrap() != Some(0);
+    transaction(&mut c, &bed.keys, 1).await.unwrap();
+    assert!(has_any(&mut bed.direct[1]).await);
+    eventually("the triggers are dropped", async || {
+        !has_any(&mut bed.direct[1]).await
+    })
+    .await;
+    let needed = "SELECT COUNT(*) FROM shardwright_sys.imaged WHERE needed_until > NOW()";
+    assert_eq!(bed.direct[1].query_first(needed).await.unwrap(), Some(0));
+    // This runs on the same worker, which must not rely on the triggers that it found earlier.
+    let until = Instant::now() + RECOVERY_TIMEOUT;
+    while let Err(e) = transaction(&mut c, &bed.keys, 2).await {
+        assert!(Instant::now() < until, "{e}");
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+    assert!(has_any(&mut bed.direct[1]).await);
+    assert!(has_committed(&mut bed, 2).await);
+    drop((c, proxy));
+    bed.cluster.stop();
+}

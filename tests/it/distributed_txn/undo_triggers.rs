@@ -1,0 +1,125 @@
+//! Clients can neither change nor read the triggers of the undo log.
+
+use crate::harness::cluster::{Cluster, connect, database, shared};
+use crate::harness::configured::servers_of;
+use crate::schema_change::stored_objects::run;
+use crate::operation::shardctl::json;
+use crate::query::syntax::all_fail_with;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
+
+/// Creates table `t` with undo triggers on both shards. Returns a connection to s2 and a trigger's name.
+async fn with_undo_triggers(cluster: &Cluster, c: &mut Conn, db: &str) -> (Conn, String) {
+    let setup = [
+        "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY LIST (id) \
+         (PARTITION a VALUES IN (1, 3) ON s1, PARTITION b DEFAULT ON s2)",
+        "SET shardwright_transaction_mode = compensating",
+    ];
+    run(c, &setup).await;
+    for ids in [[1, 2], [4, 3]] {
+        let [first, second] = ids.map(|id| format!("INSERT INTO t VALUES ({id})"));
+        run(c, &["BEGIN", &first, &second, "COMMIT"]).await;
+    }
+    let mut shard = connect(servers_of(cluster, 2)[1].port).await;
+    let rows: Vec<Row> = shard
+        .query(format!("SHOW TRIGGERS FROM {db}"))
+        .await
+        .unwrap();
+    (shard, rows[0].get(0).unwrap())
+}
+
+#[tokio::test]
+async fn statements_on_undo_triggers_are_refused() {
+    let (mut c, db) = database().await;
+    let (_, name) = with_undo_triggers(shared(), &mut c, &db).await;
+    let drop = format!("DROP TRIGGER {name}");
+    let denied = [
+        &format!("SHOW CREATE TRIGGER {name}"),
+        drop.as_str(),
+        &format!("DROP TRIGGER IF EXISTS {db}.`{}`", name.to_uppercase()),
+        &format!("CREATE OR REPLACE TRIGGER {name} AFTER INSERT ON t FOR EACH ROW BEGIN END"),
+        &format!("PREPARE s FROM '{drop}'"),
+        &format!("EXECUTE IMMEDIATE '{drop}'"),
+        &format!("SET STATEMENT max_statement_time = 100 FOR {drop}"),
+        &format!("CREATE PROCEDURE p() {drop}"),
+    ];
+    all_fail_with(&mut c, 1227, &denied).await;
+    let error = c.exec_drop(&drop, ()).await.unwrap_err();
+    assert!(error.to_string().contains("1227"), "{error}");
+}
+
+/// Returns the statements that fail or return rows, with their results.
+async fn leaking(c: &mut Conn, statements: &[&str]) -> Vec<String> {
+    let mut leaks = Vec::new();
+    for sql in statements {
+        let text = c.query::<Row, _>(*sql).await;
+        if !text.as_ref().is_ok_and(Vec::is_empty) {
+            leaks.push(format!("{sql}: {text:?}"));
+        }
+    }
+    leaks
+}
+
+#[tokio::test]
+async fn undo_triggers_are_hidden_from_listings() {
+    // Tables of other tests would make some of these queries span shards.
+    let (cluster, db) = (Cluster::start("undo-listing", 2, &[]), "d");
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE d", "USE d"]).await;
+    with_undo_triggers(&cluster, &mut c, db).await;
+    let here = format!("WHERE TRIGGER_SCHEMA = '{db}'");
+    let bodies = format!("SELECT ACTION_STATEMENT FROM information_schema.triggers {here}");
+    let listings = [
+        "SHOW FULL TRIGGERS",
+        "PREPARE s FROM 'SHOW TRIGGERS'",
+        "EXECUTE s",
+        &bodies,
+        &format!("{bodies} AND ACTION_STATEMENT + 0"),
+        "SHOW WARNINGS",
+        &format!("SET @body = ({bodies} LIMIT 1)"),
+        "SELECT @body FROM DUAL WHERE @body IS NOT NULL",
+        &format!("CREATE TEMPORARY TABLE bodies {bodies}"),
+        &format!("INSERT INTO bodies {bodies}"),
+        "SELECT * FROM bodies",
+        "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shardwright_sys' \
+         AND TABLE_NAME LIKE 'guard%'",
+        // With this table, the listings of two shards are merged.
+        "CREATE TABLE far (id INT) SHARD BY SINGLE ON s2",
+        "SHOW TRIGGERS",
+        "DROP TABLE far",
+    ];
+    assert_eq!(leaking(&mut c, &listings).await, [""; 0]);
+    for sql in ["SHOW FULL TRIGGERS", &bodies] {
+        assert_eq!(c.exec::<Row, _, _>(sql, ()).await.unwrap(), []);
+    }
+    let unfiltered = [
+        "CREATE PROCEDURE p() SHOW TRIGGERS",
+        "BEGIN NOT ATOMIC SHOW FULL TRIGGERS; END",
+        &format!("CREATE PROCEDURE q() {bodies}"),
+        &format!("CREATE VIEW v AS {bodies}"),
+        "SHOW TRIGGERS WHERE Statement + 0",
+    ];
+    all_fail_with(&mut c, 1235, &unfiltered).await;
+    run(&mut c, &["USE information_schema"]).await;
+    let shadowed =
+        format!("WITH TRIGGERS AS (SELECT * FROM TRIGGERS {here}) SELECT * FROM TRIGGERS");
+    all_fail_with(&mut c, 1235, &[&shadowed]).await;
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn inspect_reports_a_missing_undo_trigger() {
+    let cluster = Cluster::start("undo-trigger", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE d", "USE d"]).await;
+    let (mut shard, name) = with_undo_triggers(&cluster, &mut c, "d").await;
+    let report = json(&cluster, &["inspect"]).to_string();
+    assert!(!report.contains("undo trigger"), "{report}");
+    run(&mut shard, &[&format!("DROP TRIGGER d.{name}")]).await;
+    let report = json(&cluster, &["inspect"]).to_string();
+    assert!(
+        report.contains(&format!("{name} of d.t is missing")),
+        "{report}"
+    );
+    cluster.stop();
+}

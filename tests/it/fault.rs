@@ -1,0 +1,6 @@
+//! Shards, networks and clients that fail or overload the proxy.
+
+pub mod cut_connections;
+pub mod frozen_shard;
+pub mod overload;
+pub mod shard_crash;

@@ -1,0 +1,11 @@
+//! Shared test infrastructure: servers, clusters, ports and waits.
+
+pub mod bare_server;
+pub mod binaries;
+pub mod cluster;
+pub mod configured;
+pub mod ports;
+pub mod replica;
+pub mod temp_dir;
+pub mod tier;
+pub mod wait;

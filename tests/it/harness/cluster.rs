@@ -1,0 +1,225 @@
+//! Test clusters: a shared two-shard quickstart, and a plain server to compare results with.
+
+use crate::harness::temp_dir::{TestDir, run_dir};
+use crate::harness::ports::{free_block, free_port};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder};
+use std::io::{BufRead, BufReader};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The file in which a quickstart caches the machine's time zones.
+const TIME_ZONES: &str = "time_zones.sql";
+
+/// A running quickstart. It stops when the test process exits, which closes its standard input.
+pub struct Cluster {
+    /// Port of the proxy.
+    pub port: u16,
+    /// Port of the admin endpoint.
+    pub admin: u16,
+    /// Port of the first shard.
+    pub shard_port: u16,
+    /// The quickstart's data directory.
+    pub dir: TestDir,
+    _stdin: ChildStdin,
+    child: std::sync::Mutex<Child>,
+}
+
+impl Cluster {
+    /// Starts a quickstart in a new directory; `more` holds extra command-line arguments.
+    pub fn start(name: &str, shards: u16, more: &[&str]) -> Cluster {
+        Self::start_in(TestDir::new(name), shards, more)
+    }
+
+    /// Stops the quickstart and starts it again on the same data.
+    pub fn restart(self, shards: u16, more: &[&str]) -> Cluster {
+        Self::start_in(self.end(), shards, more)
+    }
+
+    #[allow(clippy::zombie_processes)] // waited for in stop(), or exits with the test process
+    fn start_in(dir: TestDir, shards: u16, more: &[&str]) -> Cluster {
+        let (port, admin) = (free_port(), free_port());
+        // The first quickstart of a test run generates the time zone file; later ones reuse it.
+        let zones = run_dir().join(TIME_ZONES);
+        let _ = std::fs::hard_link(&zones, dir.join(TIME_ZONES));
+        let mut child = Command::new(crate::harness::binaries::SHARDWRIGHT)
+            .envs(cached_install_env())
+            .args(["quickstart", "--until-stdin-closes", "--no-demo"])
+            .args([
+                "--shards",
+                &shards.to_string(),
+                "--dir",
+                dir.to_str().unwrap(),
+            ])
+            .args([
+                "--mysql-port",
+                &port.to_string(),
+                "--admin-port",
+                &admin.to_string(),
+            ])
+            .args(["--server-ports-from", &free_block().to_string()])
+            // Many servers run at once, and none needs a production-sized redo log.
+            .args(["--shard-option", "innodb-log-file-size=16M"])
+            .args(more)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let stdin = child.stdin.take().unwrap();
+        let out = BufReader::new(child.stdout.take().unwrap());
+        let mut seen = Vec::new();
+        for line in out.lines() {
+            let line = line.unwrap();
+            if line == "ready" {
+                let _ = std::fs::hard_link(dir.join(TIME_ZONES), zones);
+                let text = std::fs::read_to_string(dir.join("shards/s1/port")).unwrap();
+                let shard_port = text.trim().parse().unwrap();
+                let child = std::sync::Mutex::new(child);
+                return Cluster {
+                    port,
+                    admin,
+                    shard_port,
+                    dir,
+                    _stdin: stdin,
+                    child,
+                };
+            }
+            seen.push(line);
+        }
+        panic!("quickstart did not become ready: {seen:?}");
+    }
+
+    /// Process id of the proxy.
+    pub fn pid(&self) -> i32 {
+        self.child.lock().unwrap().id() as i32
+    }
+
+    /// Kills the quickstart and restarts it immediately, before its death has been detected.
+    pub fn kill_and_start(self, shards: u16) -> Cluster {
+        let Cluster { dir, child, .. } = self;
+        let mut child = child.into_inner().unwrap();
+        child.kill().unwrap();
+        let again = Self::start_in(dir, shards, &[]);
+        child.wait().unwrap();
+        again
+    }
+
+    /// Kills a shard's server with `kill -9`.
+    pub fn kill_shard(&self, name: &str) {
+        let pid = std::fs::read_to_string(self.dir.join(format!("shards/{name}/pid"))).unwrap();
+        let kill = Command::new("kill").args(["-9", pid.trim()]).status();
+        assert!(kill.unwrap().success());
+    }
+
+    /// Stops the quickstart, waits for it to exit, and removes its directory.
+    pub fn stop(self) {
+        drop(self.end());
+    }
+
+    fn end(self) -> TestDir {
+        let Cluster {
+            dir, _stdin, child, ..
+        } = self;
+        drop(_stdin);
+        child.into_inner().unwrap().wait().unwrap();
+        dir
+    }
+}
+
+/// Environment variables that make `mariadb-install-db` initialize one data directory per test run and copy
+/// it afterwards.
+pub fn cached_install_env() -> [(&'static str, String); 2] {
+    let ours = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/once");
+    let path = format!("{ours}:{}:/usr/sbin", std::env::var("PATH").unwrap());
+    let made = run_dir().join("new-servers").display().to_string();
+    [("PATH", path), ("SHARDWRIGHT_NEW_SERVERS", made)]
+}
+
+/// The cluster that most tests share.
+pub fn shared() -> &'static Cluster {
+    static SHARED: OnceLock<Cluster> = OnceLock::new();
+    SHARED.get_or_init(|| Cluster::start("shared", 2, &["--tls-self-signed"]))
+}
+
+/// A plain server to compare with: the only shard of a separate cluster, reached through `shard_port`.
+pub fn plain() -> &'static Cluster {
+    static PLAIN: OnceLock<Cluster> = OnceLock::new();
+    PLAIN.get_or_init(|| Cluster::start("plain", 1, &[]))
+}
+
+/// Connects to a loopback port as root without a password.
+pub async fn connect(port: u16) -> Conn {
+    connect_as(port, "root", "").await
+}
+
+/// Connects to a loopback port as the given user.
+pub async fn connect_as(port: u16, user: &str, password: &str) -> Conn {
+    try_connect(port, user, password).await.unwrap()
+}
+
+/// Like [`connect_as`], but returns the error, for ports that may not be listening yet.
+pub async fn try_connect(
+    port: u16,
+    user: &str,
+    password: &str,
+) -> Result<Conn, mysql_async::Error> {
+    let opts = OptsBuilder::default()
+        .ip_or_hostname("127.0.0.1")
+        .tcp_port(port)
+        .user(Some(user))
+        .pass(Some(password))
+        .prefer_socket(false);
+    Conn::new(opts).await
+}
+
+/// Connects to the shared proxy, then creates and selects a new database. Returns the connection and the
+/// database name.
+pub async fn database() -> (Conn, String) {
+    static NEXT: AtomicU32 = AtomicU32::new(1);
+    let name = format!("db{}", NEXT.fetch_add(1, Ordering::Relaxed));
+    let mut c = connect(shared().port).await;
+    c.query_drop(format!("CREATE DATABASE {name}"))
+        .await
+        .unwrap();
+    c.query_drop(format!("USE {name}")).await.unwrap();
+    (c, name)
+}
+
+/// Runs a statement that must fail with a server error, and returns the error code and message.
+pub async fn error_of(c: &mut Conn, sql: &str) -> (u16, String) {
+    match c.query_drop(sql).await {
+        Err(mysql_async::Error::Server(e)) => (e.code, e.message),
+        other => panic!("{sql}: {other:?}"),
+    }
+}
+
+/// Starts a cluster whose servers accept packets above the protocol's 16 MiB frame size, and connects to a
+/// new database in it.
+pub async fn with_large_packets() -> (Cluster, Conn) {
+    let cluster = Cluster::start(
+        "large-packets",
+        2,
+        &["--shard-option", "max-allowed-packet=64M"],
+    );
+    let mut c = connect(cluster.port).await;
+    c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
+    (cluster, c)
+}
+
+/// A cluster that is stopped when dropped, for example when its test's thread ends.
+pub struct ScopedCluster(pub Option<Cluster>);
+
+impl std::ops::Deref for ScopedCluster {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        self.0.as_ref().unwrap()
+    }
+}
+
+impl Drop for ScopedCluster {
+    fn drop(&mut self) {
+        self.0.take().unwrap().stop();
+    }
+}

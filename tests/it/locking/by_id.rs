@@ -1,0 +1,199 @@
+//! Locking rows by an id that is not the sharding key, as ORMs do when they save an object.
+
+use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::query::compare::Pair;
+use crate::locking::locking_reads::{Site, sites};
+use crate::schema_change::stored_objects::run;
+use crate::harness::wait::until_row_lock_waits;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+pub const CORPUS: &str = include_str!("../../compare/by_id.sql");
+
+/// Creates table `o` with rows 1 to 8, whose sharding keys equal their ids.
+async fn fill(site: &Site) -> (Conn, Conn) {
+    let (mut c, mut other) = site.pair().await;
+    let create = "CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL, v INT) \
+                  COMMENT 'shard by hash(u)'";
+    let insert = "INSERT INTO o (u) VALUES (1), (2), (3), (4), (5), (6), (7), (8)";
+    run(&mut c, &[create, insert]).await;
+    run(&mut other, &["SET innodb_lock_wait_timeout = 1"]).await;
+    (c, other)
+}
+
+/// Checks that other sessions can insert on every shard and wait only for the locked row.
+pub async fn no_gaps_are_locked(site: &Site) {
+    let (mut c, mut other) = fill(site).await;
+    for (begin, sql) in [
+        ("BEGIN", "UPDATE o SET v = 1 WHERE id = ?"),
+        (
+            "BEGIN",
+            "UPDATE o SET u = 8, v = 2 WHERE o.id = ? AND v IS NULL",
+        ),
+        ("BEGIN", "DELETE FROM o WHERE id IN (?, 8)"),
+        ("BEGIN", "SELECT * FROM o WHERE id = ? LIMIT 1 FOR UPDATE"),
+        (
+            "SET autocommit = 0",
+            "SELECT v FROM o WHERE ? = id LOCK IN SHARE MODE",
+        ),
+    ] {
+        // Use the last row, so that other shards have no row after it.
+        run(&mut c, &[begin]).await;
+        c.exec_drop(sql, (8,)).await.expect(sql);
+        let insert = "INSERT INTO o (u) VALUES (11), (12), (13), (14), (15), (16), (17), (18)";
+        run(&mut other, &["BEGIN", insert, "ROLLBACK"]).await;
+        let (code, _) =
+            error_of(&mut other, "SELECT * FROM o WHERE id = 8 FOR UPDATE NOWAIT").await;
+        assert!(matches!(code, 1205 | 3572), "{sql}: {code}");
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
+
+#[tokio::test]
+async fn shards_without_the_row_lock_nothing() {
+    for site in &sites().await {
+        no_gaps_are_locked(site).await;
+    }
+}
+
+#[tokio::test]
+async fn statements_by_id_match_a_single_server() {
+    let mut pair = Pair::new("by_id").await;
+    pair.corpus(CORPUS).await;
+    pair.check(100);
+}
+
+#[tokio::test]
+async fn row_that_moves_during_a_lock_wait_is_followed() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    // Whatever the placement, some of these keys are on another shard.
+    for key in 2..=6 {
+        run(
+            &mut c,
+            &["BEGIN", "SELECT * FROM o WHERE id = 1 FOR UPDATE"],
+        )
+        .await;
+        run(&mut other, &["SET innodb_lock_wait_timeout = 20"]).await;
+        let moves = async {
+            until_row_lock_waits(crate::harness::cluster::shared(), &site.database, 1).await;
+            run(
+                &mut c,
+                &[&format!("UPDATE o SET u = {key} WHERE id = 1"), "COMMIT"],
+            )
+            .await;
+        };
+        let update = format!("UPDATE o SET v = {key} WHERE id = 1");
+        let (done, ()) = tokio::join!(other.query_drop(update), moves);
+        done.unwrap();
+        let row = c.query_first("SELECT u, v FROM o WHERE id = 1");
+        assert_eq!(row.await.unwrap(), Some((key, key)));
+    }
+}
+
+#[tokio::test]
+async fn lookup_takes_no_snapshot_and_a_deadlock_rolls_back_the_transaction() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    run(&mut c, &["BEGIN", "UPDATE o SET v = 1 WHERE id = 1"]).await;
+    for id in 2..=5 {
+        run(
+            &mut other,
+            &[&format!("UPDATE o SET v = 5 WHERE id = {id}")],
+        )
+        .await;
+    }
+    let seen = c.query_first("SELECT COUNT(v) FROM o").await.unwrap();
+    assert_eq!(seen, Some(5));
+    run(&mut c, &["ROLLBACK"]).await;
+    run(&mut other, &["SET innodb_lock_wait_timeout = 20"]).await;
+    for id in 2..=5 {
+        let update = |id: u32| format!("UPDATE o SET v = 0 WHERE id = {id}");
+        run(&mut c, &["BEGIN", &update(1)]).await;
+        run(&mut other, &["BEGIN", &update(id)]).await;
+        let done = tokio::join!(c.query_drop(update(id)), other.query_drop(update(1)));
+        let (error, victim) = match done {
+            (Err(error), Ok(())) => (error, &mut c),
+            (Ok(()), Err(error)) => (error, &mut other),
+            both => panic!("{both:?}"),
+        };
+        assert!(
+            matches!(&error, mysql_async::Error::Server(e) if e.code == 1213),
+            "{error}"
+        );
+        let open = victim.query_first("SELECT @@in_transaction").await.unwrap();
+        assert_eq!(open, Some(0));
+        run(&mut c, &["ROLLBACK"]).await;
+        run(&mut other, &["ROLLBACK"]).await;
+    }
+}
+
+#[tokio::test]
+async fn upsert_with_an_explicit_id_must_match_an_existing_row_and_key() {
+    let [site, _] = sites().await;
+    let (mut c, _) = fill(&site).await;
+    run(&mut c, &["BEGIN", "UPDATE o SET v = 1 WHERE id = 8"]).await;
+    for key in 2..=6 {
+        for rows in [
+            format!("(1, {key}, 0)"),
+            format!("(1, 1, 0), (99, {key}, 0)"),
+        ] {
+            let upsert = format!("INSERT INTO o VALUES {rows} ON DUPLICATE KEY UPDATE v = 5");
+            let (code, text) = error_of(&mut c, &upsert).await;
+            assert!(
+                code == 1235 && text.contains("explicit_ids"),
+                "{upsert}: {text}"
+            );
+        }
+    }
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO o VALUES (1, 1, 0)").await.0,
+        1235
+    );
+    run(&mut c, &["COMMIT"]).await;
+    let all = c
+        .query_first("SELECT COUNT(*), COUNT(v) FROM o")
+        .await
+        .unwrap();
+    assert_eq!(all, Some((8, 1)));
+}
+
+#[tokio::test]
+async fn rows_beyond_the_limit_stay_unlocked() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    run(&mut c, &["INSERT INTO o (u) VALUES (1), (1)"]).await;
+    let take = "SELECT id FROM o WHERE id IN (1, 9, 10) ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
+    for (c, id) in [(&mut c, 1), (&mut other, 9)] {
+        run(c, &["BEGIN"]).await;
+        assert_eq!(c.query_first(take).await.unwrap(), Some(id));
+    }
+}
+
+#[tokio::test]
+async fn undo_log_is_written_when_the_row_is_locked_first() {
+    let cluster = Cluster::start("by-id", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE d"]).await;
+    let site = Site {
+        port: cluster.port,
+        login: ("root", ""),
+        database: "d".to_string(),
+        is_mysql: false,
+    };
+    let (mut c, _) = fill(&site).await;
+    run(
+        &mut c,
+        &["SET shardwright_transaction_mode = compensating", "BEGIN"],
+    )
+    .await;
+    for id in 1..=8 {
+        run(&mut c, &[&format!("UPDATE o SET v = 1 WHERE id = {id}")]).await;
+    }
+    run(&mut c, &["COMMIT"]).await;
+    assert_eq!(
+        c.query_first("SELECT SUM(v) FROM o").await.unwrap(),
+        Some(8)
+    );
+    cluster.stop();
+}

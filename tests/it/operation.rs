@@ -1,0 +1,21 @@
+//! Administration, monitoring and the process lifecycle.
+
+pub mod add_shard;
+pub mod admin_api;
+pub mod dashboard;
+pub mod dumps;
+pub mod exporters;
+pub mod import;
+pub mod lifecycle;
+pub mod listings;
+pub mod logs;
+pub mod metadata_service;
+pub mod observability;
+pub mod peers;
+pub mod safeguards;
+pub mod server_limits;
+pub mod server_options;
+pub mod server_settings;
+pub mod server_state;
+pub mod shardctl;
+pub mod table_sizes;

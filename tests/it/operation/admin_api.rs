@@ -1,0 +1,191 @@
+//! The admin port as used by plain HTTP clients, without `shardctl`.
+
+use crate::harness::cluster::shared;
+use serde_json::Value;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+/// Sends a GET for a path that needs no token. Returns the response, including its headers.
+pub fn get(port: u16, path: &str) -> String {
+    http(port, &format!("GET {path} HTTP/1.1\r\nHost: localhost"))
+}
+
+/// Sends a request with the given request line and headers and an empty body. Returns the response.
+pub fn http(port: u16, head: &str) -> String {
+    send(port, &format!("{head}\r\nConnection: close\r\n\r\n"))
+}
+
+/// Sends a raw request and returns the response.
+pub fn send(port: u16, request: &str) -> String {
+    let mut s = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    s.write_all(request.as_bytes()).unwrap();
+    let mut out = String::new();
+    s.read_to_string(&mut out).unwrap();
+    out
+}
+
+/// Submits a dashboard form with a cookie and returns the response.
+pub fn form(port: u16, path: &str, cookie: &str, fields: &str) -> String {
+    let request = format!(
+        "POST {path} HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\nCookie: {cookie}\r\n\
+         Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\
+         Connection: close\r\n\r\n{fields}",
+        fields.len()
+    );
+    send(port, &request)
+}
+
+/// Logs in with a token and returns the session cookie.
+pub fn cookie_of(port: u16, token: &str) -> String {
+    let response = form(port, "/login", "", &format!("token={token}"));
+    let cookie = response.split("set-cookie: ").nth(1);
+    let cookie = cookie.unwrap_or_else(|| panic!("{response}"));
+    cookie.split(';').next().unwrap().to_string()
+}
+
+/// Extracts the CSRF token from the forms of a page.
+pub fn csrf_token(page: &str) -> String {
+    let after = page.split("name=\"secret\" value=\"").nth(1);
+    after.unwrap_or_else(|| panic!("{page}"))[..32].to_string()
+}
+
+#[test]
+fn requests_for_a_foreign_host_are_refused() {
+    let cluster = shared();
+    for path in ["/metrics", "/v1/openapi.json", "/v1/shards"] {
+        let head = format!("GET {path} HTTP/1.1\r\nHost: evil.example\r\nX-Shardwright-User: x");
+        let response = http(cluster.admin, &head);
+        let refused = ["HTTP/1.1 421", "HTTP/1.1 409"];
+        assert!(
+            refused.iter().any(|r| response.starts_with(r)),
+            "{path}: {response}"
+        );
+    }
+    assert!(get(cluster.admin, "/metrics").starts_with("HTTP/1.1 200"));
+    // Health probes may use any host name.
+    let probe = http(cluster.admin, "GET /healthz HTTP/1.1\r\nHost: evil.example");
+    assert!(probe.starts_with("HTTP/1.1 200"), "{probe}");
+}
+
+#[test]
+fn metrics_match_the_documentation() {
+    let page = get(shared().admin, "/metrics");
+    assert!(page.contains("application/openmetrics-text"), "{page}");
+    assert!(page.ends_with("# EOF\n"), "{page}");
+    let types = page.lines().filter_map(|l| l.strip_prefix("# TYPE "));
+    let name = |l: &str| l.split(' ').next().unwrap().replacen("shardwright_", "", 1);
+    let mut shown: Vec<String> = types.map(name).collect();
+    shown.sort_unstable();
+    let documentation = include_str!("../../../docs/reference/metrics.md");
+    let rows = documentation.lines().filter_map(|l| l.strip_prefix("| "));
+    let first = rows.filter_map(|l| l.split(" |").next());
+    let mut named: Vec<_> = first
+        .filter(|n| !["counter", "gauge", "histogram"].contains(n))
+        .collect();
+    named.sort_unstable();
+    assert_eq!(shown, named);
+}
+
+/// Incomplete requests are closed. Exceeding the connection limit only delays the next request.
+#[test]
+fn incomplete_requests_do_not_block_the_port() {
+    let servers = crate::harness::configured::servers_of(shared(), 1);
+    let users = crate::security::logins::users();
+    let own = crate::harness::configured::ProxyProcess::start("halves", &servers, &users);
+    let half = || {
+        let mut s = TcpStream::connect(("127.0.0.1", own.admin)).unwrap();
+        s.write_all(b"GET /healthz HTTP/1.1\r\nHost: loc").unwrap();
+        s
+    };
+    let mut halves: Vec<_> = (0..50).map(|_| half()).collect();
+    assert!(get(own.admin, "/healthz").ends_with("ok\n"));
+    let is_closed = |s: &mut TcpStream| {
+        s.set_nonblocking(true).unwrap();
+        s.read_to_end(&mut Vec::new()).is_ok()
+    };
+    assert!(
+        halves.iter_mut().any(is_closed),
+        "the connection limit was exceeded"
+    );
+}
+
+#[test]
+fn health_and_metrics_endpoints_respond() {
+    let port = shared().admin;
+    assert!(get(port, "/healthz").starts_with("HTTP/1.1 200"));
+    assert!(get(port, "/readyz").contains("ready"));
+    assert!(get(port, "/metrics").contains("shardwright_commands_total "));
+}
+
+#[test]
+fn api_matches_openapi_and_refuses_cross_site_requests() {
+    let cluster = shared();
+    let page = http(cluster.admin, "GET /v1/shards HTTP/1.1\r\nHost: 127.0.0.1");
+    assert!(page.starts_with("HTTP/1.1 409"), "{page}");
+    let rebound = "GET /v1/shards HTTP/1.1\r\nHost: evil.example\r\nX-Shardwright-User: x";
+    assert!(http(cluster.admin, rebound).starts_with("HTTP/1.1 409"));
+    let good = "GET /v1/shards HTTP/1.1\r\nHost: localhost\r\nX-Shardwright-User: x";
+    assert!(http(cluster.admin, good).starts_with("HTTP/1.1 200"));
+    let document = get(cluster.admin, "/v1/openapi.json");
+    let body = document.split("\r\n\r\n").nth(1).unwrap();
+    let document: Value = serde_json::from_str(body).unwrap();
+    // Every documented GET path without parameters exists, and its response matches its schema.
+    for (path, methods) in document["paths"].as_object().unwrap() {
+        if path.contains('{') || methods["get"].is_null() {
+            continue;
+        }
+        let head = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Shardwright-User: x");
+        let response = http(cluster.admin, &head);
+        assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+        let body: Value = serde_json::from_str(response.split("\r\n\r\n").nth(1).unwrap()).unwrap();
+        let schema = &methods["get"]["responses"]["200"]["content"]["application/json"]["schema"];
+        validate(&document, schema, &body, path);
+    }
+}
+
+/// Validates a value against an OpenAPI schema: types match, required fields are present, and no others are.
+fn validate(document: &Value, schema: &Value, value: &Value, at: &str) {
+    if let Some(name) = schema["$ref"].as_str() {
+        let name = name.rsplit('/').next().unwrap();
+        return validate(
+            document,
+            &document["components"]["schemas"][name],
+            value,
+            at,
+        );
+    }
+    if let Some(any) = schema["anyOf"].as_array() {
+        if !value.is_null() {
+            validate(document, &any[0], value, at);
+        }
+        return;
+    }
+    match schema["type"].as_str() {
+        Some("array") => {
+            let list = value.as_array().unwrap_or_else(|| panic!("{at}: {value}"));
+            list.iter()
+                .for_each(|v| validate(document, &schema["items"], v, at));
+        }
+        Some("object") => {
+            let fields = value.as_object().unwrap_or_else(|| panic!("{at}: {value}"));
+            let known = schema["properties"].as_object().unwrap();
+            fields
+                .keys()
+                .for_each(|k| assert!(known.contains_key(k), "{at}: {k}"));
+            for (name, kind) in known {
+                validate(
+                    document,
+                    kind,
+                    fields.get(name).unwrap_or(&Value::Null),
+                    &format!("{at}.{name}"),
+                );
+            }
+        }
+        Some("string") => assert!(value.is_string(), "{at}: {value}"),
+        Some("integer") => assert!(value.is_u64(), "{at}: {value}"),
+        Some("boolean") => assert!(value.is_boolean(), "{at}: {value}"),
+        // An empty schema allows any value.
+        None => assert_eq!(*schema, serde_json::json!({}), "{at}"),
+        Some(other) => panic!("{at}: {other}"),
+    }
+}

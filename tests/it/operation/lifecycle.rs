@@ -1,0 +1,200 @@
+//! The proxy as seen by a service manager and a load balancer: configuration checks, probes, signals and
+//! background tasks.
+
+use crate::operation::admin_api::get;
+use crate::distributed_txn::atomic::testbed::{Testbed, log_in};
+use crate::harness::binaries::SHARDWRIGHT;
+use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, cached_install_env, shared};
+use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::temp_dir::TestDir;
+use crate::security::logins::{PASSWORD, users};
+use crate::schema_change::stored_objects::run;
+use crate::operation::peers::signal;
+use crate::harness::ports::{free_block, free_port};
+use crate::harness::wait::eventually;
+use mysql_async::prelude::Queryable;
+use std::process::Command;
+
+const NO_TIMEOUT: (&str, &str) = ("SHARDWRIGHT_PROXY__DRAIN_TIMEOUT_MS", "3600000");
+
+async fn terminate(proxy: &ProxyProcess) {
+    signal("-TERM", proxy.pid());
+    eventually("the proxy is not ready", async || {
+        get(proxy.admin, "/readyz").starts_with("HTTP/1.1 503")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_proxy_stays_ready_while_a_shard_is_down() {
+    let cluster = Cluster::start("ready", 2, &[]);
+    let schema = [
+        "CREATE DATABASE k DEFAULT SHARD s1",
+        "CREATE TABLE k.t (id INT PRIMARY KEY) SHARD BY HASH (id) ON (s2)",
+        "CREATE TABLE k.r (id INT PRIMARY KEY) SHARD BY REFERENCE",
+        "CREATE PROCEDURE k.p() SELECT 1",
+    ];
+    run(&mut connect(cluster.port).await, &schema).await;
+    cluster.kill_shard("s1");
+    let down = "shardwright_shard_up{shard=\"s1\"} 0";
+    eventually("s1 is down", async || {
+        get(cluster.admin, "/metrics").contains(down)
+    })
+    .await;
+    assert!(get(cluster.admin, "/readyz").starts_with("HTTP/1.1 200"));
+    // Typical driver and pool statements, in enough sessions to start on each shard.
+    for _ in 0..4 {
+        let mut c = connect(cluster.port).await;
+        let statements = [
+            "USE k",
+            "SET NAMES utf8mb4 COLLATE utf8mb4_bin",
+            "SET time_zone = '+01:00', sql_mode = CONCAT(@@sql_mode, ',NO_ZERO_DATE')",
+            "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+            "SELECT VERSION(), @@max_allowed_packet",
+            "SELECT * FROM r",
+            "BEGIN",
+            "INSERT INTO t VALUES (1)",
+            "SELECT 1",
+            "ROLLBACK",
+        ];
+        run(&mut c, &statements).await;
+        assert_eq!(c.exec_first("SELECT ? + 1", (1,)).await.unwrap(), Some(2));
+        assert_eq!(error_of(&mut c, "CALL p()").await.0, 1429);
+    }
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn sighup_is_ignored_and_sigterm_drains_transactions() {
+    let mut bed = Testbed::without_relays("drain", "compensating", 2, &[]).await;
+    let mut proxy = bed.proxy();
+    let [first, second] = [0, 1].map(|n| format!("INSERT INTO moves VALUES ({}, 1)", bed.keys[n]));
+    let mut open = log_in(proxy.port).await.unwrap();
+    run(&mut open, &["BEGIN", &first]).await;
+    signal("-HUP", proxy.pid());
+    let mut idle = log_in(proxy.port).await.unwrap();
+    let mut locker = log_in(proxy.port).await.unwrap();
+    run(
+        &mut locker,
+        &[
+            "CREATE TABLE dumped (id INT PRIMARY KEY)",
+            "LOCK TABLES dumped WRITE",
+        ],
+    )
+    .await;
+    terminate(&proxy).await;
+    assert!(log_in(proxy.port).await.is_none());
+    assert!(idle.query_drop("DO 1").await.is_err());
+    run(&mut open, &[&second, "COMMIT"]).await;
+    run(
+        &mut locker,
+        &["INSERT INTO dumped VALUES (1)", "UNLOCK TABLES"],
+    )
+    .await;
+    eventually("the proxy exits", async || proxy.has_exited()).await;
+    assert_eq!(bed.settled().await, [[1].into(), [1].into()]);
+    bed.cluster.stop();
+}
+
+#[tokio::test]
+async fn draining_ends_with_its_timeout_or_a_second_signal() {
+    for timeout in [(NO_TIMEOUT.0, "100"), NO_TIMEOUT] {
+        let mut proxy =
+            ProxyProcess::start_with_env("undrained", &servers_of(plain(), 1), &users(), &[timeout]);
+        let mut open = connect_as(proxy.port, "sha2", PASSWORD).await;
+        run(&mut open, &["BEGIN"]).await;
+        if timeout == NO_TIMEOUT {
+            terminate(&proxy).await;
+        }
+        signal("-TERM", proxy.pid());
+        eventually("the proxy exits", async || proxy.has_exited()).await;
+    }
+}
+
+#[tokio::test]
+async fn background_tasks_report_their_last_success() {
+    for task in [
+        "transaction_recovery",
+        "health_check",
+        "shard_accounts",
+        "reshard_scheduler",
+    ] {
+        let metric = |name: &str| {
+            let (page, series) = (
+                get(shared().admin, "/metrics"),
+                format!("shardwright_task_{name}{{task=\"{task}\"}} "),
+            );
+            let value = page.lines().find_map(|line| line.strip_prefix(&series));
+            value.expect(&series).parse::<u64>().unwrap()
+        };
+        eventually(task, async || metric("last_success_timestamp_seconds") > 0).await;
+        assert_eq!(metric("restarts_total"), 0);
+    }
+}
+
+#[test]
+fn check_reads_the_files_that_the_configuration_names() {
+    let dir = TestDir::new("check");
+    let check = |more: &str| {
+        let shard = "[[shards]]\nname = 's1'\nhost = 'db'\nuser = 'u'";
+        let file = dir.join("proxy.toml");
+        std::fs::write(&file, format!("{}\n{shard}\n{more}", users())).unwrap();
+        let out = Command::new(SHARDWRIGHT)
+            .args(["proxy", "--check", "--config"])
+            .arg(file)
+            .output()
+            .unwrap();
+        (out.status.code(), String::from_utf8(out.stderr).unwrap())
+    };
+    assert_eq!(check("").0, Some(0));
+    for more in [
+        "[proxy]\ntls_cert = 'absent'\ntls_key = 'absent'",
+        "[admin]\ntls_cert = 'absent'\ntls_key = 'absent'",
+        "[admin]\nviewer_token_file = 'absent'",
+        "[meta]\nendpoints = ['127.0.0.1:1']\ntoken_file = 'absent'",
+        "[alerts.email]\nserver = 'smtp://h'\nfrom = 'a@h'\nto = ['b@h']\npassword_file = 'absent'",
+        "password_file = 'absent'",
+        "tls_ca = 'absent'",
+    ] {
+        let (code, text) = check(more);
+        assert!(code == Some(1) && text.contains("absent"), "{more}: {text}");
+    }
+    assert!(
+        check("[proxy]\nlisten = '0.0.0.0:3307'")
+            .1
+            .contains("tls_cert")
+    );
+}
+
+#[tokio::test]
+async fn the_quickstart_survives_a_closed_output() {
+    let (dir, port) = (TestDir::new("closed-output"), free_port());
+    let quickstart = |args: &str| {
+        let (_, closed) = std::io::pipe().unwrap();
+        let status = Command::new(SHARDWRIGHT)
+            .envs(cached_install_env())
+            .args(["quickstart", "--dir"])
+            .arg(&*dir)
+            .args(args.split(' '))
+            .stdout(closed)
+            .status();
+        status.unwrap().code()
+    };
+    let (admin, servers) = (free_port(), free_block());
+    let started = quickstart(&format!(
+        "--detach --shards 2 --mysql-port {port} --admin-port {admin} --server-ports-from {servers}"
+    ));
+    let mut demo = None;
+    if started == Some(0) {
+        demo = connect(port)
+            .await
+            .query_first("SELECT COUNT(*) > 0 FROM shop.users")
+            .await
+            .ok()
+            .flatten();
+    }
+    assert_eq!(
+        (started, demo, quickstart("--stop")),
+        (Some(0), Some(true), Some(0))
+    );
+}

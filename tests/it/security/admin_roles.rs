@@ -1,0 +1,130 @@
+//! Role-based access to the admin port: each token grants the viewer, operator or admin role.
+
+use crate::operation::admin_api::{cookie_of, form, csrf_token, http};
+use crate::harness::cluster::shared;
+use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::temp_dir::{TestDir, secret_file};
+use crate::operation::shardctl::ctl_at;
+use std::process::Command;
+
+const TOKENS: [(&str, &str); 3] = [
+    ("SHARDWRIGHT_ADMIN__TOKEN_FILE", "the-admin-has-this-token"),
+    (
+        "SHARDWRIGHT_ADMIN__OPERATOR_TOKEN_FILE",
+        "an-operator-has-this-token",
+    ),
+    (
+        "SHARDWRIGHT_ADMIN__VIEWER_TOKEN_FILE",
+        "a-viewer-has-this-token",
+    ),
+];
+
+/// Starts a proxy with one token per role. Returns it and the token files, in the order of [`TOKENS`].
+fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
+    let file = |(name, token): &(&str, &str)| secret_file(dir, name, token);
+    let files: Vec<_> = TOKENS.iter().map(file).collect();
+    let settings = TOKENS.iter().zip(&files);
+    let settings: Vec<_> = settings.map(|((name, _), f)| (*name, f.as_str())).collect();
+    let servers = servers_of(shared(), 2);
+    let proxy = ProxyProcess::start_with_env(name, &servers, &crate::security::logins::users(), &settings);
+    (proxy, files)
+}
+
+#[test]
+fn admin_commands_require_their_role() {
+    let dir = TestDir::new("roles");
+    let (proxy, files) = with_roles("roles", &dir);
+    let run =
+        |file: &str, args: &[&str]| ctl_at(proxy.admin, &[&["--token-file", file], args].concat());
+    let [admin, operator, viewer] = &files[..] else {
+        panic!("{files:?}");
+    };
+    let silence = ["alert", "silence", "--alert", "JobStuck", "--minutes", "5"];
+    let setting = ["settings", "set", "lease_ms", "4000"];
+    for file in &files {
+        assert_eq!(run(file, &["shard", "list"]).0, 0);
+        assert_eq!(run(file, &["proxy", "log"]).0, 0);
+    }
+    for (file, args, role) in [
+        (viewer, &silence[..], "operator"),
+        (viewer, &["proxy", "log", "debug"], "operator"),
+        (viewer, &setting, "admin"),
+        (operator, &setting, "admin"),
+    ] {
+        let (code, text) = run(file, args);
+        let why = format!("requires the role {role}");
+        assert!(code == 1 && text.contains(&why), "{args:?}: {code}: {text}");
+    }
+    for (file, args) in [
+        (operator, &silence[..]),
+        (admin, &silence),
+        (admin, &setting),
+    ] {
+        let (code, text) = run(file, args);
+        assert_eq!(code, 0, "{args:?}: {text}");
+    }
+}
+
+#[test]
+fn dashboard_enforces_roles() {
+    let dir = TestDir::new("page-roles");
+    let (proxy, _) = with_roles("page-roles", &dir);
+    let operator = cookie_of(proxy.admin, TOKENS[1].1);
+    let viewer = cookie_of(proxy.admin, TOKENS[2].1);
+    let rules = |cookie: &str| {
+        let head = format!("GET /rules HTTP/1.1\r\nHost: localhost\r\nCookie: {cookie}");
+        http(proxy.admin, &head)
+    };
+    assert!(rules(&viewer).starts_with("HTTP/1.1 200"));
+    let secret = csrf_token(&rules(&operator));
+    let kill = format!("secret={secret}&id=4000000&scope=query");
+    let change = format!("secret={secret}&name=lease_ms&value=4000");
+    let post = |path, cookie: &str, fields: &str| form(proxy.admin, path, cookie, fields);
+    assert!(post("/running/kill", &viewer, &kill).starts_with("HTTP/1.1 403"));
+    assert!(post("/running/kill", &operator, &kill).contains("no session 4000000"));
+    let refused = post("/settings", &operator, &change);
+    assert!(
+        refused.starts_with("HTTP/1.1 403") && refused.contains("role admin"),
+        "{refused}"
+    );
+}
+
+/// The role of a shared token would be ambiguous.
+#[test]
+fn two_roles_cannot_share_a_token() {
+    let dir = TestDir::new("one-token");
+    let file = secret_file(&dir, "token", "one-token-for-everybody");
+    let config = format!(
+        "[proxy]\nlisten = \"127.0.0.1:0\"\n[meta]\ndir = \"{0}/meta\"\n[admin]\nlisten = \"127.0.0.1:0\"\n\
+         token_file = \"{file}\"\nviewer_token_file = \"{file}\"\n\
+         [[shards]]\nname = \"s1\"\nhost = \"127.0.0.1\"\nport = 1\nuser = \"root\"\n",
+        dir.display()
+    );
+    std::fs::write(dir.join("c.toml"), config).unwrap();
+    let mut proxy = Command::new(crate::harness::binaries::SHARDWRIGHT);
+    let proxy = proxy.arg("proxy").arg("--config").arg(dir.join("c.toml"));
+    let out = proxy.output().unwrap();
+    let stderr = String::from_utf8_lossy(&out.stderr);
+    assert!(
+        !out.status.success() && stderr.contains("same token"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn log_levels_change_at_runtime() {
+    let dir = TestDir::new("levels");
+    let (proxy, files) = with_roles("levels", &dir);
+    let log = |args: &[&str]| {
+        let all = [&["--token-file", &files[1], "proxy", "log"], args].concat();
+        ctl_at(proxy.admin, &all)
+    };
+    let (first, before) = log(&[]);
+    assert_eq!(first, 0, "{before}");
+    let (code, text) = log(&["info,shard=debug"]);
+    assert!(code == 0 && text.contains("info,shard=debug"), "{text}");
+    let (code, text) = log(&["shard=loud"]);
+    assert!(code == 1 && text.contains("refused: shard=loud"), "{text}");
+    assert!(log(&[]).1.contains("info,shard=debug"));
+    assert_eq!(log(&["--reset"]), (0, before));
+}

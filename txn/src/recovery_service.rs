@@ -1,0 +1,517 @@
+//! Transaction recovery on real servers: a background task that scans for in-doubt branches, queries their
+//! coordinator shard, and commits or rolls them back. Every proxy runs the task; concurrent runs are safe.
+
+use crate::orphans::{self, LocalCommits, SUSPECT_AFTER};
+use crate::recovery::{Decision, Recovery};
+use crate::undo::purge_queue::PurgeQueue;
+use crate::undo::recovery::{self, ProvisionalBranches};
+use crate::{Gid, TransactionConfig, Xid};
+use catalog::{Catalog, ShardId};
+use errors::AvailabilityError;
+use meta_client::MetaService;
+use peers::Peers;
+use shard::{HealthStatus, ConnClass, ServerConn, ShardDirectory, ShardError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::sync::Notify;
+
+/// Maximum interval between purges of old decision records.
+const PURGE_INTERVAL: Duration = Duration::from_secs(30);
+/// Decision records deleted by one statement.
+const PURGE_BATCH_SIZE: u32 = 5_000;
+/// Maximum number of transactions queued for immediate recovery. The regular scan finds the rest.
+const EXPEDITED_MAX: usize = 10_000;
+/// Scan interval while a shard that was lost during a COMMIT is being polled.
+const EXPEDITED_SCAN_INTERVAL: Duration = Duration::from_millis(100);
+/// Connect timeout for a server that was unavailable.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long a transaction stays queued for immediate recovery while a shard is unreachable.
+const EXPEDITED_TTL: Duration = Duration::from_secs(60);
+/// Abort records are retained longer, because a proxy that was frozen for a long time must still find them.
+const ABORT_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// State shared by sessions, the recovery task and metrics.
+#[derive(Debug, Default)]
+pub struct RecoveryState {
+    expedited: Mutex<BTreeMap<Gid, Instant>>,
+    wakeup: Notify,
+    /// Number of prepared branches on all shards, as of the last scan.
+    prepared: AtomicU64,
+    /// Age of the oldest prepared branch that is not blocked.
+    oldest_ms: AtomicU64,
+    /// Number of branches recovered so far.
+    recovered: AtomicU64,
+    /// Number of branches that need manual resolution, as of the last scan.
+    blocked: AtomicU64,
+    /// Committed branches whose undo log can be purged.
+    pub purge_queue: PurgeQueue,
+    /// Transactions that this proxy is committing.
+    pub local: Arc<LocalCommits>,
+}
+
+impl RecoveryState {
+    fn expedited(&self) -> MutexGuard<'_, BTreeMap<Gid, Instant>> {
+        self.expedited.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues a transaction whose branches have lost their connections for immediate recovery, without the
+    /// usual delay.
+    pub fn expedite(&self, gid: Gid) {
+        let mut expedited = self.expedited();
+        if expedited.len() < EXPEDITED_MAX {
+            expedited.insert(gid, Instant::now());
+        }
+        drop(expedited);
+        self.wakeup.notify_one();
+    }
+
+    fn has_expedited(&self) -> bool {
+        !self.expedited().is_empty()
+    }
+
+    /// Returns the number of prepared branches and the age, in milliseconds, of the oldest that is not
+    /// blocked.
+    pub fn in_doubt(&self) -> (u64, u64) {
+        let read = |n: &AtomicU64| n.load(Ordering::Relaxed);
+        (read(&self.prepared), read(&self.oldest_ms))
+    }
+
+    /// Returns the number of branches that cannot be undone because of a conflicting change.
+    pub fn blocked(&self) -> u64 {
+        self.blocked.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of branches that recovery has committed or rolled back.
+    pub fn recovered(&self) -> u64 {
+        self.recovered.load(Ordering::Relaxed)
+    }
+}
+
+/// The recovery task and its dependencies.
+pub struct RecoveryService {
+    /// Logins and health of the shards.
+    pub shards: Arc<ShardDirectory>,
+    /// Source of the catalog, which maps shard ids to names.
+    pub meta: Arc<dyn MetaService>,
+    /// Scan interval, recovery delay and retention periods.
+    pub config: TransactionConfig,
+    /// State shared with sessions and metrics.
+    pub state: Arc<RecoveryState>,
+    /// The other proxies, which may still be committing a branch that a scan finds.
+    pub peers: Peers,
+}
+
+/// One connection per shard, reused until it fails, and the provisional branches found so far.
+#[derive(Default)]
+struct Conns(BTreeMap<ShardId, ServerConn>, ProvisionalBranches);
+
+impl RecoveryService {
+    /// Starts the background tasks that resolve in-doubt transactions and purge undo logs.
+    pub fn start(self) {
+        let this = Rc::new(self);
+        let recovery = this.clone();
+        supervisor::spawn_local("transaction_recovery", async move || {
+            recovery.recover().await
+        });
+        supervisor::spawn_local("undo_log_purge", async move || {
+            let retention = this.config.undo_log_retention();
+            this.state
+                .purge_queue
+                .run(&this.shards, &*this.meta, retention)
+                .await;
+        });
+    }
+
+    async fn recover(&self) {
+        let (began, mut recovery, mut conns) =
+            (Instant::now(), Recovery::default(), Conns::default());
+        let (mut last_purge, mut rescan) = (Instant::now(), false);
+        loop {
+            let wakeup = self.state.wakeup.notified();
+            let interval = match self.state.has_expedited() {
+                true => EXPEDITED_SCAN_INTERVAL,
+                false if rescan => SUSPECT_AFTER,
+                false => Duration::MAX,
+            };
+            let interval = interval.min(self.config.recovery_interval());
+            let _ = tokio::time::timeout(interval, wakeup).await;
+            let catalog = self.meta.watch().borrow().clone();
+            let should_purge = last_purge.elapsed() > PURGE_INTERVAL.min(self.config.decision_retention());
+            let mut clocks = match should_purge {
+                true => self.clocks(&catalog, &mut conns).await,
+                false => None,
+            };
+            if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
+                (clocks, last_purge) = (None, Instant::now());
+            }
+            let all_listed = self
+                .scan(&catalog, &mut conns, &mut recovery, began)
+                .await;
+            // Under load every scan finds branches, and nearly all are gone by the second scan.
+            rescan = !rescan && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
+            self.expedite_orphans(&recovery, began.elapsed()).await;
+            self.resolve_due(&catalog, &mut conns, &recovery, began.elapsed())
+                .await;
+            conns.1.end_round().await;
+            let blocked = conns.1.blocked() as u64;
+            self.state.blocked.store(blocked, Ordering::Relaxed);
+            self.state
+                .prepared
+                .store(recovery.len() as u64, Ordering::Relaxed);
+            // A blocked branch has a decision: it waits for an operator, not for a shard.
+            let in_doubt = recovery.without(|xid| conns.1.is_blocked(xid));
+            let oldest = in_doubt.oldest(began.elapsed());
+            let oldest = oldest.as_millis() as u64;
+            self.state.oldest_ms.store(oldest, Ordering::Relaxed);
+            if all_listed {
+                supervisor::succeeded();
+            }
+            if let Some(clocks) = clocks.filter(|_| all_listed) {
+                self.purge_decisions(&catalog, &mut conns, &in_doubt, clocks).await;
+                last_purge = Instant::now();
+            }
+        }
+    }
+
+    async fn expedite_orphans(&self, recovery: &Recovery, now: Duration) {
+        let due = recovery.due(now, self.config.recovery_delay());
+        let suspects = recovery.due(now, SUSPECT_AFTER).into_keys();
+        let suspects = suspects.filter(|gid| !due.contains_key(gid)).collect();
+        for gid in orphans::find_orphans(&self.peers, suspects).await {
+            self.state.expedite(gid);
+        }
+    }
+
+    async fn conn<'c>(
+        &self,
+        catalog: &Catalog,
+        conns: &'c mut Conns,
+        shard: ShardId,
+    ) -> Option<&'c mut ServerConn> {
+        let usable = |c: &ServerConn| !c.dirty && !c.is_stale();
+        if !conns.0.get(&shard).is_some_and(usable) {
+            conns.0.remove(&shard);
+            let handle = self.shards.all().get(catalog.shard_name(shard)).cloned()?;
+            // A frozen shard must not delay the others. But a restarted one serves reads before its next
+            // health check, and should not serve them without its branches' changes.
+            let probe_timeout = match handle.health.status() {
+                HealthStatus::Up => None,
+                _ if self.state.has_expedited() => Some(PROBE_TIMEOUT),
+                _ => return None,
+            };
+            if handle.manager.is_none() && probe_timeout.is_none() {
+                // Nothing else does this for a shard that was down when the proxy started.
+                shard::account::prepare_system(&handle.login).await.ok()?;
+            }
+            let class = ConnClass::default();
+            let connect = ServerConn::connect(&handle.login, class, Rc::default(), 1);
+            let connected = match probe_timeout {
+                None => connect.await,
+                Some(wait) => tokio::time::timeout(wait, connect).await.ok()?,
+            };
+            match connected {
+                Ok(conn) => conns.0.insert(shard, conn),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot connect to a shard to scan for in-doubt branches");
+                    return None;
+                }
+            };
+        }
+        conns.0.get_mut(&shard)
+    }
+
+    /// Lists the in-doubt branches of every shard. Returns false if a shard could not be queried.
+    async fn scan(
+        &self,
+        catalog: &Catalog,
+        conns: &mut Conns,
+        recovery: &mut Recovery,
+        began: Instant,
+    ) -> bool {
+        let mut all = true;
+        for shard in catalog.shard_ids() {
+            let listed = match self.conn(catalog, conns, shard).await {
+                Some(conn) => list(conn, shard).await,
+                None => {
+                    all = false;
+                    continue;
+                }
+            };
+            match listed {
+                Ok((mut xids, provisional)) => {
+                    xids.extend(provisional.iter().map(|(xid, _)| xid));
+                    conns.1.note(shard, provisional);
+                    recovery.note(shard, &xids, began.elapsed());
+                }
+                Err(error) => {
+                    all = false;
+                    tracing::warn!(%error, "cannot list the in-doubt branches of a shard");
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns the branches that recovery takes over from their proxy, grouped by transaction.
+    fn due(
+        &self,
+        catalog: &Catalog,
+        conns: &Conns,
+        recovery: &Recovery,
+        now: Duration,
+    ) -> BTreeMap<Gid, Vec<Xid>> {
+        let mut due = recovery.due(now, self.config.recovery_delay());
+        let mut expedited = self.state.expedited();
+        for (gid, branches) in recovery.due(now, Duration::ZERO) {
+            if expedited.contains_key(&gid) {
+                due.insert(gid, branches);
+            }
+        }
+        // Keep the queue while a shard is down: its branches appear when it returns.
+        let all_reachable = catalog.shard_ids().iter().all(|s| conns.0.contains_key(s));
+        expedited.retain(|_, since| !all_reachable && since.elapsed() < EXPEDITED_TTL);
+        due
+    }
+
+    /// Commits or rolls back the branches that are due for recovery.
+    async fn resolve_due(
+        &self,
+        catalog: &Catalog,
+        conns: &mut Conns,
+        recovery: &Recovery,
+        now: Duration,
+    ) {
+        let due = self.due(catalog, conns, recovery, now);
+        // An unresponsive shard costs one timeout per pass, not one per branch.
+        let mut stuck = BTreeSet::new();
+        for (gid, branches) in due {
+            let coordinator = match stuck.contains(&gid.coordinator()) {
+                true => None,
+                false => self.conn(catalog, conns, gid.coordinator()).await,
+            };
+            let decision = match coordinator {
+                Some(conn) => force_decision(conn, gid).await.map_err(|error| {
+                    tracing::warn!(%gid, %error, "cannot get the decision from the coordinator shard");
+                }),
+                None => Err(()),
+            };
+            let Ok(decision) = decision else {
+                stuck.insert(gid.coordinator());
+                self.hold(catalog, conns, &branches).await;
+                continue;
+            };
+            for xid in branches {
+                if stuck.contains(&xid.shard) {
+                    continue;
+                }
+                let is_provisional = conns.1.contains(&xid);
+                let Some(conn) = self.conn(catalog, conns, xid.shard).await else {
+                    continue;
+                };
+                if let Err(error) = conn.require_writable().await {
+                    tracing::warn!(%gid, %error, "an in-doubt branch cannot be resolved yet");
+                    stuck.insert(xid.shard);
+                    continue;
+                }
+                if is_provisional {
+                    self.resolve_provisional(catalog, conns, xid, decision).await;
+                    continue;
+                }
+                let commit = decision == Decision::Committed;
+                match conn.end_prepared(&xid.to_string(), commit).await {
+                    Ok(true) => {
+                        self.state.recovered.fetch_add(1, Ordering::Relaxed);
+                        let shard = catalog.shard_name(xid.shard);
+                        tracing::info!(%gid, %shard, ?decision, "recovered an in-doubt branch");
+                    }
+                    // The branch's connection is still open, or another proxy was faster.
+                    Ok(false) => {}
+                    Err(error) => {
+                        tracing::warn!(%gid, %error, "cannot resolve a prepared branch");
+                        stuck.insert(xid.shard);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Locks the rows of provisional branches until their coordinator responds. Prepared branches hold their
+    /// locks anyway.
+    async fn hold(&self, catalog: &Catalog, conns: &mut Conns, branches: &[Xid]) {
+        let shards = self.shards.all();
+        for xid in branches
+            .iter()
+            .filter(|x| conns.1.contains(x))
+            .copied()
+            .collect::<Vec<_>>()
+        {
+            let handle = shards.get(catalog.shard_name(xid.shard));
+            if let Some(handle) = handle.filter(|h| h.health.status() == HealthStatus::Up) {
+                conns.1.hold(handle.privileged_login(), xid).await;
+            }
+        }
+    }
+
+    async fn resolve_provisional(
+        &self,
+        catalog: &Catalog,
+        conns: &mut Conns,
+        xid: Xid,
+        decision: Decision,
+    ) {
+        let gid = xid.gid;
+        let shards = self.shards.all();
+        let handle = shards.get(catalog.shard_name(xid.shard));
+        let Some(handle) = handle.filter(|h| !h.health.is_down()) else {
+            return;
+        };
+        match conns.1.end(handle.privileged_login(), xid, decision).await {
+            Ok(true) => {
+                self.state.recovered.fetch_add(1, Ordering::Relaxed);
+                let shard = &handle.login.shard;
+                tracing::info!(%gid, %shard, ?decision, "recovered an in-doubt branch");
+            }
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%gid, %error, "cannot resolve a provisional branch"),
+        }
+    }
+
+    /// Returns true if a shard may have a prepared branch that XA RECOVER does not list and that still needs
+    /// its decision record. Until its next restart, MariaDB loses the XID of a branch that is resolved while
+    /// its connection is closing.
+    async fn may_hide_branches(&self, catalog: &Catalog, conns: &mut Conns) -> bool {
+        let age_s = self.config.decision_trust_period().as_secs();
+        for shard in catalog.shard_ids() {
+            let Some(conn) = self.conn(catalog, conns, shard).await else {
+                return true;
+            };
+            match conn.has_detached_transaction(age_s).await {
+                Ok(false) => continue,
+                Ok(true) => tracing::error!(
+                    shard = catalog.shard_name(shard),
+                    "a detached transaction holds locks and prevents purging decision records: commit or \
+                     roll it back if XA RECOVER lists it on the shard, otherwise restart that server"
+                ),
+                Err(error) => tracing::debug!(%error, "cannot purge old decision records"),
+            }
+            return true;
+        }
+        false
+    }
+
+    /// Returns each shard's clock in Unix seconds, or `None` if a shard cannot be queried.
+    async fn clocks(&self, catalog: &Catalog, conns: &mut Conns) -> Option<Vec<(ShardId, u64)>> {
+        let mut clocks = Vec::new();
+        for shard in catalog.shard_ids() {
+            let conn = self.conn(catalog, conns, shard).await?;
+            clocks.push((shard, conn.clock_s().await.ok()?));
+        }
+        Some(clocks)
+    }
+
+    /// Deletes old decision records. A commit record is retained while a branch at least as old is prepared
+    /// on any shard, because that branch would be rolled back without it. Age is measured by `clocks`, which
+    /// were read before the scan: `recovery` knows nothing of branches prepared after that, however long ago
+    /// the scan was.
+    async fn purge_decisions(
+        &self,
+        catalog: &Catalog,
+        conns: &mut Conns,
+        recovery: &Recovery,
+        clocks: Vec<(ShardId, u64)>,
+    ) {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = now.unwrap_or_default();
+        let before = |retention| Gid::first_after(now.saturating_sub(retention));
+        let mut committed = before(self.config.decision_retention());
+        if let Some(gid) = recovery.due(Duration::MAX, Duration::ZERO).keys().next() {
+            committed = committed.min(*gid);
+        }
+        for (shard, clock_s) in clocks {
+            for (before, is_commit, retention) in [
+                (committed, true, self.config.decision_retention()),
+                (before(ABORT_RETENTION), false, ABORT_RETENTION),
+            ] {
+                let Some(conn) = self.conn(catalog, conns, shard).await else {
+                    continue;
+                };
+                let (before, decided_s) =
+                    (before.to_string(), clock_s.saturating_sub(retention.as_secs()));
+                let mut purged = Ok(u64::from(PURGE_BATCH_SIZE));
+                while matches!(purged, Ok(n) if n >= u64::from(PURGE_BATCH_SIZE)) {
+                    purged = conn
+                        .forget_decisions(&before, (is_commit, decided_s), PURGE_BATCH_SIZE)
+                        .await;
+                }
+                if let Err(error) = purged {
+                    tracing::debug!(%error, "cannot purge old decision records");
+                }
+            }
+        }
+    }
+}
+
+/// Lists a shard's in-doubt branches: the prepared ones and the provisionally committed ones.
+pub(crate) async fn list(
+    conn: &mut ServerConn,
+    shard: ShardId,
+) -> Result<(Vec<Xid>, Vec<recovery::Found>), ShardError> {
+    Ok((prepared(conn).await?, recovery::list(conn, shard).await?))
+}
+
+async fn prepared(conn: &mut ServerConn) -> Result<Vec<Xid>, ShardError> {
+    let rows = conn.prepared_branches().await?;
+    let read = |[format, len, data]: &[String; 3]| Xid::read(format, len, data);
+    Ok(rows.iter().filter_map(read).collect())
+}
+
+/// Fails if the transaction began under a later primary of its coordinator shard. A proxy with an outdated
+/// catalog would find no decision on the former one, and roll back part of a committed transaction.
+pub(crate) fn check_term(coordinator: &ServerConn, gid: Gid) -> Result<(), ShardError> {
+    if !coordinator.term.precedes(gid.term()) {
+        return Ok(());
+    }
+    let shard = coordinator.shard.to_string();
+    let why = "it has a new primary whose address this proxy does not know yet".to_string();
+    Err(AvailabilityError::Unreachable { shard, why }.into())
+}
+
+/// Returns the coordinator's decision. If there is none, records an abort, so that the transaction can no
+/// longer commit.
+pub async fn force_decision(coordinator: &mut ServerConn, gid: Gid) -> Result<Decision, ShardError> {
+    check_term(coordinator, gid)?;
+    Ok(match coordinator.abort_unless_committed(&gid.to_string()).await? {
+        true => Decision::Committed,
+        false => Decision::Aborted,
+    })
+}
+
+/// Commits a prepared branch of a committed transaction. Returns false while the branch is still attached to
+/// its original connection.
+pub async fn commit_prepared(conn: &mut ServerConn, xid: Xid) -> Result<bool, ShardError> {
+    // The server returns the same error for a finished branch and for one that is still attached.
+    let is_ended = conn.end_prepared(&xid.to_string(), true).await?;
+    Ok(is_ended || !prepared(conn).await?.contains(&xid))
+}
+
+/// Returns a cryptographically random number, or `None` if the system's generator fails.
+pub fn random() -> Option<u64> {
+    let mut random = [0; 8];
+    aws_lc_rs::rand::fill(&mut random).ok()?;
+    Some(u64::from_ne_bytes(random))
+}
+
+/// Generates the id of a transaction that begins now. Returns `None` if the system's random generator fails
+/// or the shard id exceeds 16 bits.
+pub fn new_gid(catalog: &Catalog, coordinator: ShardId) -> Option<Gid> {
+    // A gid has 16 bits for the shard.
+    u16::try_from(coordinator.0).ok()?;
+    let term = catalog.shards.get(&coordinator).map_or(0, |shard| shard.term);
+    let mut random = [0; 6];
+    aws_lc_rs::rand::fill(&mut random).ok()?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    Some(Gid::new(now.unwrap_or_default(), coordinator, random).in_term(term))
+}

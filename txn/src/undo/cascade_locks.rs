@@ -1,0 +1,277 @@
+//! Global row locks along multi-level foreign key cascades (decision 41).
+//!
+//! No trigger sees the rows that a cascade deletes or updates. So a BEFORE trigger *walks* the path that the
+//! cascade will take, locks the same rows, and checks the lock records of each row that is a parent of the
+//! undo-logged table. Participants do no extra work for this.
+
+use super::global_row_lock::{LockedKey, NOT_ISOLATED};
+use super::cascade_graph::{CascadeGraph, Reached, RowEvent};
+use super::foreign_key_locks::{ForeignKeyLink, ForeignKeyTrigger, OUTDATED, if_changed};
+use super::name::UNDOING;
+use super::restrictions::NotUndoable;
+use super::table::UndoTable;
+use catalog::TableName;
+use catalog::definition::{Column, ForeignKey};
+use sql::ident::{quote_name, quote_qualified};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// InnoDB fails a statement whose cascade is deeper than this.
+const DEPTH_MAX: usize = 14;
+/// Maximum number of foreign keys that one trigger follows, over all paths and depths. Each takes about 40 kB
+/// in every open instance of the table on the server.
+const STEPS_MAX: usize = 128;
+/// The alias of every table that the trigger reads.
+const WALKED: &str = "walked";
+/// The handler of this condition checks the lock records for the variable `parent`. It acts as a subroutine,
+/// which keeps the trigger small.
+const CHECK_LOCKS: &str = "SQLSTATE '45W00'";
+/// Overrides the session's `sql_select_limit`.
+const ALL_ROWS: &str = "LIMIT 18446744073709551615";
+
+/// Builds the body of one trigger.
+struct Walk<'l> {
+    lineage: &'l CascadeGraph,
+    /// The table that the trigger is on.
+    from: &'l TableName,
+    read: BTreeSet<&'l TableName>,
+    steps: usize,
+}
+
+impl UndoTable {
+    /// Returns the triggers for the tables whose cascades reach parents of this table.
+    pub(super) fn walk_triggers(
+        &self,
+        lineage: &CascadeGraph,
+        has_snapshot_isolation: bool,
+    ) -> Result<Vec<ForeignKeyTrigger>, NotUndoable> {
+        let prefix = if has_snapshot_isolation {
+            NOT_ISOLATED
+        } else {
+            ""
+        };
+        let check_locks = self.wait_for_children("parent", prefix);
+        let mut triggers = Vec::new();
+        for (from, definition) in &lineage.definitions {
+            for event in ["delete", "update"] {
+                let mut walk = Walk {
+                    lineage,
+                    from,
+                    read: BTreeSet::new(),
+                    steps: 0,
+                };
+                let paths = walk.paths(event)?;
+                if paths.is_empty() {
+                    continue;
+                }
+                let mut columns = definition.columns.iter().filter(|_| event == "update");
+                if let Some(c) = columns.find(|c| has_implied_default(c)) {
+                    return Err(NotUndoable::EnumWithoutDefault(
+                        from.clone(),
+                        c.name.clone(),
+                    ));
+                }
+                let body = format!(
+                    "IF {UNDOING} IS NULL AND @@foreign_key_checks THEN BEGIN \
+                     DECLARE parent BINARY(8); DECLARE locked BIGINT; \
+                     DECLARE CONTINUE HANDLER FOR {CHECK_LOCKS} {check_locks}{}{paths}END; END IF; ",
+                    walk.exclusively()
+                );
+                triggers.push(self.link_trigger(&format!("BEFORE {event}"), from, &body));
+            }
+        }
+        Ok(triggers)
+    }
+}
+
+impl<'l> Walk<'l> {
+    /// SQL for all cascade paths from the trigger's row. That row's own lock records are checked by the AFTER
+    /// trigger.
+    fn paths(&mut self, event: &str) -> Result<String, NotUndoable> {
+        // An outdated path must not abort the others. The server resets `sql_big_selects` when the trigger
+        // ends.
+        let apart = |path: String| {
+            format!(
+                "BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; \
+                 IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; {path}END; "
+            )
+        };
+        let (lineage, mut paths) = (self.lineage, String::new());
+        if event == "delete" {
+            for (reached, keys) in self.onward((self.from, RowEvent::Deleted)) {
+                paths += &apart(self.descend(reached, &keys, 1)?);
+            }
+            return Ok(paths);
+        }
+        for (child, key) in lineage.keys_to((self.from, RowEvent::Deleted)) {
+            let reached = lineage.leads_on(RowEvent::Changed(&key.referred), (child, key));
+            let definition = lineage.definitions.get(self.from);
+            let referred = definition.and_then(|d| LockedKey::of(d, &key.referred));
+            if let Some((reached, referred)) = reached.zip(referred) {
+                paths += &if_changed(&referred, &apart(self.descend(reached, &[key], 1)?));
+            }
+        }
+        Ok(paths)
+    }
+
+    /// Returns the next level of the cascade, with the foreign keys that lead there. Keys with the same
+    /// effect on one table share a loop, or the SQL would double with each level of a table that references
+    /// itself twice.
+    fn onward(&self, from: Reached<'l>) -> BTreeMap<Reached<'l>, Vec<&'l ForeignKey>> {
+        let mut onward: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (child, key) in self.lineage.keys_to(from) {
+            if let Some(reached) = self.lineage.leads_on(from.1, (child, key)) {
+                onward.entry(reached).or_default().push(key);
+            }
+        }
+        onward
+    }
+
+    /// SQL that loops over the children of the row one level up, by these foreign keys.
+    fn descend(
+        &mut self,
+        reached: Reached<'l>,
+        keys: &[&'l ForeignKey],
+        depth: usize,
+    ) -> Result<String, NotUndoable> {
+        self.steps += keys.len();
+        if self.steps > STEPS_MAX {
+            return Err(NotUndoable::Cascades(self.from.clone()));
+        }
+        let (above, here) = (row(depth - 1), row(depth));
+        let referred = self.lineage.keys_to(reached).flat_map(|(_, k)| &k.referred);
+        let columns: BTreeSet<String> = referred.map(|c| c.to_lowercase()).collect();
+        let columns = columns
+            .iter()
+            .map(|c| format!("{WALKED}.{}", quote_name(c)));
+        let columns = columns.collect::<Vec<_>>().join(", ");
+        let (mut locks, mut selects) = (String::new(), Vec::new());
+        for key in keys {
+            locks += &self.lock_parent(key, &above);
+            let children = self.children(reached.0, key, &above) + &self.not_itself(reached, key);
+            selects.push(format!(
+                "(SELECT {columns} {children} {ALL_ROWS} LOCK IN SHARE MODE)"
+            ));
+        }
+        let (selects, body) = (selects.join(" UNION "), self.visit(reached, depth)?);
+        let limit = if keys.len() > 1 { ALL_ROWS } else { "" };
+        let body = if body.is_empty() { "DO 0; " } else { &body };
+        Ok(format!(
+            "{locks}FOR {here} IN ({selects} {limit}) DO {body}END FOR; "
+        ))
+    }
+
+    /// SQL for one row that a cascade reaches. Its lock records are checked after its children are locked,
+    /// when no transaction can add another.
+    fn visit(&mut self, reached: Reached<'l>, depth: usize) -> Result<String, NotUndoable> {
+        let (lineage, here, mut body) = (self.lineage, row(depth), String::new());
+        let mut onward = self.onward(reached);
+        onward.retain(|_, _| depth < DEPTH_MAX);
+        for (further, keys) in &onward {
+            body += &self.descend(*further, keys, depth + 1)?;
+        }
+        let table = &lineage.table;
+        for (_, key) in lineage.keys_to(reached).filter(|(t, _)| *t == table) {
+            let ends = [table, reached.0].map(|t| lineage.definitions.get(t));
+            let [Some(child), Some(parent)] = ends else {
+                continue;
+            };
+            let Some(link) = ForeignKeyLink::of((table, child), key, parent) else {
+                continue;
+            };
+            let mut followed = onward.values().flatten();
+            if !followed.any(|k| std::ptr::eq(*k, key)) {
+                body += &self.lock_parent(key, &here);
+                body += &lock(&self.children(table, key, &here));
+            }
+            body += &format!("SET parent = {}; SIGNAL {CHECK_LOCKS}; ", link.child_lock_prefix(&here));
+        }
+        Ok(body)
+    }
+
+    /// SQL condition that excludes rows which reference themselves. Roots often do, and their trees would be
+    /// walked again at each level.
+    fn not_itself(&self, (table, event): Reached<'_>, key: &ForeignKey) -> String {
+        let definition = self.lineage.definitions.get(table);
+        let mut unique = definition.into_iter().flat_map(|d| &d.unique_keys);
+        let is_unique = unique.any(|k| k.partial.is_empty() && k.columns == key.referred);
+        if key.table != *table || event != RowEvent::Deleted || !is_unique {
+            return String::new();
+        }
+        let same = |(c, r): (&String, &String)| {
+            format!("{WALKED}.{} <=> {WALKED}.{}", quote_name(c), quote_name(r))
+        };
+        let same: Vec<String> = key.columns.iter().zip(&key.referred).map(same).collect();
+        format!(" AND NOT ({})", same.join(" AND "))
+    }
+
+    /// SQL that prevents new children of a row. Adding a child locks the parent in the referenced index, and
+    /// so far the row is locked only in the primary key.
+    fn lock_parent(&mut self, key: &'l ForeignKey, row: &str) -> String {
+        let indexes = self.lineage.indexes_of(&key.table, &key.referred);
+        if indexes.contains(&"PRIMARY") {
+            return String::new();
+        }
+        let values = (&key.referred[..], &key.referred[..]);
+        let by = |index| lock(&self.rows(&key.table, Some(index), values, row));
+        indexes.into_iter().map(by).collect()
+    }
+
+    fn children(&mut self, child: &'l TableName, key: &ForeignKey, row: &str) -> String {
+        let indexes = self.lineage.indexes_of(child, &key.columns);
+        let values = (&key.columns[..], &key.referred[..]);
+        self.rows(child, indexes.first().copied(), values, row)
+    }
+
+    /// FROM and WHERE clauses for the rows whose `columns` equal the `values` of `row`. The index is forced,
+    /// because a table scan would lock every row.
+    fn rows(
+        &mut self,
+        table: &'l TableName,
+        index: Option<&str>,
+        (columns, values): (&[String], &[String]),
+        row: &str,
+    ) -> String {
+        self.read.insert(table);
+        let index = index.map(|name| format!(" FORCE INDEX ({})", quote_name(name)));
+        let same = |(c, v): (&String, &String)| {
+            format!("{WALKED}.{} = {row}.{}", quote_name(c), quote_name(v))
+        };
+        let same: Vec<String> = columns.iter().zip(values).map(same).collect();
+        let (index, same) = (index.unwrap_or_default(), same.join(" AND "));
+        format!("FROM {}{index} WHERE {same}", aliased(table))
+    }
+
+    /// SQL that makes the walk's locks exclusive. FOR UPDATE fails on a table that the writer's statement
+    /// uses (1442), but an unreachable FOR UPDATE under an alias makes all of the trigger's locks under that
+    /// alias exclusive.
+    fn exclusively(&self) -> String {
+        let never = |table: &&TableName| {
+            format!("SELECT 1 INTO locked FROM {} FOR UPDATE; ", aliased(table))
+        };
+        let never: String = self.read.iter().map(never).collect();
+        format!("IF FALSE THEN {never}END IF; ")
+    }
+}
+
+/// Returns true for a NOT NULL ENUM without DEFAULT. An insert that omits it gets the first member, except
+/// when the table has a BEFORE UPDATE trigger.
+fn has_implied_default(c: &Column) -> bool {
+    c.data_type.starts_with("enum(") && !c.nullable && c.default.is_none()
+}
+
+/// Returns the name of the row variable at a cascade depth.
+fn row(depth: usize) -> String {
+    match depth {
+        0 => "OLD".to_string(),
+        _ => format!("row_{depth}"),
+    }
+}
+
+fn aliased(table: &TableName) -> String {
+    let table = quote_qualified(&table.database, &table.table);
+    format!("{table} AS {WALKED}")
+}
+
+fn lock(rows: &str) -> String {
+    format!("SELECT COUNT(*) INTO locked {rows} LIMIT 1 LOCK IN SHARE MODE; ")
+}

@@ -1,0 +1,319 @@
+//! Cleanup after a commit in mode `compensating`. The commit is signalled on each participant at once, for
+//! writers that wait for its global row locks. Its lock records and undo log are purged shortly afterwards,
+//! in batches.
+
+use super::driver::{self, connect};
+use super::name::undo_table;
+use super::setup::has_undo_tables;
+use super::{lock_bypass, lock_records, retention};
+use crate::Gid;
+use catalog::{ShardId, TableName};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use meta_client::MetaService;
+use shard::{Login, ServerConn, ShardDirectory, ShardError};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::sync::Notify;
+
+/// Minimum interval between signal statements on a shard, so that under load one statement covers many
+/// transactions.
+const SIGNAL_INTERVAL: Duration = Duration::from_millis(1);
+/// Interval between purges of lock records and undo log entries.
+const PURGE_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a shard may keep failing before its lock records are left to the sweep.
+const FAILING_MAX: Duration = Duration::from_secs(5);
+/// Interval of the sweep. It removes lock records and undo log entries without a provisional branch (the
+/// transaction wrote only one shard, and its proxy died before purging them), and undo tables that are no
+/// longer needed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum number of sweeps per undo log retention period.
+const SWEEPS_PER_RETENTION: u32 = 4;
+/// Minimum interval between sweeps that writers request.
+const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// Age of a transaction at which the sweep deletes its undo log.
+const ABANDONED: Duration = Duration::from_secs(600);
+/// Maximum number of transactions per statement.
+const BATCH_SIZE: usize = 200;
+/// Maximum number of queued transactions. Recovery finds the rest.
+const WAITING_MAX: usize = 100_000;
+
+/// A provisional branch whose transaction has committed.
+#[derive(Debug, Clone)]
+pub struct CommittedBranch {
+    /// The branch's transaction.
+    pub gid: Gid,
+    /// The branch's shard.
+    pub shard: ShardId,
+    /// Tables that may have undo log entries of the branch.
+    pub tables: Vec<TableName>,
+}
+
+/// Transactions of one shard, and the tables that any of them changed.
+#[derive(Debug, Default)]
+struct Batch {
+    gids: Vec<[u8; 16]>,
+    tables: BTreeSet<TableName>,
+}
+
+/// The purge queue of one shard. Queues are separate, so that a frozen shard does not delay the others.
+#[derive(Debug, Default)]
+struct ShardQueue {
+    new: Mutex<Batch>,
+    has_work: Notify,
+    /// Transactions whose undo log has not been purged yet.
+    pending: AtomicUsize,
+    /// Signals that the shard has undo tables.
+    has_undo_log: Notify,
+}
+
+/// Queues committed branches, whose lock records and undo log are purged in the background.
+#[derive(Debug, Default)]
+pub struct PurgeQueue {
+    queues: Mutex<BTreeMap<ShardId, Arc<ShardQueue>>>,
+    has_new_queue: Notify,
+    sweep_is_wanted: Notify,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl PurgeQueue {
+    fn queue(&self, shard: ShardId) -> Arc<ShardQueue> {
+        let mut queues = locked(&self.queues);
+        let queue = queues.entry(shard).or_insert_with(|| {
+            self.has_new_queue.notify_one();
+            Arc::default()
+        });
+        queue.clone()
+    }
+
+    /// Queues a branch. If the shard's queue is full, the branch is left to recovery.
+    pub fn add(&self, branch: CommittedBranch) {
+        let queue = self.queue(branch.shard);
+        let mut new = locked(&queue.new);
+        if new.gids.len() < WAITING_MAX {
+            new.gids.push(branch.gid.bytes());
+            queue.pending.fetch_add(1, Ordering::Relaxed);
+            new.tables.extend(branch.tables);
+            queue.has_work.notify_one();
+        }
+    }
+
+    /// True if no committed branch waits for its global row locks to be released.
+    pub fn is_idle(&self) -> bool {
+        locked(&self.queues)
+            .values()
+            .all(|queue| queue.pending.load(Ordering::Relaxed) == 0)
+    }
+
+    /// Requests a sweep after a writer's wait for a global row lock has failed, since the lock record may be
+    /// abandoned.
+    pub fn sweep_soon(&self) {
+        self.sweep_is_wanted.notify_one();
+    }
+
+    /// Runs for the lifetime of the proxy. Failed purges are left to recovery.
+    pub async fn run(
+        &self,
+        shards: &ShardDirectory,
+        meta: &dyn MetaService,
+        undo_log_retention: Duration,
+    ) {
+        let (mut served, mut serving) = (BTreeSet::new(), FuturesUnordered::new());
+        let serve = async {
+            loop {
+                let queues = locked(&self.queues).clone();
+                for (shard, queue) in queues.into_iter().filter(|(s, _)| served.insert(*s)) {
+                    let login = move || {
+                        let name = meta.watch().borrow().shard_name(shard).to_string();
+                        Some(shards.all().get(&name)?.privileged_login().clone())
+                    };
+                    serving.push(async move { Purger::new(&queue, &login).run().await });
+                }
+                tokio::select! {
+                    () = self.has_new_queue.notified() => {}
+                    Some(()) = serving.next() => {}
+                }
+            }
+        };
+        let every = SWEEP_INTERVAL.min(undo_log_retention / SWEEPS_PER_RETENTION);
+        tokio::join!(serve, self.sweep(shards, meta, every));
+    }
+
+    async fn sweep(&self, shards: &ShardDirectory, meta: &dyn MetaService, every: Duration) {
+        let mut swept = Instant::now();
+        loop {
+            let until = every.saturating_sub(swept.elapsed());
+            let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
+            let is_due = swept.elapsed() >= every;
+            for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
+                let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
+                match (sweep(handle.privileged_login(), is_due).await, shard) {
+                    // The proxy that created the undo tables may be gone.
+                    (Ok(true), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
+                    (Ok(_), _) => {}
+                    (Err(error), _) => tracing::debug!(%error, "cannot sweep abandoned lock records and \
+                        undo log entries"),
+                }
+            }
+            if is_due {
+                swept = Instant::now();
+            }
+            supervisor::succeeded();
+            tokio::time::sleep(SWEEP_INTERVAL_MIN).await;
+        }
+    }
+}
+
+/// Signals and purges the committed branches of one shard. Signals use their own connection, so that they
+/// never wait for the purge of a large transaction.
+struct Purger<'a> {
+    queue: &'a ShardQueue,
+    login: &'a dyn Fn() -> Option<Login>,
+    /// Transactions whose commit has been signalled on the shard.
+    signalled: RefCell<Batch>,
+    has_signalled: Notify,
+    /// Transactions whose signal can be released.
+    releasable: RefCell<Vec<[u8; 16]>>,
+}
+
+impl<'a> Purger<'a> {
+    fn new(queue: &'a ShardQueue, login: &'a dyn Fn() -> Option<Login>) -> Self {
+        Self {
+            queue,
+            login,
+            signalled: RefCell::default(),
+            has_signalled: Notify::new(),
+            releasable: RefCell::default(),
+        }
+    }
+
+    async fn run(&self) {
+        let bypass = lock_bypass::driver::run(self.login, &self.queue.has_undo_log);
+        tokio::join!(self.signal_outcome(), self.purge(), bypass);
+    }
+
+    /// Runs `work` on a cached connection, which is reused until it fails.
+    async fn with_conn<T>(
+        &self,
+        cached: &mut Option<ServerConn>,
+        work: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+    ) -> Option<T> {
+        let conn = match cached.take().filter(|c| !c.dirty && !c.is_stale()) {
+            Some(conn) => Ok(conn),
+            None => connect(&(self.login)()?).await,
+        };
+        let done = match conn {
+            Ok(conn) => work(cached.insert(conn)).await,
+            Err(e) => Err(e),
+        };
+        let failed = |error| tracing::debug!(%error, "cannot purge committed branches; leaving them to \
+            recovery");
+        done.map_err(failed).ok()
+    }
+
+    async fn signal_outcome(&self) {
+        let mut conn = None;
+        loop {
+            self.queue.has_work.notified().await;
+            let (new, releasable) = (
+                std::mem::take(&mut *locked(&self.queue.new)),
+                self.releasable.take(),
+            );
+            let gids = (&new.gids[..], &releasable[..]);
+            let give = async |c: &mut ServerConn| lock_records::signal_outcome(c, lock_records::COMMITTED, gids).await;
+            // Retry once: the server may have just closed the idle connection.
+            if self.with_conn(&mut conn, give).await.is_none() {
+                conn = None;
+                self.with_conn(&mut conn, give).await;
+            }
+            self.record_signalled(new);
+            tokio::time::sleep(SIGNAL_INTERVAL).await;
+        }
+    }
+
+    fn record_signalled(&self, new: Batch) {
+        let mut signalled = self.signalled.borrow_mut();
+        if signalled.gids.len() >= WAITING_MAX {
+            self.queue
+                .pending
+                .fetch_sub(new.gids.len(), Ordering::Relaxed);
+            self.releasable.borrow_mut().extend(new.gids);
+        } else if !new.gids.is_empty() {
+            signalled.gids.extend(new.gids);
+            signalled.tables.extend(new.tables);
+            self.has_signalled.notify_one();
+            self.queue.has_undo_log.notify_one();
+        }
+    }
+
+    async fn purge(&self) {
+        // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
+        let (mut with_locks, mut tables) = (BTreeSet::new(), BTreeSet::new());
+        let (mut conn, mut worked) = (None, Instant::now());
+        loop {
+            if with_locks.is_empty() {
+                tables.clear();
+                self.has_signalled.notified().await;
+                worked = Instant::now();
+            }
+            tokio::time::sleep(PURGE_INTERVAL).await;
+            let new = self.signalled.take();
+            with_locks.extend(&new.gids);
+            tables.extend(new.tables.iter().map(undo_table));
+            let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
+            let work = async |c: &mut ServerConn| purge(c, (&gids, &tables), &new).await;
+            if let Some(left) = self.with_conn(&mut conn, work).await {
+                (with_locks, worked) = (left, Instant::now());
+            }
+            self.queue
+                .pending
+                .fetch_sub(new.gids.len(), Ordering::Relaxed);
+            if worked.elapsed() > FAILING_MAX || with_locks.len() > WAITING_MAX {
+                with_locks.clear();
+            }
+            let releasable = gids.into_iter().filter(|gid| !with_locks.contains(gid));
+            self.releasable.borrow_mut().extend(releasable);
+            self.queue.has_work.notify_one();
+        }
+    }
+}
+
+/// Deletes the lock records of the given transactions from the given tables, and the undo log of those in
+/// `new`. Returns the transactions that still have lock records.
+async fn purge(
+    conn: &mut ServerConn,
+    (with_locks, tables): (&[[u8; 16]], &BTreeSet<String>),
+    new: &Batch,
+) -> Result<BTreeSet<[u8; 16]>, ShardError> {
+    conn.require_writable().await?;
+    let mut left = BTreeSet::new();
+    for gids in with_locks.chunks(BATCH_SIZE) {
+        for log_table in tables {
+            left.extend(lock_records::remove(conn, log_table, gids).await?);
+        }
+    }
+    for gids in new.gids.chunks(BATCH_SIZE) {
+        driver::purge_undo_log(conn, gids, &new.tables).await?;
+    }
+    Ok(left)
+}
+
+/// Sweeps one shard. Returns true if it still has undo tables afterwards.
+async fn sweep(login: &Login, purge_undo_tables: bool) -> Result<bool, ShardError> {
+    let mut conn = connect(login).await?;
+    conn.require_writable().await?;
+    lock_records::sweep(&mut conn).await?;
+    if purge_undo_tables {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
+        driver::purge_abandoned(&mut conn, before.bytes()).await?;
+        retention::remove_unneeded(&mut conn).await?;
+    }
+    has_undo_tables(&mut conn).await
+}
